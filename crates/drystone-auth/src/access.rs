@@ -3,6 +3,7 @@
 use crate::auth::{Auth, ROOT};
 use crate::record::{Role, User};
 use crate::spans::{self, Spans};
+use crate::tenant::Tenant;
 use drystone_types::KeyRange;
 
 /// The caller of a request, as stored in an entry of the log.
@@ -103,8 +104,13 @@ impl Auth {
             Need::SelfOrRoot(_) => is_root(user),
             Need::RoleOrRoot(role) if user.is_some_and(|user| user.has_role(role)) => Ok(()),
             Need::RoleOrRoot(_) => is_root(user),
-            Need::Read(range) => self.may_use(caller, user, range, Role::readable),
-            Need::Write(range) => self.may_use(caller, user, range, Role::writable),
+            // Watches continue during a restore. The caller refuses other reads by the tenant's state.
+            Need::Read(range) => {
+                self.may_use(caller, user, range, Role::readable, Tenant::may_watch)
+            }
+            Need::Write(range) => {
+                self.may_use(caller, user, range, Role::writable, Tenant::is_online)
+            }
         }
     }
 
@@ -114,6 +120,7 @@ impl Auth {
         user: Option<&User>,
         range: &KeyRange,
         kind: fn(&Role) -> &Spans,
+        is_served: fn(&Tenant) -> bool,
     ) -> Result<(), Denied> {
         if caller.revision == 0 {
             return Err(Denied::UserEmpty);
@@ -125,7 +132,7 @@ impl Auth {
         if user.has_role(ROOT) {
             return Ok(());
         }
-        if self.tenant(&caller.user).is_some_and(|tenant| !tenant.is_online()) {
+        if self.tenant(&caller.user).is_some_and(|tenant| !is_served(tenant)) {
             return Err(Denied::PermissionDenied);
         }
         let roles = || user.roles().iter().filter_map(|role| self.role(role)).map(kind);

@@ -72,9 +72,13 @@ impl<O> Stream<O> {
     /// that was deleted and added again, and it is known after a snapshot was installed.
     ///
     /// An import ends the logins of its tenant too. The clients resume afterwards, and learn that they must list again.
+    /// So does a move, after which they resume in the other cluster.
     fn login_has_ended(&self, auth: &Auth) -> bool {
         let tenant = self.user.as_deref().and_then(|name| auth.tenant(name));
-        if tenant.is_some_and(|tenant| matches!(tenant.state, TenantState::Importing { .. })) {
+        if tenant.is_some_and(|tenant| {
+            let is_importing = matches!(tenant.state, TenantState::Importing { .. });
+            tenant.is_elsewhere() || is_importing && !tenant.may_watch()
+        }) {
             return true;
         }
         let user = self.user.as_deref().and_then(|name| auth.user(name));
@@ -268,7 +272,7 @@ impl<O> WatchLoop<O> {
     fn publish(&mut self, driver: &mut impl WatchDriver<Outlet = O>) {
         let events = driver.take_events();
         // Permissions are read after the events were taken, so they are at least as new. No client
-        // gets an event that was written after its permission was revoked.
+        // gets an event that was written after its permission was revoked, or a revision from after its tenant moved.
         self.follow_permissions(driver);
         // Without a store, because a snapshot is being installed, the events are dropped. Watchers
         // read them from the new store later.

@@ -108,6 +108,10 @@ where
 
 /// Converts the error of an inner call for the caller of a recipe.
 pub(crate) fn unknown(status: Status) -> Status {
+    // This stays UNAVAILABLE, so that the client tries again where its tenant is now.
+    if status.message() == EtcdError::TenantElsewhere.message() {
+        return status;
+    }
     Status::unknown(status.message())
 }
 

@@ -168,6 +168,9 @@ fn for_tenant(mut response: WatchResponse, tenant: &Tenant) -> Result<WatchRespo
 fn end_of_stream(cluster: &Cluster, tenant: Option<&Tenant>, has_login_ended: bool) -> Status {
     let now = tenant.and_then(|tenant| cluster.auth().tenant(&tenant.name).cloned());
     match has_login_ended {
+        true if now.as_deref().is_some_and(Tenant::is_elsewhere) => {
+            EtcdError::TenantElsewhere.into()
+        }
         true if now.is_some_and(|tenant| tenant.state.import().is_some()) => {
             EtcdError::TenantImporting.into()
         }
@@ -188,15 +191,23 @@ async fn command_for(
     let authorizer = &open.service.authorizer;
     let stream = open.id;
     Ok(match request {
-        // As in etcd this is checked before permissions.
+        // As in etcd, this error takes precedence over a denial.
         RequestUnion::CreateRequest(request) if request.start_revision < 0 => {
+            // Even a refusal has a revision in its header.
+            if let Err(error @ EtcdError::TenantElsewhere) =
+                authorizer.authorize(caller, request).await
+            {
+                return Err(error);
+            }
             Command::Refuse(stream, EtcdError::Compacted.message().to_owned())
         }
         RequestUnion::CreateRequest(request) => {
             match authorizer.authorize_current(caller, request).await {
                 Ok(create) => Command::Create(stream, Box::new(create)),
                 // Clients try again after the end of a stream, but not after a refusal.
-                Err(error @ EtcdError::TenantImporting) => return Err(error),
+                Err(error @ (EtcdError::TenantImporting | EtcdError::TenantElsewhere)) => {
+                    return Err(error);
+                }
                 Err(error) => Command::Refuse(stream, cancel_reason(error)),
             }
         }
