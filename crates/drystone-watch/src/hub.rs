@@ -8,6 +8,7 @@ mod publish;
 mod reference;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 pub use lag::Lag;
 
@@ -15,6 +16,7 @@ use crate::encode::Encoder;
 use crate::index::{Index, Slot};
 use crate::random::Random;
 use crate::response::reason;
+use crate::share::{EVENT_COST, Shares};
 use crate::stream::Stream;
 use crate::watcher::{Pending, State, Watcher};
 use crate::{Config, Create, Response, ResponseKind, StreamId, WatchId};
@@ -43,10 +45,30 @@ pub struct Stats {
 struct Positions {
     /// All unsynced watchers, at their next revision.
     unsynced: BTreeSet<(i64, Slot)>,
-    /// Those of them whose stream is not stalled.
+    /// Those of them whose stream is not stalled and has no share.
     runnable: BTreeSet<(i64, Slot)>,
     /// Those that start above the hub's revision, at their start.
     future: BTreeSet<(i64, Slot)>,
+}
+
+impl Positions {
+    /// Makes an unsynced watcher eligible for catch-up or not, in its share if it has one.
+    fn set_runnable(
+        &mut self,
+        shares: &mut Shares,
+        watcher: &Watcher,
+        slot: Slot,
+        is_runnable: bool,
+    ) {
+        let State::Unsynced { next } = watcher.state else { return };
+        if let Some(share) = watcher.share {
+            shares.set_runnable(share, slot, is_runnable);
+        } else if is_runnable {
+            self.runnable.insert((next, slot));
+        } else {
+            self.runnable.remove(&(next, slot));
+        }
+    }
 }
 
 #[expect(clippy::disallowed_types, reason = "never iterated, so its order has no effect")]
@@ -61,7 +83,7 @@ pub struct Hub {
     streams: Slab<Stream>,
     stream_slots: StreamSlots,
     next_stream: u64,
-    /// All open watchers are in the index, whatever their state.
+    /// Open watchers are in the index, except those with a share that are unsynced or start in the future.
     watchers: Slab<Watcher>,
     index: Index,
     positions: Positions,
@@ -77,6 +99,9 @@ pub struct Hub {
     /// Revisions of which unsynced watchers need so many that all keys are read, once for all of them.
     dense: std::ops::Range<i64>,
     sweep_next: bool,
+    shares: Shares,
+    /// The time for the rates of shares.
+    now: Duration,
 }
 
 impl Hub {
@@ -106,6 +131,8 @@ impl Hub {
             sweep_at: (0, 0),
             dense: 0..0,
             sweep_next: false,
+            shares: Shares::default(),
+            now: Duration::ZERO,
         }
     }
 
@@ -159,6 +186,7 @@ impl Hub {
         for watcher in watchers {
             self.remove_watcher(watcher);
         }
+        self.leave_share(slot);
         let stream = self.streams.remove(slot);
         self.queued_bytes -= stream.queue.bytes();
         self.ticks.remove(&(stream.tick_at, stream.id));
@@ -210,6 +238,7 @@ impl Hub {
             WatchId::AUTO => stream.auto_id(),
             given => given,
         };
+        let share = stream.share;
         let start = create.start_revision;
         let late = i64::from(start > 0 && mutant!("watch.start_off_by_one"));
         let start = start + late;
@@ -226,13 +255,16 @@ impl Hub {
             is_busy: false,
             catching_up: false,
             pending: Pending::default(),
+            share,
+            free_revision: 0,
+            is_indexed: false,
         });
         let stream = &mut self.streams[stream_slot];
         stream.watchers.insert(id, slot);
         if notify {
             stream.notified.insert(slot);
         }
-        self.index.insert(&self.watchers[slot].wants.range, slot);
+        self.watchers[slot].set_indexed(&mut self.index, slot, share.is_none() || start == 0);
         let created = Response::control(id, self.revision, ResponseKind::Created);
         self.push_control(stream_slot, created);
         if past {
@@ -308,12 +340,16 @@ impl Hub {
     pub fn drain(&mut self, stream: StreamId, bytes_max: usize) -> Vec<Response> {
         let Some(&slot) = self.stream_slots.get(&stream) else { return Vec::new() };
         let taken = self.streams[slot].queue.take(bytes_max, &mut self.queued_bytes);
+        self.count_queue(slot);
         let stream = &mut self.streams[slot];
         if stream.queue.is_empty() {
             // The next response makes the stream ready again, unless it is in the list already.
             stream.announced = stream.listed;
         }
-        if stream.stalled && stream.queue.has_room(&self.config, self.queued_bytes) {
+        if stream.stalled
+            && stream.queue.has_room(&self.config, self.queued_bytes)
+            && !self.exceeds_share(slot)
+        {
             self.unstall(slot);
         }
         self.answer_progress(slot);
@@ -344,6 +380,7 @@ impl Hub {
     fn push_control(&mut self, stream_slot: Slot, response: Response) {
         let stream = &mut self.streams[stream_slot];
         stream.queue.push_control(response, &mut self.queued_bytes);
+        self.count_queue(stream_slot);
         self.announce(stream_slot);
     }
 
@@ -357,14 +394,13 @@ impl Hub {
 
     fn remove_watcher(&mut self, slot: Slot) {
         self.leave_position(slot);
-        let watcher = self.watchers.remove(slot);
+        let mut watcher = self.watchers.remove(slot);
+        watcher.set_indexed(&mut self.index, slot, false);
         let stream = &mut self.streams[watcher.stream];
         stream.watchers.remove(&watcher.id);
         stream.notified.remove(&slot);
         if watcher.state == State::Compacted {
             stream.compacted -= 1;
-        } else {
-            self.index.remove(&watcher.wants.range, slot);
         }
     }
 
@@ -374,7 +410,7 @@ impl Hub {
         let stream = &mut self.streams[watcher.stream];
         if let State::Unsynced { next } = watcher.state {
             self.positions.unsynced.remove(&(next, slot));
-            self.positions.runnable.remove(&(next, slot));
+            self.positions.set_runnable(&mut self.shares, watcher, slot, false);
             stream.unsynced.remove(&slot);
         }
         if self.positions.future.remove(&(watcher.revision_min, slot)) {
@@ -392,11 +428,14 @@ impl Hub {
         self.leave_position(slot);
         let watcher = &mut self.watchers[slot];
         watcher.state = State::Unsynced { next };
+        if watcher.share.is_some() {
+            watcher.set_indexed(&mut self.index, slot, false);
+        }
         let stream = &mut self.streams[watcher.stream];
         stream.unsynced.insert(slot);
         self.positions.unsynced.insert((next, slot));
         if !stream.stalled {
-            self.positions.runnable.insert((next, slot));
+            self.positions.set_runnable(&mut self.shares, watcher, slot, true);
         }
     }
 
@@ -409,6 +448,7 @@ impl Hub {
         self.leave_position(slot);
         let watcher = &mut self.watchers[slot];
         watcher.state = State::Synced;
+        watcher.set_indexed(&mut self.index, slot, true);
         let stream = watcher.stream;
         self.answer_progress(stream);
     }
@@ -419,7 +459,7 @@ impl Hub {
         watcher.state = State::Compacted;
         let stream = watcher.stream;
         let id = watcher.id;
-        self.index.remove(&watcher.wants.range, slot);
+        watcher.set_indexed(&mut self.index, slot, false);
         self.streams[stream].compacted += 1;
         self.streams[stream].notified.remove(&slot);
         let kind = ResponseKind::Canceled { compact_revision };
@@ -432,10 +472,12 @@ impl Hub {
             return;
         }
         mark!("watch.stream_stalled");
+        // Stalling and resuming visit each unsynced watcher, and a slow client can cause both in every turn.
+        if let Some(share) = stream.share {
+            self.shares.all[share].charge(stream.unsynced.len() * EVENT_COST, self.now);
+        }
         for slot in &stream.unsynced {
-            if let State::Unsynced { next } = self.watchers[*slot].state {
-                self.positions.runnable.remove(&(next, *slot));
-            }
+            self.positions.set_runnable(&mut self.shares, &self.watchers[*slot], *slot, false);
         }
     }
 
@@ -444,22 +486,26 @@ impl Hub {
         stream.stalled = false;
         mark!("watch.stream_went_on");
         for slot in &stream.unsynced {
-            if let State::Unsynced { next } = self.watchers[*slot].state {
-                self.positions.runnable.insert((next, *slot));
-            }
+            self.positions.set_runnable(&mut self.shares, &self.watchers[*slot], *slot, true);
         }
     }
 
     /// Moves a watcher's pending events to its stream's queue. False when there is no room; the
     /// events are dropped then, and the stream stalls.
     fn hand_over(&mut self, slot: Slot, header_revision: i64) -> bool {
+        let has_share = self.watchers[slot].share.is_some();
+        let exceeds_share = has_share && self.exceeds_share(self.watchers[slot].stream);
         let watcher = &mut self.watchers[slot];
         let stream_slot = watcher.stream;
         let stream = &mut self.streams[stream_slot];
         let taken = !stream.stalled
+            && !exceeds_share
             && stream.queue.offer(&self.config, &mut self.queued_bytes, watcher, header_revision);
         if taken {
             watcher.quiet = false;
+            if has_share {
+                self.count_queue(stream_slot);
+            }
             self.announce(stream_slot);
         } else {
             watcher.pending = Pending::default();

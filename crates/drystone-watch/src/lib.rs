@@ -62,6 +62,7 @@ mod index;
 mod memory;
 mod random;
 mod response;
+mod share;
 mod stream;
 mod watcher;
 
@@ -70,6 +71,8 @@ pub use history::{Changes, History, HistoryError};
 pub use hub::{Hub, Lag, Stats};
 pub use memory::{MemoryHistory, Op};
 pub use response::{Response, ResponseKind, WatchId};
+#[doc(hidden)]
+pub use share::Allowance;
 pub use stream::StreamId;
 pub use watcher::Create;
 

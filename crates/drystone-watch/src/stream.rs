@@ -42,6 +42,10 @@ pub(crate) struct Stream {
     pub(crate) tick_interval: Duration,
     pub(crate) tick_at: Duration,
     pub(crate) queue: Queue,
+    /// The share of its tenant.
+    pub(crate) share: Option<Slot>,
+    /// The bytes of the queue that the share has counted.
+    pub(crate) counted_bytes: usize,
 }
 
 impl Stream {
@@ -61,6 +65,8 @@ impl Stream {
             tick_interval,
             tick_at,
             queue: Queue::default(),
+            share: None,
+            counted_bytes: 0,
         }
     }
 

@@ -1,7 +1,7 @@
 //! One watcher.
 
 use crate::WatchId;
-use crate::index::Slot;
+use crate::index::{Index, Slot};
 use bytes::Bytes;
 use drystone_probe::mutant;
 use drystone_types::{EventKind, KeyRange};
@@ -73,6 +73,11 @@ pub(crate) struct Watcher {
     /// Takes part in the current piece of history.
     pub(crate) catching_up: bool,
     pub(crate) pending: Pending,
+    /// The share of its stream.
+    pub(crate) share: Option<Slot>,
+    /// The latest revision that it received without a charge to that share.
+    pub(crate) free_revision: i64,
+    pub(crate) is_indexed: bool,
 }
 
 /// Events that will become one response.
@@ -81,7 +86,7 @@ pub(crate) struct Pending {
     pub(crate) events: Vec<Bytes>,
     pub(crate) revisions: usize,
     last_revision: i64,
-    /// An event could not be encoded; the watcher must read it from history.
+    /// An event could not be encoded, or exceeded the share; the watcher must read it from history.
     pub(crate) failed: bool,
 }
 
@@ -101,6 +106,15 @@ impl Pending {
 }
 
 impl Watcher {
+    /// Adds this watcher, which is in `slot`, to the index, or removes it.
+    pub(crate) fn set_indexed(&mut self, index: &mut Index, slot: Slot, is_indexed: bool) {
+        match (std::mem::replace(&mut self.is_indexed, is_indexed), is_indexed) {
+            (false, true) => index.insert(&self.wants.range, slot),
+            (true, false) => index.remove(&self.wants.range, slot),
+            _ => {}
+        }
+    }
+
     pub(crate) fn passes(&self, kind: EventKind) -> bool {
         match kind {
             EventKind::Put => !self.wants.no_put,

@@ -4,10 +4,10 @@ use crate::watch::{EventBatch, watch_create};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
-use drystone_machine::tenancy::TenantState;
+use drystone_machine::tenancy::{Tenant, TenantState};
 use drystone_machine::{Auth, Identity, Need, convert};
 use drystone_types::KeyRange;
-use drystone_watch::{History, HistoryError, Hub, Response, Stats, StreamId, WatchId};
+use drystone_watch::{Allowance, History, HistoryError, Hub, Response, Stats, StreamId, WatchId};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -15,6 +15,13 @@ use std::time::Duration;
 
 /// How long to wait for an input before the next round of a [`WatchLoop`].
 pub const WATCH_TICK: Duration = Duration::from_millis(50);
+
+/// The shortest wait for a tenant's turn, which may be overdue while a snapshot is installed.
+const TURN_WAIT_MIN: Duration = Duration::from_millis(1);
+/// A tenant's event rate with default or lower limits, in bytes per second.
+const EVENT_RATE_MIN: u64 = 100_000_000;
+/// More than the API servers of a control plane, each of which watches a key once.
+const FREE_WATCHERS: usize = 8;
 
 /// How much a stream takes now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +52,11 @@ pub trait WatchDriver {
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize);
     /// Called before the loop closes a stream whose login has ended: see [`WatchLoop::end_with`].
     fn login_ended(&mut self, _outlet: &Self::Outlet) {}
+    /// The bytes that were delivered to a tenant's streams and are still in memory.
+    #[doc(hidden)]
+    fn unsent_bytes(&self, _tenant: i64) -> usize {
+        0
+    }
 }
 
 #[derive(Debug)]
@@ -132,6 +144,9 @@ impl<O> WatchLoop<O> {
     /// How long to wait for an input, if new permissions count as one. Otherwise it is [`WATCH_TICK`].
     #[must_use]
     pub fn wait(&self, now: Duration) -> Duration {
+        if let Some(turn) = self.hub.next_turn() {
+            return turn.saturating_sub(now).clamp(TURN_WAIT_MIN, WATCH_TICK);
+        }
         match self.hub.stats() {
             Stats { unsynced: 0, queued_bytes: 0, .. } => self
                 .hub
@@ -201,6 +216,9 @@ impl<O> WatchLoop<O> {
         }
         let create = watch_create(request);
         let tenant = entry.user.as_deref().and_then(|user| self.auth.tenant(user));
+        if let Some(tenant) = tenant {
+            self.hub.set_allowance(stream, allowance(tenant));
+        }
         let is_at_limit = tenant.is_some_and(|tenant| {
             self.watchers_of_tenants.get(&tenant.id) >= Some(&(tenant.watchers_max as usize))
         });
@@ -259,9 +277,10 @@ impl<O> WatchLoop<O> {
         driver: &mut impl WatchDriver<Outlet = O>,
         now: Duration,
     ) -> Result<bool, HistoryError> {
+        self.hub.set_time(now);
         self.publish(driver);
         self.hub.tick(now);
-        let is_busy = self.catch_up(driver);
+        let is_busy = self.catch_up(driver, now);
         for stream in self.hub.ready_streams() {
             self.pump(driver, stream);
         }
@@ -304,6 +323,9 @@ impl<O> WatchLoop<O> {
                 continue;
             }
             let user = stream.user.as_deref();
+            if let Some(tenant) = user.and_then(|user| self.auth.tenant(user)) {
+                self.hub.set_allowance(id, allowance(tenant));
+            }
             let error = match user {
                 Some(_) => EtcdError::PermissionDenied,
                 None => EtcdError::UserEmpty,
@@ -321,12 +343,18 @@ impl<O> WatchLoop<O> {
         self.close(stream);
     }
 
-    fn catch_up(&mut self, driver: &impl WatchDriver<Outlet = O>) -> Result<bool, HistoryError> {
-        if !self.hub.wants_catch_up() {
+    fn catch_up(
+        &mut self,
+        driver: &impl WatchDriver<Outlet = O>,
+        now: Duration,
+    ) -> Result<bool, HistoryError> {
+        let is_turn_due = |hub: &Hub| hub.next_turn().is_some_and(|turn| turn <= now);
+        if !self.hub.wants_catch_up() && !is_turn_due(&self.hub) {
             return Ok(false);
         }
         let Some(history) = driver.history() else { return Ok(false) };
-        self.hub.catch_up(&history, self.catch_up_revisions)
+        self.hub.take_turn(&history, |tenant| driver.unsent_bytes(tenant))?;
+        Ok(self.hub.catch_up(&history, self.catch_up_revisions)? || is_turn_due(&self.hub))
     }
 
     /// Passes a stream's responses on, as far as it has room. Called also when a stream that was
@@ -347,6 +375,14 @@ impl<O> WatchLoop<O> {
             }
         }
     }
+}
+
+/// A tenant's event rate grows in proportion when its read rate or write rate is raised above the default.
+fn allowance(tenant: &Tenant) -> Allowance {
+    let by_reads = 4 * u64::from(tenant.read_rate_max);
+    let by_writes = 100_000 * u64::from(tenant.write_rate_max);
+    let bytes_per_second = EVENT_RATE_MIN.max(by_reads).max(by_writes);
+    Allowance { tenant: tenant.id, bytes_per_second, free_watchers: FREE_WATCHERS }
 }
 
 /// Whether a user may watch a range now. The user was authenticated when the watcher was requested.

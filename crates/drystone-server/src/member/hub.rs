@@ -2,6 +2,8 @@
 //!
 //! The apply thread puts events into a [`Feed`], which never blocks: it does not wait for watchers.
 
+mod unsent;
+
 use crate::member::cluster::Cluster;
 use crate::member::view::View;
 use crate::member::wait::receive;
@@ -22,11 +24,12 @@ use drystone_watch::{History, Hub, Lag, Response, Stats, StreamId, WatchId};
 use parking_lot::{Mutex, RwLock};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
+use unsent::{Account, Accounts, Charge};
 
 /// Capacity of the hub's command queue.
 const COMMANDS_MAX: usize = 1_024;
@@ -37,6 +40,8 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Bytes of pieces that may wait for all streams' tasks together. Above this limit each stream gets
 /// one short piece at a time.
 const WAITING_BYTES_MAX: usize = 256 << 20;
+/// The same limit for the streams of one tenant.
+const TENANT_WAITING_BYTES_MAX: usize = WAITING_BYTES_MAX / 8;
 /// Approximate size of a short piece.
 const SHORT_PIECE_BYTES: usize = 4 << 10;
 /// Revisions of history that are read before new commands and events are handled again. History is
@@ -59,7 +64,7 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Piece {
     pub(crate) responses: Vec<Response>,
     /// Dropped with the piece.
-    pub(crate) held: PendingResponses,
+    pub(crate) held: (PendingResponses, Option<Charge>),
 }
 
 /// Commands for the hub.
@@ -214,7 +219,7 @@ impl HubThread {
         let hub = Hub::new(config, seed, revision, compacted);
         Self {
             watches: WatchLoop::new(hub, auth, CATCH_UP_REVISIONS),
-            driver: HubDriver { handle, view, metrics, responses: 0 },
+            driver: HubDriver { handle, view, metrics, responses: 0, unsent: Accounts::default() },
             commands,
             origin,
             idle_waiters: Vec::new(),
@@ -276,6 +281,9 @@ impl HubThread {
             }
             Command::Close(stream) => watches.close(stream),
             Command::Create(stream, create) => {
+                if let Some((tenant, outlet)) = create.tenant().zip(watches.outlet(stream)) {
+                    outlet.account.get_or_init(|| driver.unsent.open(tenant.id));
+                }
                 let (request, authority) = create.into_parts();
                 let user = authority.who().map(|who| who.user.clone());
                 if let Some(hash) = authority.password_hash() {
@@ -326,6 +334,7 @@ struct HubDriver {
     metrics: Arc<Metrics>,
     /// Responses with events that were delivered in this round.
     responses: usize,
+    unsent: Accounts,
 }
 
 impl WatchDriver for HubDriver {
@@ -357,9 +366,13 @@ impl WatchDriver for HubDriver {
         if outlet.pieces.is_closed() {
             return Room::Closed;
         }
+        let is_within_share =
+            || outlet.account.get().is_none_or(|it| it.bytes() < scaled(TENANT_WAITING_BYTES_MAX));
         let room = || match outlet.pieces.capacity() {
             0 => Room::Full,
-            _ if self.metrics.watches.waiting_bytes() < scaled(WAITING_BYTES_MAX) => {
+            _ if self.metrics.watches.waiting_bytes() < scaled(WAITING_BYTES_MAX)
+                && is_within_share() =>
+            {
                 Room::Bytes(scaled(PIECE_BYTES))
             }
             PIECES_MAX => Room::Bytes(SHORT_PIECE_BYTES),
@@ -379,10 +392,15 @@ impl WatchDriver for HubDriver {
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize) {
         let with_events = responses.iter().filter(|response| !response.events.is_empty()).count();
         self.responses += with_events;
-        let held = self.metrics.watches.held(with_events, bytes);
+        let charge = outlet.account.get().map(|account| account.charge(bytes));
+        let held = (self.metrics.watches.held(with_events, bytes), charge);
         // The channel has capacity, since only the hub sends to it. If the task has ended, the
         // responses are not needed.
         let _ = outlet.pieces.try_send(Box::new(Piece { responses, held }));
+    }
+
+    fn unsent_bytes(&self, tenant: i64) -> usize {
+        self.unsent.bytes_of(tenant)
     }
 
     fn login_ended(&mut self, outlet: &Self::Outlet) {
@@ -406,6 +424,8 @@ pub(crate) struct PieceSender {
     pieces: mpsc::Sender<Box<Piece>>,
     /// The call of the stream.
     record: Option<Arc<Record>>,
+    /// Set by the first watcher of a tenant.
+    account: OnceLock<Account>,
     flags: Arc<Flags>,
 }
 
@@ -435,7 +455,8 @@ impl PieceReceiver {
 /// A channel between the hub and a stream's task.
 pub(crate) fn pieces(record: Option<Arc<Record>>) -> (PieceSender, PieceReceiver) {
     let (sender, receiver) = mpsc::channel(PIECES_MAX);
-    let sender = PieceSender { pieces: sender, record, flags: Arc::default() };
+    let sender =
+        PieceSender { pieces: sender, record, account: OnceLock::new(), flags: Arc::default() };
     let receiver = PieceReceiver { pieces: receiver, flags: sender.flags.clone() };
     (sender, receiver)
 }

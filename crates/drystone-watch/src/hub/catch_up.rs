@@ -7,7 +7,7 @@ use crate::{Changes, History, HistoryError};
 use drystone_probe::{mark, mutant};
 
 /// With at most this many watchers, each is checked in turn; with more, the index is used.
-const TRY_EACH_MAX: usize = 8;
+pub(super) const TRY_EACH_MAX: usize = 8;
 
 impl Hub {
     /// True when [`Hub::catch_up`] has something to do: a watcher is unsynced and its stream has
@@ -59,16 +59,7 @@ impl Hub {
             if self.sweep_next {
                 self.sweep_at = (from, first + 1);
             }
-            let mut inside = Vec::new();
-            for (position, slot) in alike.into_iter().filter(|(position, _)| *position < next) {
-                let compacted = history.compacted_in(&self.watchers[slot].wants.range);
-                if position < compacted && !mutant!("watch.compacted_prefix_skipped") {
-                    mark!("watch.prefix_was_compacted");
-                    self.end_by_compaction(slot, compacted);
-                } else {
-                    inside.push(slot);
-                }
-            }
+            let inside = self.end_compacted(alike, next, history);
             let watchers = self.deliver_piece(&piece, inside, next, history)?;
             deliveries_left = deliveries_left.saturating_sub(watchers * piece.batches.len());
         }
@@ -78,6 +69,30 @@ impl Hub {
         Ok(self.wants_catch_up())
     }
 
+    /// Of the watchers positioned before `next`, cancels those whose prefix was compacted, and returns the others.
+    pub(super) fn end_compacted(
+        &mut self,
+        positions: Vec<(i64, Slot)>,
+        next: i64,
+        history: &dyn History,
+    ) -> Vec<Slot> {
+        let mut inside = Vec::new();
+        for (position, slot) in positions.into_iter().filter(|(position, _)| *position < next) {
+            let compacted = history.compacted_in(&self.watchers[slot].wants.range);
+            if position < compacted && !mutant!("watch.compacted_prefix_skipped") {
+                mark!("watch.prefix_was_compacted");
+                self.end_by_compaction(slot, compacted);
+            } else {
+                inside.push(slot);
+            }
+        }
+        inside
+    }
+
+    pub(super) fn piece_bytes_max(&self) -> usize {
+        self.config.response_bytes_max.min(self.config.queue_bytes_max)
+    }
+
     /// The piece for `first`, which is at `from`, and the positions of the watchers that it can serve.
     fn read_piece(
         &mut self,
@@ -85,7 +100,7 @@ impl Hub {
         from: i64,
         first: Slot,
     ) -> Result<(Changes, Vec<(i64, Slot)>), HistoryError> {
-        let bytes_max = self.config.response_bytes_max.min(self.config.queue_bytes_max);
+        let bytes_max = self.piece_bytes_max();
         let alike = self.same_range(from, first);
         let all = self
             .positions
@@ -158,7 +173,7 @@ impl Hub {
     }
 
     /// Returns how many watchers took part.
-    fn deliver_piece(
+    pub(super) fn deliver_piece(
         &mut self,
         piece: &Changes,
         watchers: Vec<Slot>,

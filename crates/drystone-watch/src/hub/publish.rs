@@ -99,6 +99,7 @@ impl Hub {
             }
             mark!("watch.future_came");
             self.positions.future.pop_first();
+            self.watchers[slot].set_indexed(&mut self.index, slot, true);
             let stream = self.watchers[slot].stream;
             self.streams[stream].future -= 1;
         }
@@ -109,12 +110,18 @@ impl Hub {
         let batch = &batches[0];
         // The revisions that may follow in the run.
         let expected = (batches.len() - 1).min(RUN_REVISIONS_MAX - 1 - run.revisions);
-        let Self { watchers, index, encoder, compacted, touched, .. } = self;
+        let Self { watchers, index, encoder, compacted, touched, shares, now, .. } = self;
+        let mut deferred = Vec::new();
         encoder.begin(batch.events.len());
         for (place, event) in batch.events.iter().enumerate() {
             let mut bytes = 0;
             index.visit(&event.key, |slot| {
                 let watcher = &mut watchers[slot];
+                if let Some(share) = watcher.share
+                    && !shares.all[share].admits(watcher, event, batch.revision, *now)
+                {
+                    return deferred.push(slot);
+                }
                 if !watcher.matches_live(batch.revision, event.kind) {
                     return;
                 }
@@ -137,14 +144,29 @@ impl Hub {
                 }
                 encoder.read_ahead(batches, place, watcher, *compacted, history);
                 match encoder.event(batch, place, true, *compacted, history) {
-                    Ok(event) => {
-                        bytes = bytes.max(event.len());
-                        watcher.pending.push(batch.revision, event);
+                    Ok(encoded) => {
+                        if let Some(share) = watcher.share
+                            && watcher.free_revision != batch.revision
+                        {
+                            shares.all[share].charge(encoded.len() - event.kv.len(), *now);
+                        }
+                        bytes = bytes.max(encoded.len());
+                        watcher.pending.push(batch.revision, encoded);
                     }
                     Err(_) => watcher.pending.failed = true,
                 }
             });
             run.bytes += bytes;
+
+            // They leave the index at once, since the revision may have many more events.
+            while let Some(slot) = deferred.pop() {
+                let watcher = &mut watchers[slot];
+                if watcher.pending.events.is_empty() && !watcher.pending.failed {
+                    touched.push((slot, batch.revision));
+                }
+                watcher.pending.failed = true;
+                watcher.set_indexed(index, slot, false);
+            }
         }
         run.revisions += 1;
     }
@@ -154,7 +176,7 @@ impl Hub {
         *run = Run::default();
         let mut touched = std::mem::take(&mut self.touched);
         for (slot, first) in touched.drain(..) {
-            // A replaced pair could not be read.
+            // A replaced pair could not be read, or the share is spent.
             if self.watchers[slot].pending.failed {
                 self.watchers[slot].pending = Pending::default();
                 self.set_unsynced(slot, first);

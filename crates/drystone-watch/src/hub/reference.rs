@@ -2,7 +2,7 @@
 //! response is checked against the whole log.
 
 use super::*;
-use crate::{Changes, History, HistoryError, MemoryHistory, Op};
+use crate::{Allowance, Changes, History, HistoryError, MemoryHistory, Op};
 use bytes::Bytes;
 use drystone_types::{EventKind, KeyRange, Revision, RevisionEvents};
 use proptest::prelude::*;
@@ -22,13 +22,25 @@ impl Hub {
                 assert!(next <= self.revision && next >= self.compacted);
                 assert!(self.positions.unsynced.contains(&(next, slot)));
                 assert!(stream.unsynced.contains(&slot));
-                let runnable = self.positions.runnable.contains(&(next, slot));
+                let runnable = match watcher.share {
+                    Some(share) => self.shares.all[share].waiting().any(|it| it == slot),
+                    None => self.positions.runnable.contains(&(next, slot)),
+                };
+                assert_eq!(watcher.is_indexed, watcher.share.is_none());
                 assert_eq!(runnable, !stream.stalled);
             }
         }
         assert_eq!(unsynced, self.positions.unsynced.len());
         let bytes: usize = self.streams.iter().map(|(_, stream)| stream.queue.bytes()).sum();
         assert_eq!(bytes, self.queued_bytes);
+        for (slot, share) in &self.shares.all {
+            let streams = || self.streams.iter().filter(|(_, it)| it.share == Some(slot));
+            assert_eq!(share.streams, streams().count());
+            assert_eq!(
+                share.queued_bytes,
+                streams().map(|(_, it)| it.queue.bytes()).sum::<usize>()
+            );
+        }
         assert_eq!(self.ticks.len(), self.streams.len());
         for (_, stream) in &self.streams {
             assert!(!stream.stalled || !stream.queue.is_empty(), "stalled for ever");
@@ -213,6 +225,16 @@ prop_compose! {
     }
 }
 
+prop_compose! {
+    fn allowance()(
+        tenant in 1_i64..3,
+        bytes_per_second in prop_oneof![10_000_u64..2_000_000, Just(u64::MAX)],
+        free_watchers in 0_usize..3,
+    ) -> Allowance {
+        Allowance { tenant, bytes_per_second, free_watchers }
+    }
+}
+
 /// What a client has received for one watcher.
 #[derive(Debug)]
 struct Receiver {
@@ -257,6 +279,8 @@ struct World {
     clients: Vec<Client>,
     now: Duration,
     writes: u32,
+    /// For the streams that are opened next.
+    allowances: Vec<Option<Allowance>>,
 }
 
 impl World {
@@ -273,6 +297,7 @@ impl World {
             clients: Vec::new(),
             now: Duration::ZERO,
             writes: 0,
+            allowances: Vec::new(),
         }
     }
 
@@ -335,9 +360,12 @@ impl World {
             Action::CatchUp(budget) => {
                 let answer = self.hub.catch_up(&self.store, budget);
                 prop_assert!(answer.is_ok() || self.store.failing.get());
+                let answer = self.hub.take_turn(&self.store, |_| 0);
+                prop_assert!(answer.is_ok() || self.store.failing.get());
             }
             Action::Tick(milliseconds) => {
                 self.now += Duration::from_millis(milliseconds);
+                self.hub.set_time(self.now);
                 self.hub.tick(self.now);
                 prop_assert!(self.hub.next_tick().is_none_or(|at| at > self.now));
             }
@@ -350,8 +378,12 @@ impl World {
 
     fn open(&mut self) {
         if self.clients.len() < 3 {
+            let stream = self.hub.open_stream(self.now);
+            if let Some(allowance) = self.allowances.pop().flatten() {
+                self.hub.set_allowance(stream, allowance);
+            }
             self.clients.push(Client {
-                stream: self.hub.open_stream(self.now),
+                stream,
                 ids: BTreeMap::new(),
                 next_auto_id: 0,
                 answers: VecDeque::new(),
@@ -584,12 +616,16 @@ impl World {
         for round in 0.. {
             prop_assert!(round < 10_000, "never settles");
             let more = self.hub.catch_up(&self.store, 3).unwrap();
+            self.now = self.now.max(self.hub.next_turn().unwrap_or_default());
+            self.hub.set_time(self.now);
+            self.hub.take_turn(&self.store, |_| 0).unwrap();
             self.hub.check();
             let ready = self.hub.ready_streams();
             for client in 0..self.clients.len() {
                 self.drain(client, 200)?;
             }
             let waits = self.clients.iter().any(|client| self.hub.has_output(client.stream));
+            let more = more || self.hub.next_turn().is_some();
             if !more && !waits && ready.is_empty() && !self.hub.wants_catch_up() {
                 break;
             }
@@ -673,8 +709,10 @@ proptest! {
         config in config(),
         seed in any::<u64>(),
         actions in proptest::collection::vec(action(), 1..150),
+        allowances in proptest::collection::vec(proptest::option::of(allowance()), 0..4),
     ) {
         let mut world = World::new(config, seed);
+        world.allowances = allowances;
         world.open();
         world.open();
         for action in actions {

@@ -78,3 +78,23 @@ async fn a_sender_waits_at_a_full_queue_until_the_hub_takes_commands() {
     thread.join().unwrap();
     assert!(!handle.send(Command::Wake).await);
 }
+
+#[test]
+fn a_tenant_with_hung_streams_shortens_only_its_own_pieces() {
+    let (mut thread, _) = hub();
+    let driver = &mut thread.driver;
+    let [mut hung, sibling, other] = [1, 1, 2].map(|tenant| {
+        let (sender, receiver) = pieces(None);
+        sender.account.set(driver.unsent.open(tenant)).unwrap();
+        (sender, receiver)
+    });
+
+    driver.deliver(&hung.0, Vec::new(), scaled(TENANT_WAITING_BYTES_MAX));
+    assert_eq!(driver.unsent_bytes(1), scaled(TENANT_WAITING_BYTES_MAX));
+    assert_eq!(driver.room(&hung.0), Room::Full);
+    assert_eq!(driver.room(&sibling.0), Room::Bytes(SHORT_PIECE_BYTES));
+    assert_eq!(driver.room(&other.0), Room::Bytes(scaled(PIECE_BYTES)));
+
+    hung.1.pieces.try_recv().unwrap();
+    assert_eq!(driver.unsent_bytes(1), 0);
+}
