@@ -161,18 +161,31 @@ impl Authority {
     /// this check contains nothing that was written after one of them was revoked.
     ///
     /// # Errors
-    /// [`EtcdError::AuthOldRevision`] when it has lost one, or its login has ended.
+    /// [`EtcdError::AuthOldRevision`] when it has lost one, or its login has ended. If its tenant has gone
+    /// offline since, the error that a new request would get.
     pub fn holds(&self, auth: &Auth) -> Result<(), EtcdError> {
         let holds = match &self.auth_state {
             AuthState::ThisMember => true,
             AuthState::AuthOff => !auth.is_enabled(),
-            AuthState::Revision(revision, _) => {
-                !auth.is_enabled()
-                    || auth.revision() == *revision
-                    || self.identity_in(auth).is_some()
+            AuthState::Revision(revision, _) if auth.revision() == *revision => true,
+            AuthState::Revision(_, needs) => {
+                self.check_tenant(auth, needs)?;
+                !auth.is_enabled() || self.identity_in(auth).is_some()
             }
         };
         if holds { Ok(()) } else { Err(EtcdError::AuthOldRevision) }
+    }
+
+    /// A tenant keeps its role while its keys here are stale or incomplete, so permissions do not cover this.
+    fn check_tenant(&self, auth: &Auth, needs: &[Need]) -> Result<(), EtcdError> {
+        let Some(then) = &self.tenant else { return Ok(()) };
+        let uses_keys = needs.iter().any(|need| matches!(need, Need::Read(_) | Need::Write(_)));
+        match auth.tenant(&then.name).filter(|now| now.id == then.id) {
+            Some(now) if uses_keys && now.state.is_removed() => Err(EtcdError::PermissionDenied),
+            Some(now) if now.is_elsewhere() => Err(EtcdError::TenantElsewhere),
+            Some(now) if uses_keys && !now.is_online() => Err(EtcdError::TenantImporting),
+            _ => Ok(()),
+        }
     }
 
     /// The caller's identity at the auth revision of `auth`, if it would be granted the same there.

@@ -25,6 +25,9 @@ impl Access<'_> {
         match self {
             Self::Etcd(call) => needs_of(tenant, call, attachments),
             Self::Drystone(_) if is_removed => Err(EtcdError::PermissionDenied),
+            Self::Drystone(_) if tenant.is_some_and(Tenant::is_elsewhere) => {
+                Err(EtcdError::TenantElsewhere)
+            }
             Self::Drystone(need) => Ok(vec![need.clone()]),
         }
     }

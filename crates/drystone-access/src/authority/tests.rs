@@ -225,3 +225,36 @@ fn a_certificate_without_a_user_can_do_nothing_while_there_are_tenants() {
     let denied = Some(EtcdError::PermissionDenied);
     assert_eq!(outcomes(&auth), [denied, denied, None]);
 }
+
+#[test]
+fn a_read_fails_if_its_tenant_has_moved_or_gone_offline_since_it_was_authorized() {
+    use EtcdError::{PermissionDenied, TenantElsewhere, TenantImporting};
+    use drystone_auth::{Permission, PermissionKind, Phase, TenantState, Transfer};
+
+    let active = TenantState::Active;
+    // The errors of the read, and of a new call of Drystone's own.
+    for (state, phase, expected) in [
+        (TenantState::Frozen, Phase::Held { seconds: 5 }, [None; 2]),
+        (TenantState::Frozen, Phase::Moved { revision: 9 }, [Some(TenantElsewhere); 2]),
+        (active.incomplete(1), Phase::Arriving, [Some(TenantElsewhere); 2]),
+        (active.incomplete(1), Phase::Restoring, [Some(TenantImporting), None]),
+        (active.removed(), Phase::Done, [Some(PermissionDenied); 2]),
+    ] {
+        let mut auth = auth(true);
+        let out = &mut drystone_backend::Batch::new();
+        let keys =
+            Permission { kind: PermissionKind::Read, key: "a/".into(), range_end: "a0".into() };
+        auth.add_role(out, "alice").unwrap();
+        auth.grant_permission(out, "alice", keys).unwrap();
+        auth.grant_role(out, "alice", "alice").unwrap();
+        let tenant = Tenant { name: "alice".into(), prefix: "a/".into(), ..Tenant::default() };
+        auth.set_tenant(out, tenant.clone());
+
+        let caller = by_certificate(&[]);
+        let mut read = pb::RangeRequest { key: "k".into(), ..Default::default() };
+        let granted = check(&auth, &caller, &mut read, bob).unwrap();
+        auth.set_tenant(out, Tenant { state, transfer: Some(Transfer { id: 1, phase }), ..tenant });
+        let own_call = check(&auth, &caller, &mut Need::User, bob);
+        assert_eq!([granted.holds(&auth).err(), own_call.err()], expected, "{phase:?}");
+    }
+}
