@@ -6,13 +6,14 @@ use drystone_auth::{
     COMPARE_COST_MAX, PASSWORD_BYTES_MAX, PasswordError, encode_hash, hash_password,
     password_matches,
 };
+use drystone_limits::account::{Account, LOGINS_MAX};
 use drystone_limits::fair::ClientId;
 use drystone_limits::pool::Pool;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 
 /// Passwords that are hashed at a time.
-const THREADS: RangeInclusive<usize> = 2..=4;
+const THREADS: RangeInclusive<usize> = 2..=LOGINS_MAX;
 
 /// Shorter passwords are accepted as in etcd, but with a warning (CVE-2020-15115). Existing short
 /// passwords must keep working.
@@ -84,6 +85,22 @@ impl Passwords {
             })
             .await
     }
+
+    /// [`Self::matches`] for a login. A tenant's logins get one share, however many connections they use.
+    ///
+    /// # Errors
+    /// [`EtcdError::Stopped`].
+    pub async fn matches_login(
+        &self,
+        tenant: Option<&Account>,
+        client: ClientId,
+        password: String,
+        hash: Option<Bytes>,
+    ) -> Result<bool, EtcdError> {
+        let Some(tenant) = tenant else { return self.matches(client, password, hash).await };
+        let (client, _turn) = tenant.login_turn(client).await;
+        self.matches(client, password, hash).await
+    }
 }
 
 /// Refuses a password that is too long to be hashed. As in etcd, this is checked before the
@@ -104,6 +121,7 @@ fn is_short(password: &str) -> bool {
 mod tests {
     use super::*;
     use drystone_auth::decode_hash;
+    use std::task::{Context, Waker};
 
     #[tokio::test]
     async fn a_password_matches_its_hash_and_an_unknown_user_matches_nothing() {
@@ -133,6 +151,22 @@ mod tests {
                 "{password}"
             );
         }
+    }
+
+    #[tokio::test]
+    async fn only_a_few_logins_of_a_tenant_are_ahead_of_other_clients() {
+        let passwords = Passwords::new(4);
+        let tenant = Account::default();
+        let mut logins = Vec::new();
+        for connection in 0..100 {
+            let client = ClientId::named(&connection.to_string());
+            let mut login =
+                Box::pin(passwords.matches_login(Some(&tenant), client, "p".into(), None));
+            let _ = login.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+            logins.push(login);
+        }
+        let (running, waiting) = passwords.pool.load();
+        assert!(running + waiting <= LOGINS_MAX, "{running} + {waiting}");
     }
 
     /// Regression: the 65th login was refused, and etcd's client does not retry it.

@@ -51,6 +51,7 @@ pub fn store_files(descriptors: u64) -> u16 {
 #[derive(Debug)]
 pub struct Admission {
     room: Arc<Semaphore>,
+    connections_max: usize,
     per_address_max: usize,
     /// Number of open connections by address. There are no more entries than connections.
     addresses: Mutex<HashMap<IpAddr, usize>>,
@@ -109,12 +110,19 @@ impl Admission {
         let room = Arc::new(Semaphore::new(all));
         let addresses = Mutex::default();
         let pace = Mutex::new(pace);
-        Arc::new(Self { room, per_address_max, addresses, pace })
+        Arc::new(Self { room, connections_max: all, per_address_max, addresses, pace })
     }
 
     /// Waits until one more connection is allowed. Others wait in the listener's backlog meanwhile.
     pub async fn room(self: &Arc<Self>) -> OwnedSemaphorePermit {
         self.room.clone().acquire_owned().await.expect("the semaphore is never closed")
+    }
+
+    /// How many connections a tenant may have and still add one. There is no limit until the last sixteenth
+    /// is in use, which is for tenants with few connections.
+    pub fn tenant_share(&self) -> Option<usize> {
+        let free = self.room.available_permits();
+        (free < self.connections_max / 16).then_some(free)
     }
 
     /// When a connection from this address may start; `None` if too many from there wait already.
@@ -205,6 +213,15 @@ mod tests {
         let again = slot(&admission, "10.0.0.1").await.unwrap();
         drop((second, other, again));
         assert!(admission.addresses.lock().is_empty());
+    }
+
+    #[test]
+    fn tenants_have_a_share_only_when_connections_are_scarce() {
+        let admission = Admission::of(160, 160, AcceptRate::new(0));
+        let _most = admission.room.try_acquire_many(150).unwrap();
+        assert_eq!(admission.tenant_share(), None);
+        let _next = admission.room.try_acquire().unwrap();
+        assert_eq!(admission.tenant_share(), Some(9));
     }
 
     #[tokio::test]

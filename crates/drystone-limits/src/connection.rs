@@ -3,6 +3,7 @@
 //! HTTP/2's keep-alive starts only after the preface, and when it gives up it still waits for
 //! pending writes. So both have timeouts here, on the byte stream.
 
+use crate::account::Account;
 use crate::fair::ClientId;
 use drystone_go::origin::Origin;
 use drystone_http2::PREFACE;
@@ -11,7 +12,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
@@ -73,6 +74,31 @@ impl ConnectionInfo {
         let client = name.map_or_else(ClientId::anonymous, ClientId::named);
         Self { peer: Arc::new(peer), memory: Arc::default(), client }
     }
+
+    /// The same connection for the calls of one tenant. They get their own share and queues, so that tenants
+    /// behind one proxy do not wait for each other.
+    pub fn for_tenant(&self, account: Arc<Account>) -> Self {
+        let part =
+            TenantPart { account, whole: self.memory.clone(), idle_ticks: AtomicU32::new(0) };
+        let memory = Arc::new(ConnectionMemory { tenant: Some(part), ..Default::default() });
+        Self { peer: self.peer.clone(), memory, client: self.client }
+    }
+
+    /// The account of [`Self::for_tenant`].
+    #[inline]
+    pub fn account(&self) -> Option<&Arc<Account>> {
+        self.memory.tenant.as_ref().map(|tenant| &tenant.account)
+    }
+
+    /// The memory that its calls hold.
+    pub fn bytes(&self) -> usize {
+        self.memory.bytes()
+    }
+
+    /// Counts a tick. Returns the number of earlier ticks since a call of the tenant last made progress.
+    pub fn tick_idle(&self) -> u32 {
+        self.memory.tenant.as_ref().map_or(0, |it| it.idle_ticks.fetch_add(1, Ordering::Relaxed))
+    }
 }
 
 /// The memory of the calls of one connection.
@@ -86,6 +112,34 @@ pub(crate) struct ConnectionMemory {
     pub(super) promised: AtomicUsize,
     pub(super) unary_queue: Queue,
     pub(super) stream_queue: Queue,
+    /// Set if this covers only the calls of one tenant.
+    pub(super) tenant: Option<TenantPart>,
+}
+
+impl ConnectionMemory {
+    pub(super) fn bytes(&self) -> usize {
+        self.requests.load(Ordering::Acquire) + self.responses.load(Ordering::Acquire)
+    }
+}
+
+/// What else a tenant's calls on a connection are charged to.
+#[derive(Debug)]
+pub(super) struct TenantPart {
+    pub(super) account: Arc<Account>,
+    /// Flow control covers the whole connection, so this counts the requests too.
+    pub(super) whole: Arc<ConnectionMemory>,
+    idle_ticks: AtomicU32,
+}
+
+impl TenantPart {
+    pub(super) fn resize_request(&self, before: usize, after: usize) {
+        self.account.requests.resize(before, after);
+        self.whole.requests.fetch_add(after.wrapping_sub(before), Ordering::AcqRel);
+    }
+
+    pub(super) fn note_progress(&self) {
+        self.idle_ticks.store(0, Ordering::Relaxed);
+    }
 }
 
 /// Reads that wait for memory.

@@ -2,6 +2,7 @@
 
 #![doc(hidden)]
 
+pub mod account;
 pub mod admission;
 pub mod connection;
 pub mod deadline;

@@ -1,4 +1,4 @@
-//! Limits on the memory that calls take: for each connection, and for all together.
+//! Limits on the memory that calls take: for each connection, for each tenant, and for all together.
 //!
 //! A call is counted from its headers until the client has read the whole response. Each call also
 //! has a fixed cost, since a client may open calls without sending anything on them. Of a response,
@@ -11,14 +11,18 @@
 //! ones less than small ones: a read waits for it before any work is done, while the connection goes
 //! on taking calls.
 //!
+//! A tenant may open any number of connections, so it has a share too. That applies only while more than
+//! half of the memory is in use.
+//!
 //! A client may leave a stream unread until a unary call is answered. So a unary call never waits for
 //! the streams of its own connection, or behind one that waits.
 //!
 //! Requests wait at the client: HTTP/2's flow control holds them back well below the share
 //! (the server's `http/http2/backpressure.rs`). One that arrives beyond it fails with [`EtcdError::Busy`], after
-//! which clients retry. A response that the client has begun to read is never cut off.
+//! which clients retry. A response that the client has begun to read is never cut off here.
 
-use crate::connection::{ConnectionInfo, ConnectionMemory, Queue};
+use crate::account::SMALL_BYTES_MAX;
+use crate::connection::{ConnectionInfo, ConnectionMemory, Queue, TenantPart};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use http::{Request, Response};
@@ -27,7 +31,7 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tonic::Status;
@@ -41,8 +45,10 @@ const SHARE: usize = 3;
 /// The same for its responses, when a small one or a large one is added.
 const SMALL_SHARE: usize = 6;
 const LARGE_SHARE: usize = 8;
-/// Responses above this are large.
-const SMALL_BYTES_MAX: usize = 128 << 10;
+/// The same for a tenant's requests or responses of one size class. The last one may exceed it.
+const TENANT_SHARE: usize = 6;
+/// A client that holds the soft limit divided by this is a cause of a shortage, not its victim.
+const HEAVY_SHARE: usize = 16;
 /// Large responses leave all memory divided by this to requests and small responses.
 const SPARED: usize = 8;
 /// Promises leave all memory divided by this to other connections.
@@ -85,14 +91,21 @@ struct Budget {
     /// May exceed `bytes_max`, since responses that have begun are not cut off, and since threads
     /// may find room at the same time.
     used: AtomicUsize,
+    /// Set when a client that holds little has found no room.
+    has_shortage: AtomicBool,
 }
 
 impl Budget {
     fn of(bytes_max: usize) -> Arc<Self> {
+        Self::new(bytes_max, drystone_config::scaled(bytes_max))
+    }
+
+    fn new(bytes_max: usize, soft_max: usize) -> Arc<Self> {
         Arc::new(Self {
             bytes_max,
-            soft_max: drystone_config::scaled(bytes_max),
+            soft_max,
             used: AtomicUsize::new(0),
+            has_shortage: AtomicBool::new(false),
         })
     }
 
@@ -165,16 +178,45 @@ impl Reservation {
         // One response that exceeds the share must not make the other calls fail.
         let has_room =
             self.is_within_share(bytes, self.all.left() / SMALL_SHARE) || self.is_promised(bytes);
+        if !has_room
+            || self.connection.tenant.as_ref().is_some_and(|it| !self.charge_request(it, bytes))
+        {
+            self.note_shortage();
+            return false;
+        }
+
+        for counter in [&self.request, &self.connection.requests, &self.all.used] {
+            counter.fetch_add(bytes, Ordering::AcqRel);
+        }
+        true
+    }
+
+    /// Charges a part of the request to the tenant, if its share allows it. Promises do not count here, since
+    /// each of its connections gets one.
+    fn charge_request(&self, tenant: &TenantPart, bytes: usize) -> bool {
+        let own = self.request.load(Ordering::Acquire);
+        let others = tenant.account.requests.in_class_of(own + bytes).saturating_sub(own);
+        let has_room =
+            self.all.used() <= self.all.bytes_max / 2 || others <= self.all.left() / TENANT_SHARE;
         if has_room {
-            for counter in [&self.request, &self.connection.requests, &self.all.used] {
-                counter.fetch_add(bytes, Ordering::AcqRel);
-            }
+            tenant.resize_request(own, own + bytes);
+            tenant.note_progress();
         }
         has_room
     }
 
+    #[cold]
+    fn note_shortage(&self) {
+        let tenant = self.connection.tenant.as_ref();
+        let held = tenant.map_or_else(|| self.connection.bytes(), |it| it.account.bytes());
+        if held < self.all.soft_max / HEAVY_SHARE {
+            self.all.has_shortage.store(true, Ordering::Release);
+        }
+    }
+
     fn is_promised(&self, bytes: usize) -> bool {
-        let ConnectionMemory { requests, promised, .. } = &*self.connection;
+        let whole = self.connection.tenant.as_ref().map_or(&self.connection, |it| &it.whole);
+        let ConnectionMemory { requests, promised, .. } = &**whole;
         requests.load(Ordering::Acquire) + bytes <= promised.load(Ordering::Acquire)
             && self.all.left() >= bytes + self.all.bytes_max / UNPROMISED
     }
@@ -195,6 +237,15 @@ impl Reservation {
             if self.is_stream { 0 } else { self.connection.streams.load(Ordering::Acquire) };
         let used = self.all.used().saturating_sub(ignored);
         let left = all.saturating_sub(used + spared);
+        if let Some(tenant) = &self.connection.tenant
+            && used > all / 2
+        {
+            let held = tenant.account.responses.in_class_of(own + more);
+            if held.saturating_sub(own + ignored) > left / TENANT_SHARE {
+                return false;
+            }
+        }
+
         let responses = self.connection.responses.load(Ordering::Acquire).saturating_sub(ignored);
         let others = responses.saturating_sub(own);
         let share_bytes = left / share;
@@ -223,6 +274,7 @@ impl Reservation {
         }
         let _first = self.queue().turn.lock().await;
         while !self.expect_if_room(bytes) {
+            self.note_shortage();
             let _ = tokio::time::timeout(RECHECK, self.queue().released.notified()).await;
         }
     }
@@ -259,11 +311,20 @@ impl Reservation {
             || self.has_room(bytes)
             || self.is_within_share(bytes, usize::MAX);
         self.hold(if has_room { bytes } else { 0 });
+        if !has_room {
+            self.note_shortage();
+        }
         has_room
     }
 
     /// Sets the bytes of the response that are in memory. The call's fixed cost covers a short one.
     pub fn hold(&self, bytes: usize) {
+        if let Some(tenant) = &self.connection.tenant
+            && bytes > 0
+        {
+            tenant.note_progress();
+        }
+
         let held = bytes.max(self.expected.load(Ordering::Acquire)).saturating_sub(CALL_BYTES);
         if held == self.response.load(Ordering::Acquire) {
             return;
@@ -271,6 +332,9 @@ impl Reservation {
         let before = self.response.swap(held, Ordering::AcqRel);
         for counter in [&self.connection.responses, &self.all.used] {
             counter.fetch_add(held.wrapping_sub(before), Ordering::AcqRel);
+        }
+        if let Some(tenant) = &self.connection.tenant {
+            tenant.account.responses.resize(before, held);
         }
         if self.is_stream {
             self.connection.streams.fetch_add(held.wrapping_sub(before), Ordering::AcqRel);
@@ -287,6 +351,9 @@ impl Drop for Reservation {
         *self.expected.get_mut() = 0;
         self.hold(0);
         let request = *self.request.get_mut();
+        if let Some(tenant) = &self.connection.tenant {
+            tenant.resize_request(request, 0);
+        }
         for counter in [&self.connection.requests, &self.all.used] {
             counter.fetch_sub(request, Ordering::AcqRel);
         }
@@ -310,6 +377,14 @@ impl MemoryLimitLayer {
     /// The memory that calls take, and the limit.
     pub fn bytes(&self) -> (usize, usize) {
         (self.all.used(), self.all.bytes_max)
+    }
+
+    /// If a client that holds little has lacked memory since this was last asked: the bytes from which
+    /// another client counts as a cause.
+    pub fn take_shortage(&self) -> Option<usize> {
+        let is_short = self.all.has_shortage.swap(false, Ordering::AcqRel)
+            && self.all.used() > self.all.soft_max / 2;
+        is_short.then_some(self.all.soft_max / HEAVY_SHARE)
     }
 
     pub fn uploads(&self, connection: &ConnectionInfo) -> Uploads {
@@ -456,7 +531,13 @@ impl HttpBody for CountedBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = std::task::ready!(Pin::new(&mut self.body).poll_frame(context));
+        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
+            // The transport has room for more. An idle watch must neither use up its tenant's share nor look hung.
+            if self.reservation.connection.tenant.is_some() && std::mem::take(&mut self.last) > 0 {
+                self.reservation.hold(buffered_bytes(&self.body));
+            }
+            return Poll::Pending;
+        };
         if let Some(Ok(frame)) = &frame
             && let Some(data) = frame.data_ref()
         {
@@ -477,5 +558,7 @@ impl HttpBody for CountedBody {
     }
 }
 
+#[cfg(test)]
+mod tenant_tests;
 #[cfg(test)]
 mod tests;

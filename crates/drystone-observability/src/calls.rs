@@ -23,6 +23,7 @@ use answer::ResponseSummary;
 use anyhow::Context as _;
 use bytes::Bytes;
 use drystone_config::Config;
+use drystone_limits::account::Account;
 use drystone_limits::connection::{ConnectionInfo, PeerIdentity};
 use frames::Frames;
 use http::{HeaderMap, Request, Response};
@@ -85,6 +86,7 @@ impl Observers {
             record: Arc::new(record),
             summary: ResponseSummary::default(),
             took: None,
+            account: None,
             is_reported: false,
         }
     }
@@ -127,8 +129,12 @@ where
         else {
             return Box::pin(self.inner.call(request));
         };
-        let peer = request.extensions().get::<ConnectionInfo>().map(|info| &*info.peer);
-        let end = self.observers.begin(&counters, peer, request.headers(), None);
+        let connection = request.extensions().get::<ConnectionInfo>();
+        let peer = connection.map(|info| &*info.peer);
+        let mut end = self.observers.begin(&counters, peer, request.headers(), None);
+        if let Some(account) = connection.and_then(ConnectionInfo::account) {
+            end.count_for(account);
+        }
         let record = end.record.clone();
         request.extensions_mut().insert(record.clone());
         let request =
@@ -152,12 +158,19 @@ pub struct CallEnd {
     /// Time until the response was ready.
     took: Option<Duration>,
     span: Option<Box<CallSpan>>,
+    account: Option<Arc<Account>>,
     is_reported: bool,
 }
 
 impl CallEnd {
     pub fn record(&self) -> &Arc<Record> {
         &self.record
+    }
+
+    /// Counts the call in the metrics of a tenant.
+    pub fn count_for(&mut self, account: &Arc<Account>) {
+        account.count_start();
+        self.account = Some(account.clone());
     }
 
     /// Reports a successful call whose response is one message.
@@ -185,6 +198,9 @@ impl CallEnd {
         let record = &self.record;
         let took = self.took.unwrap_or_else(|| record.began.elapsed());
         record.series.ended(code, record.began);
+        if let Some(account) = &self.account {
+            account.count_end(code);
+        }
         if record.series.method.is_unary() {
             let seen = Seen { messages: 1, bytes: record.received_bytes() + self.summary.bytes };
             self.observers.sampler.offer(record, seen, took, &[]);

@@ -17,6 +17,7 @@ mod probes;
 mod profiles;
 mod session;
 mod socket;
+mod tenants;
 mod vars;
 mod web;
 

@@ -1,5 +1,6 @@
 //! The gRPC services, and the layers around them.
 
+pub(crate) mod accounts;
 pub(crate) mod activity;
 pub(crate) mod auth;
 pub(crate) mod authorizer;
@@ -32,6 +33,7 @@ use crate::member::reader::Reader;
 use crate::member::snapshots::Received;
 use crate::membership::reconfigure::Reconfigurer;
 use crate::migration::agreement::Comparer;
+use crate::services::accounts::Accounts;
 use crate::services::authorizer::Authorizer;
 use drystone_audit::AuditLog;
 use drystone_config::Listeners;
@@ -54,6 +56,8 @@ pub(crate) struct Services {
     pub(crate) received: Received,
     /// Limits the memory that requests and responses take.
     pub(crate) memory_limit: MemoryLimitLayer,
+    /// What each tenant uses.
+    pub(crate) accounts: Arc<Accounts>,
     /// Access log, traces and metrics of calls.
     pub(crate) observers: Arc<Observers>,
     /// TLS of the listeners; unset if connections do not come from the configured URLs.

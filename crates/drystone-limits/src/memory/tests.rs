@@ -217,8 +217,7 @@ fn a_promise_holds_when_other_connections_have_shrunk_the_share() {
 
 #[test]
 fn above_the_soft_limit_only_uploads_and_large_responses_wait() {
-    let all = Budget { bytes_max: ALL_BYTES_MAX, soft_max: 32 << 20, used: AtomicUsize::new(0) };
-    let layer = MemoryLimitLayer { all: Arc::new(all) };
+    let layer = MemoryLimitLayer { all: Budget::new(ALL_BYTES_MAX, 32 << 20) };
     let unread = layer.reserve(&connection(), CALL_BYTES).unwrap();
     unread.hold(60 << 20);
     let call = layer.reserve(&connection(), 1 << 20).unwrap();
@@ -233,8 +232,7 @@ async fn a_unary_read_never_waits_for_the_streams_of_its_connection() {
     for soft_max in [ALL_BYTES_MAX, 32 << 20] {
         for (streams, bytes) in [1, 30, 100].into_iter().flat_map(|n| [(n, 1 << 20), (n, 65 << 20)])
         {
-            let all =
-                Arc::new(Budget { bytes_max: ALL_BYTES_MAX, soft_max, used: AtomicUsize::new(0) });
+            let all = Budget::new(ALL_BYTES_MAX, soft_max);
             let one = connection();
             let call =
                 |is_stream| Reservation::begin(&all, one.memory.clone(), 3_000, is_stream).unwrap();

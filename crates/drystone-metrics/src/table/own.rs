@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 67] = of(
+pub(super) const FAMILIES: [Family; 73] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone, with its commit after a plus sign."),
@@ -56,6 +56,36 @@ pub(super) const FAMILIES: [Family; 67] = of(
             "drystone_tenant_delayed_calls_total",
             &["tenant", "limit"],
             "Calls of a tenant that have waited for its `max-write-rate` or `max-read-rate`. On a client port only root gets it.",
+        ),
+        counter(
+            "drystone_tenant_requests_total",
+            &["tenant"],
+            "Requests of a tenant; a stream counts once. On a client port only root gets this and the next five.",
+        ),
+        counter(
+            "drystone_tenant_refused_total",
+            &["tenant", "grpc_code"],
+            "Requests of a tenant that ended with `PermissionDenied`, `ResourceExhausted`, `FailedPrecondition` or `Unavailable`.",
+        ),
+        gauge(
+            "drystone_tenant_request_bytes",
+            &["tenant"],
+            "A tenant's part of drystone_request_bytes.",
+        ),
+        gauge(
+            "drystone_tenant_connections",
+            &["tenant"],
+            "Open connections on which a tenant has sent a request.",
+        ),
+        gauge(
+            "drystone_tenant_watchers",
+            &["tenant"],
+            "Watchers of a tenant on this member.",
+        ),
+        gauge(
+            "drystone_tenant_inactive",
+            &["tenant", "state"],
+            "1 for a tenant that is not active, with its state as in `tenant list`.",
         ),
         gauge("drystone_lists_waiting", NONE, "Large ranges that wait for a thread to read them."),
         gauge(
@@ -167,7 +197,8 @@ pub(super) const FAMILIES: [Family; 67] = of(
             &["reason"],
             "Client connections that this server refused or closed: too many of one `address`; too \
              many new ones (`pace`); `opening` failed or was too `slow`; a `flood` of frames; \
-             invalid or excessive `http`; responses that the client does not read (`stuck`).",
+             invalid or excessive `http`; responses that the client does not read (`stuck`); \
+             a `tenant` that is removed, served elsewhere or above its share.",
         ),
         counter("drystone_scrape_sampling_seconds_total", NONE, "Time spent on answering scrapes."),
     ],

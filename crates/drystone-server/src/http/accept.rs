@@ -90,7 +90,13 @@ async fn accept_all<C: Connection>(
         };
 
         let endpoint = endpoint.clone();
-        let serving = serve_connection(endpoint.clone(), connection, begin, for_sessions.clone());
+        let serving = serve_connection(
+            endpoint.clone(),
+            connection,
+            admission.clone(),
+            begin,
+            for_sessions.clone(),
+        );
         sessions.spawn(async move {
             if let Err(reason) = serving.await {
                 endpoint.ended(reason);

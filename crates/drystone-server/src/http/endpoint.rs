@@ -4,12 +4,13 @@ use super::answers::not_grpc;
 use super::browsers::{Browsers, Entry};
 use super::gateway::{JsonGateway, gateway};
 use super::mux;
-use super::socket::Upgraded;
+use super::socket::{self, Upgraded};
+use super::tenants::ConnectionTenants;
 use super::web::{self, is_web};
 use crate::services::Services;
 use crate::services::stack::{Grpc, grpc};
 use drystone_limits::connection::ConnectionInfo;
-use futures::future::{BoxFuture, Either, FutureExt as _, ready};
+use futures::future::{BoxFuture, Either, FutureExt as _, TryFutureExt as _, ready};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use hyper::body::Incoming;
 use std::convert::Infallible;
@@ -133,6 +134,7 @@ fn is_named_grpc(request: &Request<Body>) -> bool {
 pub(crate) struct Calls {
     pub(super) endpoint: Endpoint,
     pub(super) info: ConnectionInfo,
+    pub(super) tenants: Arc<ConnectionTenants>,
     pub(super) upgraded: Upgraded,
 }
 
@@ -145,7 +147,23 @@ impl hyper::service::Service<Request<Incoming>> for Calls {
     type Future = Answering;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
-        self.serve(request.map(Body::new))
+        let request = request.map(Body::new);
+        let is_upgrade = socket::is_upgrade(&request);
+        let socket_headers = is_upgrade.then(|| socket::call_headers(request.headers()));
+        let headers = socket_headers.as_ref().unwrap_or(request.headers());
+        let group = self.tenants.group_of(request.uri(), headers);
+        let answer = self.serve(request, group.as_ref().map(|group| &group.info));
+        self.tenants.set_current(group);
+        if is_upgrade || !self.tenants.is_draining() {
+            return answer;
+        }
+
+        // Without this header, the client could send its next request into a closed connection.
+        let last = answer.map_ok(|mut response| {
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            response
+        });
+        Either::Right(last.boxed())
     }
 }
 
@@ -168,8 +186,13 @@ impl Calls {
         Some(response.into_parts().0.headers)
     }
 
-    pub(super) fn serve(&self, mut request: Request<Body>) -> Answering {
-        request.extensions_mut().insert(self.info.clone());
+    /// For a tenant's request, `tenant` replaces the connection.
+    pub(super) fn serve(
+        &self,
+        mut request: Request<Body>,
+        tenant: Option<&ConnectionInfo>,
+    ) -> Answering {
+        request.extensions_mut().insert(tenant.unwrap_or(&self.info).clone());
         if self.endpoint.is_grpc_alone(&self.info, &request) {
             if !is_named_grpc(&request) {
                 return Either::Right(ready(Ok(not_grpc(&request))).boxed());

@@ -15,7 +15,7 @@ pub(super) use route::Router;
 use backpressure::Backpressure;
 use call::Call;
 use drystone_config::Config;
-use drystone_http2::{Event, StreamId};
+use drystone_http2::{ErrorCode, Event, StreamId};
 use drystone_limits::connection::{CLOSE_MAX, close};
 use drystone_limits::memory::Uploads;
 use drystone_limits::turn;
@@ -150,6 +150,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         if let Some(keepalive) = &mut self.keepalive {
             keepalive.poll(cx, &mut self.protocol)?;
         }
+        if self.poll_close_signal(cx).is_ready() {
+            return Poll::Ready(Ok(ControlFlow::Break(())));
+        }
         self.limit_collecting(cx);
         // Before the calls count what has arrived, and again because some have ended.
         self.backpressure.adjust(&mut self.protocol);
@@ -202,7 +205,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         match event {
             Event::Request { stream, head, timeout, end } => {
                 let is_collected = head.is_collected && !end;
-                let mut call = Box::new(Call::new(stream, head, timeout, &self.ready));
+                let group = self.router.tenants().group_of(&head.head.uri, &head.head.headers);
+                let mut call = Box::new(Call::new(stream, head, group, timeout, &self.ready));
                 if is_collected {
                     self.collecting.insert(stream);
                 } else {
@@ -231,6 +235,33 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             }
             Event::Handled => {}
         }
+    }
+
+    /// Drains a tenant's connection and cancels its calls when told to. Ready if nothing is left to serve:
+    /// a hung client never completes the graceful shutdown.
+    fn poll_close_signal(&mut self, cx: &Context<'_>) -> Poll<()> {
+        let Some(signal) = self.router.tenants().subscribe(cx) else { return Poll::Pending };
+        let has_canceled = signal.take_canceled();
+        let is_draining = signal.is_draining();
+        if is_draining {
+            self.protocol.shut_down();
+        }
+        if !has_canceled {
+            return Poll::Pending;
+        }
+
+        let canceled = self.calls.iter().filter(|(_, call)| call.is_canceled());
+        let canceled = Vec::from_iter(canceled.map(|(stream, _)| *stream));
+        if is_draining && canceled.len() == self.calls.len() {
+            return Poll::Ready(());
+        }
+        for stream in canceled {
+            // etcd's client resumes a watch after this code, but not after CANCEL.
+            self.protocol.reset(stream, ErrorCode::Internal);
+            self.remove(stream);
+            self.collecting.remove(&stream);
+        }
+        Poll::Pending
     }
 
     /// Starts the calls that wait for the end of their request, if they exceed a limit.

@@ -1,6 +1,7 @@
 //! Serves `GET /metrics`.
 
 mod sample;
+mod tenants;
 
 use crate::services::Services;
 use flate2::Compression;
@@ -19,7 +20,7 @@ const TEXT: HeaderValue =
     HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8; escaping=underscores");
 
 /// Responds to a scrape, compressed if the client accepts that. Samples and renders on a blocking
-/// thread. `with_prefixes` adds the quotas of prefixes, which have the names of tenants.
+/// thread. `with_prefixes` adds the metrics of quotas and tenants, which have the names of tenants.
 pub(crate) async fn respond(
     services: Arc<Services>,
     headers: &HeaderMap,
@@ -52,7 +53,9 @@ fn render(services: &Services, compressed: bool, with_prefixes: bool) -> Vec<u8>
     sample(services);
     let mut text = services.cluster.metrics.registry.render();
     if with_prefixes {
-        text += &sample::prefixes(&services.cluster).render();
+        let registry = sample::prefixes(&services.cluster);
+        tenants::sample(services, &registry);
+        text += &registry.render();
     }
     let body = if compressed { gzip(&text) } else { text.into_bytes() };
     services.cluster.metrics.scrapes.seconds.increment(began.elapsed().as_secs_f64());

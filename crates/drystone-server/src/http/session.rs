@@ -3,8 +3,10 @@
 use super::endpoint::{Calls, Endpoint};
 use super::http2::{self, Router};
 use super::socket::Upgraded;
+use super::tenants::ConnectionTenants;
 use crate::services::unary::UnaryService;
 use drystone_go::half_close::HalfClosable;
+use drystone_limits::admission::Admission;
 use drystone_limits::connection::{
     CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
 };
@@ -17,6 +19,7 @@ use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -38,11 +41,12 @@ type Ended = Result<(), &'static str>;
 pub(crate) fn serve_connection<C: Connection>(
     endpoint: Endpoint,
     connection: C,
+    admission: Arc<Admission>,
     begin: Instant,
     stop: watch::Receiver<bool>,
 ) -> impl Future<Output = Ended> {
     // Each stage is boxed, so that an idle connection does not keep the memory of its handshake.
-    let starting = Box::pin(start(endpoint, connection, begin, stop));
+    let starting = Box::pin(start(endpoint, connection, admission, begin, stop));
     async {
         match starting.await? {
             Some(serving) => serving.await,
@@ -55,6 +59,7 @@ pub(crate) fn serve_connection<C: Connection>(
 async fn start<C: Connection>(
     endpoint: Endpoint,
     connection: C,
+    admission: Arc<Admission>,
     begin: Instant,
     mut stop: watch::Receiver<bool>,
 ) -> Result<Option<BoxFuture<'static, Ended>>, &'static str> {
@@ -87,7 +92,10 @@ async fn start<C: Connection>(
         return Ok(None);
     }
     let guarded = Guarded::new(stream, first, silence_max(&endpoint));
-    let service = Calls { endpoint: endpoint.clone(), info, upgraded: Upgraded::default() };
+    let tenants =
+        Arc::new(ConnectionTenants::new(endpoint.services.clone(), admission, info.clone()));
+    let service =
+        Calls { endpoint: endpoint.clone(), info, tenants, upgraded: Upgraded::default() };
     if !first.is_http2() {
         return Ok(Some(serve_http1::<C>(guarded, service, address, stop).boxed()));
     }
@@ -108,17 +116,36 @@ async fn stopped(mut stop: watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
+/// HTTP/1 can cancel a request only by closing its connection.
 async fn serve_http1<C: Connection>(
     guarded: Guarded<C::Stream>,
     service: Calls,
     address: Option<SocketAddr>,
     stop: watch::Receiver<bool>,
 ) -> Ended {
+    let tenants = service.tenants.clone();
+    tokio::select! {
+        ended = drive_http1::<C>(guarded, service, address, stop) => ended,
+        () = tenants.until(ConnectionTenants::is_current_canceled) => Ok(()),
+    }
+}
+
+async fn drive_http1<C: Connection>(
+    guarded: Guarded<C::Stream>,
+    service: Calls,
+    address: Option<SocketAddr>,
+    stop: watch::Receiver<bool>,
+) -> Ended {
     let upgraded = service.upgraded.clone();
+    let tenants = service.tenants.clone();
     let io = TokioIo::new(HalfClosable::new(guarded));
     let mut served = pin!(http1().serve_connection(io, service).with_upgrades());
     let outcome = tokio::select! {
         outcome = &mut served => outcome,
+        () = tenants.until(ConnectionTenants::is_draining) => {
+            served.as_mut().graceful_shutdown();
+            served.await
+        }
         () = stopped(stop.clone()) => {
             served.as_mut().graceful_shutdown();
             served.await

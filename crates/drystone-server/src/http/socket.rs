@@ -161,19 +161,25 @@ fn call(asked: &Parts, requests: mpsc::Receiver<Bytes>) -> Request<Body> {
     let mut call = Request::new(Body::new(StreamBody::new(frames)));
     *call.method_mut() = Method::POST;
     *call.uri_mut() = asked.uri.clone();
-    let headers = call.headers_mut();
-    for name in [ORIGIN, REFERER] {
-        if let Some(value) = asked.headers.get(&name) {
-            headers.insert(name, value.clone());
-        }
-    }
-    if let Some(token) = token(&asked.headers) {
-        headers.insert(AUTHORIZATION, token);
-    }
+    *call.headers_mut() = call_headers(&asked.headers);
     if let Some(info) = asked.extensions.get::<ConnectionInfo>() {
         call.extensions_mut().insert(info.clone());
     }
     call
+}
+
+/// The headers of the call that a handshake starts.
+pub(super) fn call_headers(handshake: &HeaderMap) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    for name in [ORIGIN, REFERER] {
+        if let Some(value) = handshake.get(&name) {
+            headers.insert(name, value.clone());
+        }
+    }
+    if let Some(token) = token(handshake) {
+        headers.insert(AUTHORIZATION, token);
+    }
+    headers
 }
 
 /// Reads messages until the client closes the socket.

@@ -128,6 +128,7 @@ fn make_services(
         audit,
         received: Arc::default(),
         memory_limit: MemoryLimitLayer::default(),
+        accounts: Arc::default(),
         listeners: OnceLock::new(),
     })
 }

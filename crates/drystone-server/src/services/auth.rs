@@ -7,6 +7,7 @@ use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::services::Services;
+use crate::services::accounts::Accounts;
 use crate::services::authorizer::Authorizer;
 use bytes::Bytes;
 use drystone_access::passwords::check_length;
@@ -31,6 +32,7 @@ pub(crate) struct AuthService {
     reader: Arc<Reader>,
     proposer: Arc<Proposer>,
     authorizer: Arc<Authorizer>,
+    accounts: Arc<Accounts>,
     has_audit_trail: bool,
 }
 
@@ -41,6 +43,7 @@ impl AuthService {
             reader: services.reader.clone(),
             proposer: services.proposer.clone(),
             authorizer: services.authorizer.clone(),
+            accounts: services.accounts.clone(),
             has_audit_trail: services.audit.is_some(),
         }
     }
@@ -87,7 +90,12 @@ impl AuthService {
                     return Err(self.refuse(caller, name, convert::auth_refusal(error)).await);
                 }
             };
-            if !self.authorizer.passwords.matches(caller.client(), password.clone(), hash).await? {
+            let account = auth.tenant(name).map(|tenant| self.accounts.of(tenant));
+            let passwords = &self.authorizer.passwords;
+            if !passwords
+                .matches_login(account.as_deref(), caller.client(), password.clone(), hash)
+                .await?
+            {
                 return Err(self.refuse(caller, name, EtcdError::AuthFailed).await);
             }
             let token = self.token(caller, name, auth.revision()).await?;

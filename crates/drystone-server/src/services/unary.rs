@@ -113,9 +113,11 @@ impl UnaryService {
     }
 
     /// Starts a call with this body. `None` if it is not the usual case; nothing was done then.
+    /// For a tenant's call, `tenant` replaces the connection.
     pub(crate) fn call(
         &mut self,
         route: &Arc<UnaryRoute>,
+        tenant: Option<&ConnectionInfo>,
         timeout: Option<Duration>,
         body: &Bytes,
     ) -> Option<BoxFuture<'static, Reply>> {
@@ -123,14 +125,16 @@ impl UnaryService {
         if FRAME_HEADER_BYTES + framing::length(body)? != body.len() {
             return None;
         }
+        let connection = tenant.unwrap_or(&self.connection);
         let memory =
-            self.services.memory_limit.reserve(&self.connection, route.head_bytes + body.len())?;
+            self.services.memory_limit.reserve(connection, route.head_bytes + body.len())?;
         // Each method has a future of its own, which is no larger than that method needs.
         macro_rules! start {
             ($method:ident) => {{
                 let request =
                     framing::decode(body, self.services.cluster.config.max_request_bytes).ok()?;
-                let (route, (caller, end)) = (route.clone(), self.begin(route, body, &memory));
+                let (caller, end) = self.begin(route, tenant, body, &memory);
+                let route = route.clone();
                 Some(Box::pin(async move {
                     let output = std::pin::pin!(route.$method(&caller, request));
                     let output = match timeout {
@@ -154,15 +158,19 @@ impl UnaryService {
     fn begin(
         &mut self,
         route: &UnaryRoute,
+        tenant: Option<&ConnectionInfo>,
         body: &Bytes,
         memory: &Arc<Reservation>,
     ) -> (Caller, CallEnd) {
-        let end = self.services.observers.begin(
+        let mut end = self.services.observers.begin(
             &route.counters,
             Some(&self.connection.peer),
             &route.request_headers,
             Some(body),
         );
+        if let Some(account) = tenant.and_then(ConnectionInfo::account) {
+            end.count_for(account);
+        }
         let reads = ReadBatch::join(&mut self.reads);
         (route.caller.for_call(end.record().clone(), reads, memory.clone()), end)
     }

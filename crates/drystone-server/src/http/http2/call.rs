@@ -6,6 +6,7 @@ use super::body::{self, BodySender};
 use super::route::{Route, Router};
 use super::wake::{CallWaker, ReadyCalls};
 use crate::range::pieces::ok_trailers;
+use crate::services::accounts::CallGroup;
 use crate::services::unary::Reply;
 use bytes::{Buf as _, Bytes};
 use drystone_go::grpc::{name_unknown_method, respell_status};
@@ -39,6 +40,8 @@ enum State {
 pub(super) struct Call {
     stream: StreamId,
     route: Arc<Route>,
+    /// Set if the call is a tenant's.
+    group: Option<Arc<CallGroup>>,
     timeout: Option<Timeout>,
     state: State,
     /// Set if the service reads the request as a stream.
@@ -54,6 +57,7 @@ impl Call {
     pub(super) fn new(
         stream: StreamId,
         route: Arc<Route>,
+        group: Option<Arc<CallGroup>>,
         timeout: Option<Timeout>,
         ready: &ReadyCalls,
     ) -> Self {
@@ -62,7 +66,11 @@ impl Call {
         let waker = wake.clone().into();
         let upload = Upload::default();
         let unsent = Bytes::new();
-        Self { stream, route, timeout, state, request: None, upload, unsent, wake, waker }
+        Self { stream, route, group, timeout, state, request: None, upload, unsent, wake, waker }
+    }
+
+    pub(super) fn is_canceled(&self) -> bool {
+        self.group.as_ref().is_some_and(|group| group.is_canceled())
     }
 
     pub(super) fn upload(&mut self) -> (&Route, &mut Upload) {
@@ -96,7 +104,10 @@ impl Call {
     ) {
         let State::Collecting(data) = &mut self.state else { return };
         let data = Bytes::from(std::mem::take(data));
-        if is_complete && let Some(reply) = router.call_unary(&self.route, self.timeout, &data) {
+        let tenant = self.group.as_ref().map(|group| &group.info);
+        if is_complete
+            && let Some(reply) = router.call_unary(&self.route, tenant, self.timeout, &data)
+        {
             protocol.release(self.stream, data.len());
             self.state = State::Running(reply);
             return;
@@ -104,7 +115,8 @@ impl Call {
         let length = self.route.head.content_length;
         let (sender, body) = body::channel(data.into(), is_complete, length, &self.waker);
         self.request = Some(sender);
-        self.state = State::Running(router.call(&self.route, self.timeout, Body::new(body)));
+        self.state =
+            State::Running(router.call(&self.route, tenant, self.timeout, Body::new(body)));
     }
 
     /// Sends as much of the response as possible. Ready when its stream has ended.

@@ -1,9 +1,11 @@
 //! Decides how the requests of a connection are served.
 
 use crate::http::endpoint::Calls;
+use crate::http::tenants::ConnectionTenants;
 use crate::services::unary::{Reply, UnaryRoute, UnaryService};
 use bytes::Bytes;
 use drystone_http2::{Head, HeaderBlock, Timeout};
+use drystone_limits::connection::ConnectionInfo;
 use drystone_limits::memory::REQUEST_STREAMS;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -40,6 +42,10 @@ impl Router {
         Self { calls, unary }
     }
 
+    pub(super) fn tenants(&self) -> &ConnectionTenants {
+        &self.calls.tenants
+    }
+
     pub(super) fn route(&self, head: Head) -> Arc<Route> {
         let has_request_stream = REQUEST_STREAMS.contains(&head.uri.path());
         let may_block = BLOCKING.iter().any(|end| head.uri.path().ends_with(end));
@@ -67,16 +73,18 @@ impl Router {
     pub(super) fn call_unary(
         &mut self,
         route: &Route,
+        tenant: Option<&ConnectionInfo>,
         timeout: Option<Timeout>,
         body: &Bytes,
     ) -> Option<BoxFuture<'static, Reply>> {
-        self.unary.call(&route.unary.as_ref()?.0, timeout.map(Timeout::duration), body)
+        self.unary.call(&route.unary.as_ref()?.0, tenant, timeout.map(Timeout::duration), body)
     }
 
     /// Starts any call.
     pub(super) fn call(
         &self,
         route: &Route,
+        tenant: Option<&ConnectionInfo>,
         timeout: Option<Timeout>,
         body: Body,
     ) -> BoxFuture<'static, Reply> {
@@ -84,7 +92,7 @@ impl Router {
         if let Some(Ok(value)) = timeout.map(|timeout| HeaderValue::try_from(timeout.to_string())) {
             request.headers_mut().insert(Timeout::NAME, value);
         }
-        self.calls.serve(request).map(|Ok(response)| Reply::Response(response)).boxed()
+        self.calls.serve(request, tenant).map(|Ok(response)| Reply::Response(response)).boxed()
     }
 }
 

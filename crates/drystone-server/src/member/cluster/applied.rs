@@ -16,6 +16,7 @@ pub(crate) struct AppliedStatus {
     live_bytes: AtomicU64,
     is_learner: AtomicBool,
     has_migrated: AtomicBool,
+    has_tenants: AtomicBool,
     has_fast_failover: AtomicBool,
     priorities: Mutex<LeaderPriorities>,
 }
@@ -57,6 +58,10 @@ impl AppliedStatus {
         self.is_learner.load(Ordering::Acquire)
     }
 
+    pub(crate) fn has_tenants(&self) -> bool {
+        self.has_tenants.load(Ordering::Acquire)
+    }
+
     /// Whether the cluster is or was open to etcd.
     pub(crate) fn has_migrated(&self) -> bool {
         self.has_migrated.load(Ordering::Acquire)
@@ -74,6 +79,7 @@ impl AppliedStatus {
     pub(in crate::member) fn set_applied(&self, applied: Applied, machine: &Machine) {
         *self.position.lock() =
             Position { index: machine.applied().index, revision: machine.reader().revision() };
+        self.has_tenants.store(machine.auth().has_tenants(), Ordering::Release);
         self.term.store(applied.term.0, Ordering::Release);
         self.index.store(applied.index.0, Ordering::Release);
     }

@@ -1,0 +1,146 @@
+//! Finds the tenant of each request from its headers, so that even an unfinished upload is charged to it.
+//!
+//! This grants nothing: the services authenticate every request themselves.
+
+use crate::services::Services;
+use crate::services::accounts::{CallGroup, CloseSignal};
+use drystone_limits::admission::Admission;
+use drystone_limits::connection::ConnectionInfo;
+use http::{HeaderMap, HeaderValue, Uri};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+
+/// The headers that may carry a token, by precedence.
+const GRPC_TOKENS: &[&str] = &["token", "authorization"];
+const JSON_TOKENS: &[&str] =
+    &["grpc-metadata-token", "authorization", "grpc-metadata-authorization"];
+
+/// The tenants that use one connection.
+pub(super) struct ConnectionTenants {
+    services: Arc<Services>,
+    admission: Arc<Admission>,
+    info: ConnectionInfo,
+    signal: Arc<CloseSignal>,
+    has_groups: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    first_user: Option<Arc<str>>,
+    /// The latest valid token and its user, so that a signature is not verified twice per request.
+    login: Option<(Box<str>, Arc<str>)>,
+    /// By tenant ID.
+    groups: BTreeMap<i64, Arc<CallGroup>>,
+    /// In HTTP/1, the group of the latest request.
+    current: Option<Arc<CallGroup>>,
+}
+
+impl ConnectionTenants {
+    pub(super) fn new(
+        services: Arc<Services>,
+        admission: Arc<Admission>,
+        info: ConnectionInfo,
+    ) -> Self {
+        Self {
+            services,
+            admission,
+            info,
+            signal: Arc::default(),
+            has_groups: AtomicBool::new(false),
+            state: Mutex::default(),
+        }
+    }
+
+    /// The group of a new request, if it is a tenant's.
+    #[inline]
+    pub(super) fn group_of(&self, uri: &Uri, headers: &HeaderMap) -> Option<Arc<CallGroup>> {
+        if self.services.cluster.applied.has_tenants() { self.find(uri, headers) } else { None }
+    }
+
+    fn find(&self, uri: &Uri, headers: &HeaderMap) -> Option<Arc<CallGroup>> {
+        let mut state = self.state.lock();
+        let is_json = ["/v3/", "/v3beta/"].iter().any(|prefix| uri.path().starts_with(prefix));
+        let names = if is_json { JSON_TOKENS } else { GRPC_TOKENS };
+        let auth = self.services.cluster.auth();
+        let user = match names.iter().find_map(|name| headers.get(*name)) {
+            Some(token) => self.user_of(token, &mut state)?,
+            // A client may log in over a connection whose certificate names another user, or none.
+            None if is_json || uri.path().ends_with("/Authenticate") => return None,
+            None => self.info.peer.common_name.clone().filter(|name| auth.user(name).is_some())?,
+        };
+        let is_first_user = *state.first_user.get_or_insert_with(|| user.clone()) == user;
+        if !is_first_user || self.info.peer.origin(headers).proxy.is_some() {
+            self.signal.set_shared();
+        }
+
+        let tenant = auth.tenant(&user)?;
+        if tenant.is_elsewhere() {
+            // The client then resolves the cluster's name again before it retries.
+            self.signal.drain();
+        }
+        if let Some(group) = state.groups.get(&tenant.id).filter(|group| group.is_open()) {
+            return Some(group.clone());
+        }
+
+        let share = self.admission.tenant_share();
+        let group = self.services.accounts.join(tenant, &self.info, self.signal.clone(), share);
+        state.groups.retain(|_, group| !group.is_canceled());
+        state.groups.insert(tenant.id, group.clone());
+        self.has_groups.store(true, Ordering::Relaxed);
+        Some(group)
+    }
+
+    fn user_of(&self, token: &HeaderValue, state: &mut State) -> Option<Arc<str>> {
+        let token = token.to_str().ok()?;
+        let token = token.strip_prefix("Bearer ").unwrap_or(token);
+        if state.login.as_ref().is_none_or(|(known, _)| **known != *token) {
+            let owner = self.services.authorizer.tokens.read(token, self.services.cluster.now())?;
+            state.login = Some((token.into(), owner.user.into()));
+        }
+        state.login.as_ref().map(|(_, user)| user.clone())
+    }
+
+    /// The signal, which will wake this task. `None` if no tenant has used the connection.
+    #[inline]
+    pub(super) fn subscribe(&self, cx: &Context<'_>) -> Option<&CloseSignal> {
+        if !self.has_groups.load(Ordering::Relaxed) {
+            return None;
+        }
+        self.signal.waker.register(cx.waker());
+        Some(&self.signal)
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.signal.is_draining()
+    }
+
+    pub(super) fn set_current(&self, group: Option<Arc<CallGroup>>) {
+        self.state.lock().current = group;
+    }
+
+    pub(super) fn is_current_canceled(&self) -> bool {
+        self.state.lock().current.as_ref().is_some_and(|group| group.is_canceled())
+    }
+
+    /// Waits for the signal to make `condition` true. Only the connection's own task may wait.
+    pub(super) async fn until(&self, condition: fn(&Self) -> bool) {
+        poll_fn(|cx| {
+            self.signal.waker.register(cx.waker());
+            if condition(self) { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+}
+
+impl Drop for ConnectionTenants {
+    fn drop(&mut self) {
+        if self.is_draining() {
+            self.services.cluster.metrics.connection_ended("tenant").increment(1);
+        }
+    }
+}
