@@ -245,6 +245,18 @@ groups:
           summary: '{{ $labels.job }}: the live data of {{ $labels.prefix }} takes {{ $value | humanize }} % of its quota.'
           description: 'From 90 % on, its writes may be refused. Other prefixes are not affected.'
           runbook_url: docs/operate/runbook.md#drystoneprefixnearquota
+      - alert: drystoneTenantInactive
+        expr: |
+          max by (job, tenant, state) (
+            drystone_tenant_inactive{job=~".*(etcd|drystone).*", state!~"moved|removed|partly deleted"}
+          ) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: the tenant {{ $labels.tenant }} has been {{ $labels.state }} for 10 minutes.'
+          description: 'Its clients cannot write to this cluster. A restore, an import or a move may have been interrupted.'
+          runbook_url: docs/operate/runbook.md#drystonetenantinactive
       - alert: drystoneQuorumNeedsArbiter
         expr: |
           max by (job) (avg_over_time(drystone_quorum_needs_arbiter{job=~".*(etcd|drystone).*"}[5m])) > 0.5

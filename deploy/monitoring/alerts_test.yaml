@@ -86,6 +86,8 @@ tests:
         values: '1x120'
       - series: 'drystone_quorum_needs_arbiter{job="etcd",instance="a"}'
         values: '1x120'
+      - series: 'drystone_tenant_inactive{job="etcd",instance="a",tenant="shop",state="importing"}'
+        values: '1x120'
       - series: 'drystone_prefix_live_bytes{job="etcd",instance="a",prefix="/tenants/shop/",tenant="shop"}'
         values: '85x120'
       - series: 'drystone_prefix_quota_bytes{job="etcd",instance="a",prefix="/tenants/shop/",tenant="shop"}'
@@ -158,6 +160,8 @@ tests:
             value: 1
           - labels: '{alertname="drystonePrefixNearQuota", severity="warning"}'
             value: 1
+          - labels: '{alertname="drystoneTenantInactive", severity="warning"}'
+            value: 1
           - labels: '{alertname="drystoneQuorumNeedsArbiter", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneApplyLag", severity="warning"}'
@@ -171,6 +175,12 @@ tests:
   - name: a healthy cluster
     interval: 1m
     input_series:
+      - series: 'drystone_tenant_inactive{job="etcd",instance="a",tenant="shop",state="moved"}'
+        values: '1x120'
+      - series: 'drystone_tenant_inactive{job="etcd",instance="a",tenant="bank",state="removed"}'
+        values: '1x120'
+      - series: 'drystone_tenant_inactive{job="etcd",instance="a",tenant="blog",state="partly deleted"}'
+        values: '1x120'
       - series: 'drystone_migration_open{job="etcd",instance="c"}'
         values: '1x120'
       - series: 'drystone_migration_etcd_members{job="etcd",instance="c"}'
