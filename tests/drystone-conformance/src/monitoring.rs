@@ -42,8 +42,8 @@ const PROVOKED: [(&str, &[&str]); 3] = [
     ("etcdMembersDown", &["pending", "firing"]),
 ];
 
-/// Names that a cluster without TLS has not.
-const OF_TLS: [&str; 1] = ["drystone_certificate_expiry_seconds"];
+/// Metrics that exist only with TLS or with tenants.
+const OPTIONAL: [&str; 2] = ["drystone_certificate_expiry_seconds", "drystone_tenant_inactive"];
 
 /// Where the rules and the dashboard are.
 #[derive(Clone, Debug)]
@@ -150,7 +150,7 @@ async fn check(prometheus: &Prometheus, config: &Config) -> anyhow::Result<Outco
             outcome.faults.push(format!("{what}: {error}"));
         }
     };
-    for name in names.iter().filter(|name| !OF_TLS.contains(&name.as_str())) {
+    for name in names.iter().filter(|name| !OPTIONAL.contains(&name.as_str())) {
         let query = format!("count(count by (instance) ({name}{{job=\"{JOB}\"}}))");
         #[expect(clippy::cast_precision_loss, reason = "three")]
         let all = |found: f64| found >= MEMBERS as f64;
