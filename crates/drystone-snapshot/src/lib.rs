@@ -46,6 +46,8 @@ mod export;
 mod file;
 mod restore;
 mod status;
+#[doc(hidden)]
+pub mod tenant;
 
 pub use drystone_bolt::trailer::Trailer;
 pub use error::Error;

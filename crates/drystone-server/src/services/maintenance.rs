@@ -44,6 +44,7 @@ pub(crate) struct MaintenanceService {
     proposer: Arc<Proposer>,
     authorizer: Arc<Authorizer>,
     reconfigurer: Arc<Reconfigurer>,
+    tenant_downloads: Arc<snapshot::tenant::Downloads>,
 }
 
 impl MaintenanceService {
@@ -54,6 +55,7 @@ impl MaintenanceService {
             proposer: services.proposer.clone(),
             authorizer: services.authorizer.clone(),
             reconfigurer: services.reconfigurer.clone(),
+            tenant_downloads: Arc::new(snapshot::tenant::Downloads::new()),
         }
     }
 
@@ -262,6 +264,14 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         let (caller, request) = split(request);
         let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        if let Some(tenant) = authority.tenant() {
+            let permits = self.tenant_downloads.admit(tenant.id).await?;
+            // The tenant may have been moved or removed during the wait.
+            let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+            let stream = snapshot::tenant::start(&self.reader, &authority, permits)?;
+            return Ok(Response::new(ReceiverStream::new(stream)));
+        }
+
         // Wait for other downloads: several backup tools may start at the same minute.
         let permit = self.reader.downloads.clone().acquire_owned().await;
         let permit = permit.map_err(|_| Status::from(EtcdError::Stopped))?;

@@ -1,12 +1,15 @@
 //! Maintenance.Snapshot: a snapshot in etcd's format, or an archive in Drystone's own.
 
 mod checkpoint_archive;
+pub(crate) mod tenant;
+mod tenant_view;
 
 use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
 use bytes::Bytes;
 use drystone_access::Authority;
 use drystone_api::etcdserverpb::SnapshotResponse;
+use drystone_backend::Read;
 use drystone_snapshot::Export;
 use sha2::{Digest, Sha256};
 use std::io::{self, Write};
@@ -26,14 +29,18 @@ pub(crate) fn channel() -> (mpsc::Sender<Item>, mpsc::Receiver<Item>) {
     mpsc::channel(WAITING_MAX)
 }
 
-/// Streams a snapshot. Blocks on the disk and on the client. A failure ends the stream with an
-/// error.
+/// Streams a snapshot of the whole store. Blocks on the disk and on the client.
 pub(crate) fn stream(cluster: &Cluster, authority: &Authority, out: &mpsc::Sender<Item>) {
     let outcome = if cluster.config.native_snapshot {
         checkpoint_archive::send(cluster, authority, out)
     } else {
         send(cluster, authority, out)
     };
+    report(outcome, out);
+}
+
+/// Logs how a download ended. A failure ends the stream with an error.
+fn report(outcome: anyhow::Result<Outcome>, out: &mpsc::Sender<Item>) {
     match outcome {
         Ok(Outcome::Complete { bytes }) => {
             tracing::info!(bytes, "sent a snapshot to a client");
@@ -59,10 +66,18 @@ fn send(
         let version = drystone_datadir::version::storage(&member.membership);
         (member.backend(authority).view()?, version)
     };
-    let view = PacedView::new(&*view, cluster);
-    let export = Export::plan(&view, version.as_deref())?;
-    let version = version.unwrap_or_default();
-    let mut messages = Messages::new(out, export.database_bytes(), &version);
+    send_view(cluster, &*view, version.as_deref(), out)
+}
+
+fn send_view(
+    cluster: &Cluster,
+    view: &dyn Read,
+    version: Option<&str>,
+    out: &mpsc::Sender<Item>,
+) -> anyhow::Result<Outcome> {
+    let view = PacedView::new(view, cluster);
+    let export = Export::plan(&view, version)?;
+    let mut messages = Messages::new(out, export.database_bytes(), version.unwrap_or_default());
     match export.write_database(&view, &mut messages) {
         Err(_) if messages.is_client_gone() => Ok(Outcome::ClientGone),
         written => Ok(written.map(|()| messages.finish())?),
