@@ -176,6 +176,18 @@ jobs:
         run: go run -C tests/drystone-cluster/go ./undo -only revert
       - name: Fill, restore and move API servers that are tenants
         run: go run -C tests/drystone-cluster/go ./tenants -compaction-interval 10s
+      - name: Restore and move an API server's tenant, with kills
+        run: go run -C tests/drystone-cluster/go ./tenants apiserver
+      - name: Restore and move Patroni's tenant, with kills
+        # The runner's image includes PostgreSQL.
+        run: |
+          python3 -m venv "$RUNNER_TEMP/patroni"
+          "$RUNNER_TEMP/patroni/bin/pip" install 'patroni[etcd3]==4.1.6' psycopg2-binary
+          PATH="$RUNNER_TEMP/patroni/bin:$PATH" go run -C tests/drystone-cluster/go ./tenants patroni
+      - name: Measure how long a move holds writes
+        run: go run -C tests/drystone-cluster/go ./tenants move
+      - name: Measure a tenant's latency beside noisy neighbors
+        run: go run -C tests/drystone-cluster/go ./tenants neighbors -slowdown-max 3
       - if: failure()
         run: tail -n 50 /tmp/drystone-{kubernetes,undo,tenants}-*/*.log
 

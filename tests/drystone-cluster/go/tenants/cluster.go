@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -34,11 +35,11 @@ var serverFlags = []string{
 // cluster has mutual TLS and authentication.
 type cluster struct{ *harness.Cluster }
 
-func found(dir string, size int) cluster {
+func found(dir string, size int, extraFlags ...string) cluster {
 	must.Do(os.Mkdir(dir, 0o700))
-	flags := append(slices.Clone(serverFlags), "--quota-backend-bytes=17179869184")
+	flags := slices.Concat(serverFlags, []string{"--quota-backend-bytes=17179869184"}, extraFlags)
 	c := cluster{harness.Found("drystone", size, harness.Options{Dir: dir, Flags: flags, IsSecure: true})}
-	process.Await(func() error { return c.try("endpoint", "health") })
+	c.awaitHealthy()
 	c.ctl("user", "add", "root", "--no-password")
 	c.ctl("user", "grant-role", "root", "root")
 	c.ctl("auth", "enable")
@@ -47,11 +48,19 @@ func found(dir string, size int) cluster {
 	return c
 }
 
-func (c cluster) try(args ...string) error {
-	_, err := process.Output("drystone", slices.Concat([]string{
+func (c cluster) awaitHealthy() {
+	process.Await(func() error { return c.try("endpoint", "health") })
+}
+
+func (c cluster) ctlArgs(args ...string) []string {
+	return slices.Concat([]string{
 		"ctl", "--endpoints", strings.Join(c.Endpoints(), ","),
 		"--cacert=ca.crt", "--cert=root.crt", "--key=root.key",
-	}, args)...)
+	}, args)
+}
+
+func (c cluster) try(args ...string) error {
+	_, err := process.Output("drystone", c.ctlArgs(args...)...)
 	return err
 }
 
@@ -64,15 +73,28 @@ func (c cluster) addTenant(name, quota string) {
 	c.ctl("tenant", "add", name, "--quota", quota)
 }
 
+const password = "secret"
+
+func (c cluster) setPassword(user string) {
+	root := connect("root", c.Endpoints()...)
+	defer root.Close()
+	must.Get(root.UserChangePassword(context.Background(), user, password))
+}
+
+func hostPort(url string) string {
+	return strings.TrimPrefix(url, "https://")
+}
+
 // connect opens one connection to each endpoint.
 func connect(name string, endpoints ...string) *clientv3.Client {
+	return must.Get(clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop(), TLS: clientTLS(name)}))
+}
+
+func clientTLS(name string) *tls.Config {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(must.Get(os.ReadFile("ca.crt")))
 	own := must.Get(tls.LoadX509KeyPair(name+".crt", name+".key"))
-	return must.Get(clientv3.New(clientv3.Config{
-		Endpoints: endpoints, Logger: zap.NewNop(),
-		TLS: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{own}},
-	}))
+	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{own}}
 }
 
 var (
@@ -88,9 +110,13 @@ func createAuthority() {
 
 // issue writes NAME.crt and NAME.key. The first certificate signs all.
 func issue(name string) {
+	issueFor(name, pkix.Name{CommonName: name})
+}
+
+func issueFor(name string, subject pkix.Name) {
 	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		Subject: subject, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
 		IsCA: authority == nil, BasicConstraintsValid: true,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},

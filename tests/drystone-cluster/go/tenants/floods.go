@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"drystone/load/internal/harness"
@@ -69,17 +68,18 @@ func (p *probe) count(client *clientv3.Client, events clientv3.WatchChan) {
 	}
 }
 
+func percentile(times []time.Duration, percent int) time.Duration {
+	slices.Sort(times)
+	return times[len(times)*percent/100].Round(10 * time.Microsecond)
+}
+
 // stop returns the p99 of writes and of reads.
 func (p *probe) stop(when string) (writes, reads time.Duration) {
 	p.stopping.Store(true)
 	must.Do(<-p.ended)
-	at := func(times []time.Duration, percent int) time.Duration {
-		slices.Sort(times)
-		return times[len(times)*percent/100].Round(10 * time.Microsecond)
-	}
 	log.Printf("%s: no error in %d writes of another tenant; p50 and p99 of writes %v, %v; of reads %v, %v",
-		when, len(p.writes), at(p.writes, 50), at(p.writes, 99), at(p.reads, 50), at(p.reads, 99))
-	return at(p.writes, 99), at(p.reads, 99)
+		when, len(p.writes), percentile(p.writes, 50), percentile(p.writes, 99), percentile(p.reads, 50), percentile(p.reads, 99))
+	return percentile(p.writes, 99), percentile(p.reads, 99)
 }
 
 func measureFloods(c cluster) {
@@ -127,6 +127,8 @@ func measureFloods(c cluster) {
 		}
 	})
 	kept := must.Get(loud.Get(ctx, "rewritten")).Header.Revision
+	// A restore writes only the difference.
+	must.Get(loud.Delete(ctx, "listed/", clientv3.WithPrefix()))
 	beside("a tenant is restored", func() { c.ctl("tenant", "restore", "loud", "--to", fmt.Sprint(kept), "--yes") })
 	beside("a tenant fills its quota, and deletes", func() {
 		var err error
@@ -142,26 +144,29 @@ func measureFloods(c cluster) {
 	beside("a tenant is moved in", func() {
 		c.ctl("tenant", "export", "loud", "loud.db")
 		c.addTenant("moved", "200MiB")
-		c.ctl("tenant", "import", "moved", "loud.db")
+		c.ctl("tenant", "import", "moved", "loud.db", "--yes")
 		time.Sleep(time.Second)
 	})
 }
 
-// startFlood floods from another process with a low priority, since real clients have other machines.
 func startFlood(kind string, c cluster) (stop func()) {
-	args := slices.Concat([]string{"-n19", must.Get(os.Executable()), "-flood", kind,
-		"-flooders", fmt.Sprint(*flooders)}, c.Endpoints())
-	flooder := process.Start("flood-"+kind, "nice", args...)
+	args := append([]string{"-flood", kind, "-flooders", fmt.Sprint(*flooders)}, c.Endpoints()...)
+	flooder := startChild("flood-"+kind, args...)
 	time.Sleep(time.Second)
-	return func() {
-		must.Hold(!flooder.HasEnded(), "the flood has failed")
-		must.Do(flooder.Cmd.Process.Signal(syscall.SIGKILL))
-		flooder.Wait()
-		rates := strings.Split(strings.TrimSpace(string(must.Get(os.ReadFile(flooder.Name+".log")))), "\n")
-		log.Print("  the flood had ", rates[len(rates)-1])
-		// Its last requests must not slow the next calm turn.
-		time.Sleep(time.Second)
-	}
+	return func() { stopChild(flooder) }
+}
+
+// startChild runs this program again with a low priority, since real clients have other machines.
+func startChild(name string, args ...string) *process.Process {
+	return process.Start(name, "nice", append([]string{"-n19", must.Get(os.Executable())}, args...)...)
+}
+
+func stopChild(child *process.Process) {
+	must.Hold(!child.HasEnded(), "%s has failed", child.Name)
+	child.Kill()
+	log.Printf("  %s: %s", child.Name, lastLines(child.Name+".log", 1))
+	// Its last requests must not slow the next calm turn.
+	time.Sleep(time.Second)
 }
 
 // flood runs until it is killed, and prints its rate.

@@ -6,13 +6,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"log"
-	"net"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -62,14 +60,7 @@ func (s apiServer) count(value string) (version int64, err error) {
 // awaitCached waits until the server's cache has exactly these config maps.
 func (s apiServer) awaitCached(wanted ...string) {
 	process.Await(func() error {
-		var list struct{ Items []configMap }
-		if err := s.Call("GET", "configmaps?resourceVersion=0", "", &list); err != nil {
-			return err
-		}
-		var names []string
-		for _, item := range list.Items {
-			names = append(names, item.Metadata.Name)
-		}
+		names := slices.Sorted(maps.Keys(s.listVersions("configmaps?resourceVersion=0")))
 		if !slices.Equal(names, wanted) {
 			return fmt.Errorf("%s has %v, and not %v", s.tenant, names, wanted)
 		}
@@ -113,8 +104,9 @@ func runKubernetes(shared cluster) {
 	service := startForwarder(shared.Endpoints()[0])
 	full := startAPIServer(shared, 1, shared.Endpoints()...)
 	restored := startAPIServer(shared, 2, shared.Endpoints()...)
-	moved := startAPIServer(shared, 3, "https://"+service.listener.Addr().String())
+	moved := startAPIServer(shared, 3, "https://"+service.address)
 	whileOthersCount("one filled its quota, deleted and wrote again", func() { fill(full) }, restored, moved)
+	full.awaitCached("again", "counter")
 	whileOthersCount("one was restored", func() { restore(shared, restored) }, full, moved)
 	whileOthersCount("one moved to another cluster, and on to etcd", func() { move(shared, moved, service) }, full, restored)
 	if *compaction > 0 {
@@ -123,24 +115,6 @@ func runKubernetes(shared cluster) {
 		mark := must.Get(client.Get(context.Background(), "compact_rev_key"))
 		must.Hold(mark.Count == 1 && mark.Kvs[0].Version > 1, "the API server has not compacted: %v", mark.Kvs)
 	}
-}
-
-func fill(s apiServer) {
-	value := strings.Repeat("x", 500_000)
-	created := 0
-	for ; ; created++ {
-		must.Hold(created < 100, "the quota has no effect")
-		if err := s.create(fmt.Sprint("large", created), value); err != nil {
-			must.Hold(strings.Contains(err.Error(), "database space exceeded"), "%v", err)
-			break
-		}
-	}
-	time.Sleep(*phase)
-	for n := range created {
-		must.Do(s.Call("DELETE", fmt.Sprint("configmaps/large", n), "", nil))
-	}
-	must.Do(s.create("again", value))
-	s.awaitCached("again", "counter")
 }
 
 func restore(c cluster, s apiServer) {
@@ -170,10 +144,7 @@ func move(from cluster, s apiServer, service *forwarder) {
 	must.Do(s.create("first", ""))
 	version := must.Get(s.count("shared"))
 	second := found("second", 1)
-	second.ctl("tenant", "add", s.tenant, "--quota", "20MiB")
-	from.ctl("tenant", "freeze", s.tenant)
-	from.ctl("tenant", "export", s.tenant, "first.db")
-	second.ctl("tenant", "import", s.tenant, "first.db")
+	from.ctl("tenant", "move", s.tenant, "--to", second.Endpoints()[0], "--yes")
 	service.point(second.Endpoints()[0])
 	version = s.awaitLaterVersion(version)
 	must.Do(s.create("second", ""))
@@ -191,47 +162,9 @@ func move(from cluster, s apiServer, service *forwarder) {
 		"--initial-advertise-peer-urls", etcd.PeerURL, "--bump-revision=1000000000", "--mark-compacted"))
 	etcd.Start("etcd")
 	service.point(etcd.ClientURL)
+	// Unlike a move, an export leaves the clients connected.
+	second.Stop()
 	s.awaitLaterVersion(version)
 	must.Do(s.create("third", ""))
 	s.awaitCached("counter", "first", "second", "third")
-}
-
-// forwarder is an address that can be pointed at another store, as a Service or a DNS name can.
-type forwarder struct {
-	listener net.Listener
-	target   atomic.Value
-	open     sync.Map
-}
-
-func startForwarder(url string) *forwarder {
-	f := &forwarder{listener: must.Get(net.Listen("tcp", "127.0.0.1:0"))}
-	f.point(url)
-	go func() {
-		for {
-			go f.forward(must.Get(f.listener.Accept()))
-		}
-	}()
-	return f
-}
-
-func (f *forwarder) point(url string) {
-	f.target.Store(strings.TrimPrefix(url, "https://"))
-	for conn := range f.open.Range {
-		conn.(net.Conn).Close()
-	}
-}
-
-func (f *forwarder) forward(conn net.Conn) {
-	f.open.Store(conn, true)
-	defer f.open.Delete(conn)
-	defer conn.Close()
-	server, err := net.Dial("tcp", f.target.Load().(string))
-	if err != nil {
-		return
-	}
-	go func() {
-		_, _ = io.Copy(server, conn) // either end may close
-		server.Close()
-	}()
-	_, _ = io.Copy(conn, server)
 }

@@ -3,12 +3,20 @@
 // Tenants measures a cluster with many tenants, and runs three kube-apiservers as tenants beside
 // them. It needs drystone in PATH, and for the API servers kube-apiserver, etcd and etcdutl, and the
 // ports 31211 to 31213. After a failure the logs are kept.
+//
+// A subcommand, followed by any flags, runs one of these trials instead:
+//
+//	patroni    restores and moves Patroni's tenant, with kills; needs patroni and PostgreSQL
+//	apiserver  does the same for a kube-apiserver, and fills its quota
+//	move       measures how long a move holds writes
+//	neighbors  measures a tenant's latency beside another tenant's loads
 package main
 
 import (
 	"flag"
 	"log"
 	"os"
+	"strings"
 	"time"
 
 	"drystone/load/internal/must"
@@ -22,8 +30,19 @@ var (
 	flooders   = flag.Int("flooders", 256, "concurrent requests of a flood")
 	slowdown   = flag.Float64("slowdown-max", 5, "fail if a flood multiplies another tenant's p99 by more than this")
 	compaction = flag.Duration("compaction-interval", 0, "of the API servers, if not their default")
+	keyCount   = flag.Int("keys", 100_000, "keys of the large tenant in move and neighbors")
+	holdMax    = flag.Duration("hold-max", time.Second, "fail if a move holds a write for longer than this")
+	loadName   = flag.String("load", "", "internal: be the process that runs this load")
 	floodKind  = flag.String("flood", "", "internal: be the process that floods")
 )
+
+var trials = map[string]func(){
+	"":          runShared,
+	"patroni":   runPatroni,
+	"apiserver": runAPIServer,
+	"move":      measureMove,
+	"neighbors": measureNeighbors,
+}
 
 func main() {
 	flag.DurationVar(&process.Timeout, "timeout", 5*time.Minute, "limit for each wait and command")
@@ -32,19 +51,49 @@ func main() {
 		flood(*floodKind, flag.Args())
 		return
 	}
+	if *loadName != "" {
+		runLoad(*loadName, flag.Arg(0))
+		return
+	}
+
+	trial := trials[flag.Arg(0)]
+	if flag.NArg() > 0 {
+		must.Do(flag.CommandLine.Parse(flag.Args()[1:]))
+	}
+	must.Hold(trial != nil && flag.NArg() == 0, "usage: tenants [patroni|apiserver|move|neighbors] [flags]")
 	must.Hold(*only == "" || *only == "memory" || *only == "floods" || *only == "kubernetes",
 		"-only takes memory, floods or kubernetes")
+
 	dir := must.Get(os.MkdirTemp("", "drystone-tenants-"))
 	must.Do(os.Chdir(dir))
 	log.Print("logs are in ", dir)
-	run()
+	run(trial)
 	must.Do(os.RemoveAll(dir))
 	log.Print("passed")
 }
 
-func run() {
-	defer process.KillAll()
+func run(trial func()) {
+	hasPassed := false
+	defer func() {
+		process.KillAll()
+		if !hasPassed {
+			for _, p := range process.All() {
+				log.Printf("the end of %s.log:\n%s", p.Name, lastLines(p.Name+".log", 20))
+			}
+		}
+	}()
+
 	createAuthority()
+	trial()
+	hasPassed = true
+}
+
+func lastLines(path string, count int) string {
+	lines := strings.Split(strings.TrimSpace(string(must.Get(os.ReadFile(path)))), "\n")
+	return strings.Join(lines[max(0, len(lines)-count):], "\n")
+}
+
+func runShared() {
 	if *only == "" || *only == "memory" {
 		measureMemory()
 	}
