@@ -49,6 +49,8 @@ own_records! {
     LeaderPriority = "LeaderPriority/", KeepIfMemberStays;
     /// Without these, all keys are compacted as far as any prefix was.
     PrefixCompaction = "CompactRev/", Drop;
+    /// These need a feature level. Without one, a tenant can read its retained history again.
+    CompactionFloor = "CompactFloor/", Drop;
     /// A new cluster raises its level once it knows what its members support.
     FeatureLevel = "FeatureLevel", Drop;
     FallbackSettings = "FallbackSettings", Drop;

@@ -69,6 +69,7 @@ pub mod deferred;
 mod deltas;
 mod digest;
 mod error;
+mod floors;
 mod hash;
 mod index;
 mod intervals;

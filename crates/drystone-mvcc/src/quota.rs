@@ -14,6 +14,7 @@ use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{Batch, Read, Table};
 use drystone_types::KeyRange;
 use drystone_types::text::escape;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
@@ -91,6 +92,8 @@ pub(crate) struct Quotas {
     by_prefix: BTreeMap<Bytes, PrefixQuota>,
     /// A prefix or folder without one uses nothing.
     pub(crate) counts: BTreeMap<Bytes, Count>,
+    /// See [`Store::set_elastic_quotas`](crate::Store::set_elastic_quotas).
+    pub(crate) are_elastic: bool,
 }
 
 impl PrefixQuota {
@@ -170,11 +173,7 @@ impl Quotas {
     }
 
     /// Whether a quota can be set if its prefixes or folders have these counts.
-    pub(crate) fn check(
-        &self,
-        quota: &PrefixQuota,
-        counts: &[(Bytes, Count)],
-    ) -> Result<(), QuotaError> {
+    fn check(&self, quota: &PrefixQuota, counts: &[(Bytes, Count)]) -> Result<(), QuotaError> {
         if !(1..=PREFIX_BYTES_MAX).contains(&quota.prefix.len()) {
             return Err(QuotaError::Prefix);
         }
@@ -297,6 +296,22 @@ impl View<'_> {
     /// The count of a prefix.
     pub(crate) fn count_of(&self, prefix: &[u8], history: &mut dyn FnMut(i64, u64)) -> Count {
         self.count_at(prefix, self.compacted_in(&KeyRange::prefix(prefix)), history)
+    }
+
+    /// Whether a quota can be set. History is no obstacle to an elastic quota, which compacts it.
+    pub(crate) fn check_quota(
+        &self,
+        quotas: &Mutex<Quotas>,
+        quota: &PrefixQuota,
+    ) -> Result<(), QuotaError> {
+        let are_elastic = quotas.lock().are_elastic;
+        let mut counts = self.counts_for(quota);
+        for (prefix, count) in &mut counts {
+            if are_elastic && count.used_bytes > quota.bytes {
+                *count = self.count_at(prefix, self.revision, &mut |_, _| {});
+            }
+        }
+        quotas.lock().check(quota, &counts)
     }
 
     /// The counts of the prefix or the folders that a quota limits, if they use anything.

@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 mod changes;
 mod quotas;
+mod raises;
 mod verify;
 mod versions;
 

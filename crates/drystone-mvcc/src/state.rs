@@ -4,6 +4,7 @@ use crate::cache::Cache;
 use crate::config::Config;
 use crate::deltas::{Delta, DeltaLog};
 use crate::digest::DigestHistory;
+use crate::floors::Floors;
 use crate::hash::HashRing;
 use crate::index::Tree;
 use crate::prefixes::CompactedPrefixes;
@@ -24,6 +25,7 @@ pub(crate) struct State {
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
     pub(crate) prefixes: CompactedPrefixes,
+    pub(crate) floors: Floors,
     /// Shared by every state between two compactions. As long as one from before a compaction
     /// exists, the records which that compaction makes obsolete stay in the store.
     pub(crate) pin: Arc<Pin>,

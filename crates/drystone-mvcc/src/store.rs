@@ -6,6 +6,7 @@ use crate::deferred::Budget;
 use crate::deltas::Delta;
 use crate::digest::DigestMark;
 use crate::error::{Error, OpError};
+use crate::floors::Floors;
 use crate::index::Tree;
 use crate::outcome::{DeleteOutcome, PutOutcome};
 use crate::prefixes::CompactedPrefixes;
@@ -24,6 +25,7 @@ use write::Change;
 
 mod open;
 mod prefixes;
+mod room;
 pub(crate) mod sweep;
 mod txn;
 mod write;
@@ -65,6 +67,7 @@ pub struct Store {
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
     pub(crate) prefixes: CompactedPrefixes,
+    pub(crate) floors: Floors,
     /// Whether any prefix has a quota. Writes to other stores take no lock.
     pub(crate) has_quotas: bool,
     pub(crate) pin: Arc<Pin>,
@@ -315,6 +318,7 @@ impl Store {
             revision: self.revision,
             compacted: self.compacted,
             prefixes: self.prefixes.clone(),
+            floors: self.floors.clone(),
             pin: self.pin.clone(),
         };
         self.shared.published.store(Arc::new(state));

@@ -2,6 +2,8 @@
 
 use super::{Reader, Snapshot};
 use crate::quota::{PrefixQuota, PrefixUse, QuotaError};
+use crate::state::State;
+use std::sync::Arc;
 
 #[doc(hidden)]
 impl Reader {
@@ -26,6 +28,22 @@ impl Reader {
 
 #[doc(hidden)]
 impl Snapshot {
+    /// The compaction floor of the prefix that contains `key`, if there is still history below it.
+    #[must_use]
+    pub fn floor_of(&self, key: &[u8]) -> Option<i64> {
+        let floor = self.state.floors.of_key(key);
+        (floor > self.compacted_for(key)).then_some(floor)
+    }
+
+    /// This state as the tenant with `prefix` reads it: compacted at its floor.
+    #[must_use]
+    pub fn for_tenant(mut self, prefix: &[u8]) -> Self {
+        if let Some(compacted) = self.floor_of(prefix) {
+            self.state = Arc::new(State { compacted, ..State::clone(&self.state) });
+        }
+        self
+    }
+
     /// Whether exactly this prefix has a quota.
     #[must_use]
     pub fn has_quota(&self, prefix: &[u8]) -> bool {
@@ -37,7 +55,6 @@ impl Snapshot {
     /// # Errors
     /// Why not.
     pub fn check_quota(&self, quota: &PrefixQuota) -> Result<(), QuotaError> {
-        let counts = self.view().counts_for(quota);
-        self.shared.quotas.lock().check(quota, &counts)
+        self.view().check_quota(&self.shared.quotas, quota)
     }
 }

@@ -4,6 +4,7 @@ use super::{Staged, Store};
 use crate::cache::Cache;
 use crate::config::Config;
 use crate::error::Error;
+use crate::floors::Floors;
 use crate::index::{Entry, Tree};
 use crate::prefixes::CompactedPrefixes;
 use crate::quota::Quotas;
@@ -27,6 +28,7 @@ pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, E
         (prefixes, Some(scheduled)) => (prefixes, scheduled),
         (none, None) => (none, compact_mark(&*backend, crate::SCHEDULED_COMPACT)?.unwrap_or(-1)),
     };
+    let floors = Floors::load(&*backend)?;
     let quotas = Quotas::load(&*backend)?;
     let compacted = finished.max(scheduled);
     let mut rebuild = Rebuild::default();
@@ -45,6 +47,7 @@ pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, E
         revision,
         compacted,
         prefixes: prefixes.clone(),
+        floors: floors.clone(),
         pin: pin.clone(),
     };
     let mut store = Store {
@@ -53,6 +56,7 @@ pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, E
         revision,
         compacted,
         prefixes,
+        floors,
         has_quotas: false,
         pin,
         staged: Staged::default(),

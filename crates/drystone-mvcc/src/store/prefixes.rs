@@ -1,51 +1,57 @@
 //! The writer's side of quotas on prefixes, and of compactions of one prefix.
-//!
-//! History counts towards a quota, and often only an operator may compact. So a write that does not fit compacts its
-//! prefix, in the same entry, if that makes enough room.
 
 use super::Store;
 use super::write::Change;
 use crate::error::OpError;
 use crate::index::Span;
-use crate::quota::{Count, PrefixQuota, QuotaError, put_cost};
-use crate::request::Put;
+use crate::quota::{Count, PrefixQuota, QuotaError};
 use bytes::Bytes;
 use drystone_backend::Batch;
 use drystone_probe::{mark, mutant};
 use drystone_types::KeyRange;
-use std::collections::BTreeMap;
 use std::ops::Bound;
-
-/// A write compacts its prefix only while live data leaves this share of the quota free. With less, nearly
-/// every write would have to, and each compaction visits all keys of the prefix.
-const FREE_SHARE_MIN: u64 = 10;
-
-/// The compactions of prefixes that must follow a write.
-pub(super) type Room = Vec<(Bytes, i64)>;
 
 #[doc(hidden)]
 impl Store {
+    /// Elastic quotas have a reserve for small updates, and compact the history that exceeds a new limit.
+    /// This is not stored, and all members must switch at the same entry.
+    pub fn set_elastic_quotas(&mut self, are_elastic: bool) {
+        self.shared.quotas.lock().are_elastic = are_elastic;
+    }
+
     /// Whether a quota may be set. It visits all keys of its prefix.
     ///
     /// # Errors
     /// Why not.
     pub fn check_quota(&self, quota: &PrefixQuota) -> Result<(), QuotaError> {
-        let counts = self.view().counts_for(quota);
-        self.shared.quotas.lock().check(quota, &counts)
+        self.view().check_quota(&self.shared.quotas, quota)
     }
 
     /// Sets or replaces the quota of a prefix, which [`Store::check_quota`] has accepted.
     pub fn set_quota(&mut self, out: &mut Batch, quota: PrefixQuota) {
         let counts = self.view().counts_for(&quota);
-        self.shared.quotas.lock().set(out, quota, counts);
+        let limit = quota.bytes;
+        let mut quotas = self.shared.quotas.lock();
+        let mut exceeded = counts.clone();
+        exceeded.retain(|(prefix, count)| {
+            let has_own_quota = quota.is_per_folder && quotas.contains(prefix);
+            quotas.are_elastic && count.used_bytes > limit && !has_own_quota
+        });
+        quotas.set(out, quota, counts);
+        drop(quotas);
         self.has_quotas = true;
+
+        for (prefix, count) in exceeded {
+            self.trim_history(out, &prefix, limit.saturating_sub(count.live_bytes));
+        }
     }
 
-    /// Removes the quota of exactly this prefix.
+    /// Removes the quota and the floor of exactly this prefix.
     pub fn remove_quota(&mut self, out: &mut Batch, prefix: &[u8]) {
         let mut quotas = self.shared.quotas.lock();
         quotas.remove(out, prefix);
         self.has_quotas = quotas.all().next().is_some();
+        self.staged.any |= self.floors.remove(out, prefix);
     }
 
     /// Whether any prefix has a quota.
@@ -86,6 +92,23 @@ impl Store {
         self.live_bytes.saturating_sub(self.sweeper.freed_bytes())
     }
 
+    /// Compacts a prefix that has a quota, but only for [`Store::txn_as_tenant`] and
+    /// [`Snapshot::for_tenant`](crate::Snapshot::for_tenant). It visits no keys and frees no space.
+    ///
+    /// # Errors
+    /// Those of [`Store::compact`].
+    pub fn raise_floor(
+        &mut self,
+        out: &mut Batch,
+        prefix: &[u8],
+        revision: i64,
+    ) -> Result<(), OpError> {
+        self.check_compaction(prefix, self.floors.of_key(prefix), revision)?;
+        self.floors.set(out, prefix, revision);
+        self.staged.any = true;
+        Ok(())
+    }
+
     /// [`Store::compact`] for the keys with a prefix. It visits all of them.
     ///
     /// # Errors
@@ -99,13 +122,8 @@ impl Store {
         if mutant!("mvcc.prefix_compaction_takes_all_keys") {
             return self.compact(out, revision);
         }
-        let compacted = self.compacted.max(self.prefixes.of_key(prefix));
-        if revision <= compacted {
-            return Err(OpError::Compacted { compacted });
-        }
-        if revision > self.revision {
-            return Err(OpError::FutureRevision { requested: revision, current: self.revision });
-        }
+        self.check_compaction(prefix, -1, revision)?;
+
         mark!("mvcc.prefix_compacted");
         let prefix = Bytes::copy_from_slice(prefix);
         let mut freed = 0;
@@ -144,78 +162,20 @@ impl Store {
 }
 
 impl Store {
-    /// Decides whether puts fit into the quotas of their keys. Changes nothing that an entry depends on.
-    pub(super) fn find_room(&mut self, puts: &[&Put]) -> Result<Room, OpError> {
-        let mut costs = BTreeMap::new();
-        for put in puts {
-            let Some(limit) = self.shared.quotas.lock().limit_of(&put.key) else { continue };
-            let kept = put.ignore_value.then(|| self.tree.get(&put.key)).flatten();
-            let value_bytes = kept.map_or(put.value.len(), |entry| entry.newest_pair().1);
-            *costs.entry(limit).or_default() += put_cost(put.key.len(), value_bytes);
+    /// The errors of [`Store::compact`], for a prefix that counts as compacted at `floor` or later.
+    fn check_compaction(&self, prefix: &[u8], floor: i64, revision: i64) -> Result<(), OpError> {
+        let compacted = self.compacted.max(self.prefixes.of_key(prefix)).max(floor);
+        if revision <= compacted {
+            return Err(OpError::Compacted { compacted });
         }
-        let mut room = Room::new();
-        for ((prefix, limit), cost) in costs {
-            if let Some(revision) = self.compaction_for(prefix, limit, cost)? {
-                room.push((Bytes::copy_from_slice(prefix), revision));
-            }
+        if revision > self.revision {
+            return Err(OpError::FutureRevision { requested: revision, current: self.revision });
         }
-        Ok(room)
-    }
-
-    /// Compacts after the write, since its transaction may read the revisions that go.
-    pub(super) fn make_room(&mut self, out: &mut Batch, room: Room) {
-        for (prefix, revision) in room {
-            mark!("mvcc.prefix_compacted_at_its_quota");
-            self.compact_prefix(out, &prefix, revision).expect("the prefix has history there");
-        }
-    }
-
-    /// The revision at which a prefix must be compacted to take `cost` more bytes, if any.
-    fn compaction_for(
-        &mut self,
-        prefix: &[u8],
-        limit: u64,
-        cost: u64,
-    ) -> Result<Option<i64>, OpError> {
-        let mut count = self.shared.quotas.lock().counts.get(prefix).copied().unwrap_or_default();
-        if count.used_bytes + cost <= limit {
-            return Ok(None);
-        }
-        let Some(free) = limit.checked_sub(count.live_bytes + cost) else { return full() };
-        // Members count again at different times after a compaction, so only an exact count may refuse.
-        if count.compacted < self.view().compacted_in(&KeyRange::prefix(prefix))
-            && !mutant!("mvcc.quota_judged_by_old_count")
-        {
-            count = self.view().count_of(prefix, &mut |_, _| {});
-            self.replace_count(prefix, count);
-            if count.used_bytes + cost <= limit {
-                return Ok(None);
-            }
-        }
-        if limit - count.live_bytes < limit / FREE_SHARE_MIN {
-            return full();
-        }
-
-        // The newest history stays, up to half of the free bytes: watchers that lag a little need it.
-        let mut history = Vec::new();
-        self.view().count_of(prefix, &mut |removed_at, bytes| history.push((removed_at, bytes)));
-        history.sort_unstable();
-        let mut kept: u64 = history.iter().map(|(_, bytes)| bytes).sum();
-        let mut revision = None;
-        for removed in history.chunk_by(|one, other| one.0 == other.0) {
-            // The tombstones of the newest revision go only with a compaction at that of this write.
-            let kept_max = if removed[0].0 > self.revision { free } else { free / 2 };
-            if kept <= kept_max {
-                break;
-            }
-            kept -= removed.iter().map(|(_, bytes)| bytes).sum::<u64>();
-            revision = Some(removed[0].0);
-        }
-        Ok(revision)
+        Ok(())
     }
 
     /// Takes an exact count of a prefix in place of one from before a compaction of the store.
-    fn replace_count(&mut self, prefix: &[u8], exact: Count) {
+    pub(super) fn replace_count(&mut self, prefix: &[u8], exact: Count) {
         let mut quotas = self.shared.quotas.lock();
         let Some(count) = quotas.counts.get_mut(prefix) else { return };
         assert!(
@@ -265,9 +225,4 @@ impl Store {
             self.sweeper.prefix_compacted(prefix.clone(), revision, freed);
         }
     }
-}
-
-fn full<T>() -> Result<T, OpError> {
-    mark!("mvcc.prefix_full");
-    Err(OpError::PrefixFull)
 }

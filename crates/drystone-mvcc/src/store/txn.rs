@@ -37,7 +37,7 @@ impl Store {
         leases: &dyn Leases,
     ) -> Result<TxnOutcome, OpError> {
         refuse_deep(txn)?;
-        self.run(out, txn, leases, 0)
+        self.run(out, txn, leases, 0, -1)
     }
 
     /// [`Store::txn`] with all that etcd accepts: a read at revision -1 before the first compaction,
@@ -51,7 +51,22 @@ impl Store {
         txn: &Txn,
         leases: &dyn Leases,
     ) -> Result<TxnOutcome, OpError> {
-        self.run(out, txn, leases, NEVER_COMPACTED)
+        self.run(out, txn, leases, NEVER_COMPACTED, -1)
+    }
+
+    /// [`Store::txn_as_etcd`] for a tenant, which cannot read below its floor. All keys must have its prefix.
+    ///
+    /// # Errors
+    /// Those of [`Store::txn_as_etcd`].
+    #[doc(hidden)]
+    pub fn txn_as_tenant(
+        &mut self,
+        out: &mut Batch,
+        txn: &Txn,
+        leases: &dyn Leases,
+    ) -> Result<TxnOutcome, OpError> {
+        let floor = first_past_read(txn).map_or(-1, |query| self.floors.of_key(&query.range.start));
+        self.run(out, txn, leases, NEVER_COMPACTED, floor)
     }
 
     fn run(
@@ -60,6 +75,7 @@ impl Store {
         txn: &Txn,
         leases: &dyn Leases,
         revision_min: i64,
+        floor: i64,
     ) -> Result<TxnOutcome, OpError> {
         let path = if mutant!("mvcc.txn_decided_on_published_state") {
             let State { tree, revision, compacted, prefixes, .. } = &**self.shared.published.load();
@@ -70,7 +86,9 @@ impl Store {
                 revision_min,
             )?
         } else {
-            decide(&self.view(), txn, Some(leases), revision_min)?
+            let mut view = self.view();
+            view.compacted = view.compacted.max(floor);
+            decide(&view, txn, Some(leases), revision_min)?
         };
         let room = match self.has_quotas {
             true => Some(self.find_room(&path.puts(txn))?),
@@ -90,6 +108,15 @@ impl Store {
         }
         Ok(TxnOutcome { revision, succeeded: path.succeeded, responses, lease_changes })
     }
+}
+
+/// The first read in any branch that names a revision.
+fn first_past_read(txn: &Txn) -> Option<&RangeQuery> {
+    txn.success.iter().chain(&txn.failure).find_map(|op| match op {
+        Op::Range(query) => (query.revision != 0).then_some(query),
+        Op::Txn(nested) => first_past_read(nested),
+        Op::Put(_) | Op::DeleteRange(_) | Op::Empty => None,
+    })
 }
 
 /// Which branch a transaction takes, and those nested in that branch, in order.

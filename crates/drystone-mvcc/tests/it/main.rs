@@ -9,6 +9,8 @@ mod history;
 mod large_delete;
 mod ledger;
 mod model;
+mod quotas;
+mod raises;
 mod reference;
 mod rig;
 mod summaries;

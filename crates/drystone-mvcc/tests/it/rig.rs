@@ -52,7 +52,7 @@ impl Rig {
         self.store.publish()
     }
 
-    fn call<T>(
+    pub(crate) fn call<T>(
         &mut self,
         call: impl FnOnce(&mut Store, &mut Batch) -> Result<T, OpError>,
     ) -> Result<T, OpError> {
