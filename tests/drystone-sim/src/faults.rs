@@ -258,6 +258,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: users, roles and permissions after a restart are not the model's",
     ),
     mutant(
+        "machine.tenant_compacts_for_root",
+        None,
+        "A tenant's compaction removes its history at once.",
+        "tenants: root can no longer read it",
+    ),
+    mutant(
         "machine.tenant_keeps_old_history",
         None,
         "The history from before an import or a purge stays readable.",
@@ -574,6 +580,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A write is judged by a count from before the last compaction of the store.",
         "tenants: members answer differently",
+    ),
+    mutant(
+        "mvcc.quota_without_reserve",
+        None,
+        "A full prefix refuses an update like a new key.",
+        "tenants: a full tenant cannot renew a key",
     ),
     mutant(
         "mvcc.revision_falls_at_restart",

@@ -32,6 +32,10 @@ enum Step {
     Watch,
     Lease,
     Compact,
+    /// The leader removes the history that a tenant has compacted.
+    EndGrace,
+    /// A tenant fills its quota, and updates a key.
+    Fill,
     /// The operator writes below a quota for each folder, or changes such quotas.
     Folders,
     CompactAll,
@@ -47,12 +51,14 @@ enum Step {
     Count,
 }
 
-const WEIGHTS: [(Step, usize); 16] = [
+const WEIGHTS: [(Step, usize); 18] = [
     (Step::Write, 50),
     (Step::Read, 12),
     (Step::Watch, 6),
     (Step::Lease, 10),
     (Step::Compact, 4),
+    (Step::EndGrace, 3),
+    (Step::Fill, 1),
     (Step::Folders, 8),
     (Step::CompactAll, 3),
     (Step::ChangeLimits, 1),
@@ -102,6 +108,8 @@ impl World {
             Step::Watch => self.watch(member),
             Step::Lease => self.use_lease(name),
             Step::Compact => self.compact(name),
+            Step::EndGrace => self.end_grace(name),
+            Step::Fill => self.fill(name),
             Step::Folders => self.use_folders(),
             Step::CompactAll => self.compact_all(),
             Step::ChangeLimits => self.change_limits(name),
@@ -121,7 +129,7 @@ impl World {
         let snapshot = self.cluster.snapshot(0);
         for (name, private) in &mut self.private {
             private.fill_up_to(snapshot.revision());
-            let compacted = snapshot.compacted_in(&self.cluster.tenant(name).range());
+            let compacted = self.cluster.compacted_for(name);
             let rule = "only a tenant itself and the operator compact it";
             equal(rule, &(name, actor), compacted, private.snapshot().compacted())?;
         }

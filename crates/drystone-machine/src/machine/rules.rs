@@ -18,6 +18,11 @@ impl Machine {
         self.membership.feature_level() >= FeatureLevel::ETCD_RULES
     }
 
+    /// Whether a tenant's compaction only raises its floor, and root can compact a tenant.
+    pub(super) fn has_floors(&self) -> bool {
+        self.membership.feature_level() >= FeatureLevel::TENANT_TRANSFERS
+    }
+
     /// Removes the changes that have no effect from `changes`, so that the audit log leaves them out.
     pub(super) fn publish(
         &mut self,
@@ -86,6 +91,7 @@ impl Machine {
                 mark!("machine.feature_level_raised");
                 refuse_unsupported(level)?;
                 self.membership.set_feature_level(level, &mut self.batch);
+                self.store.set_elastic_quotas(level >= FeatureLevel::TENANT_TRANSFERS);
                 self.remove_fallback();
             }
             ClusterChange::InitHistory(id) | ClusterChange::ReplaceHistory(id) => {
@@ -109,6 +115,7 @@ impl Machine {
         let out = &mut self.batch;
         self.membership.set_migration(Migration::Open, out);
         self.membership.set_feature_level(FeatureLevel::ETCD_RULES, out);
+        self.store.set_elastic_quotas(false);
         self.membership.set_history(HistoryId::NONE, out);
         self.membership.clear_priorities(out);
         self.membership.forget_restore_by_etcd(out);

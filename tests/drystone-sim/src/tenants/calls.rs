@@ -56,7 +56,7 @@ fn watch(
     let mut hub = Hub::new(config, seed, snapshot.revision(), snapshot.compacted());
     let open = |request: &pb::WatchCreateRequest| {
         let stream = hub.open_stream(Duration::ZERO);
-        hub.create(stream, watch_create(request.clone()));
+        hub.create_above(stream, watch_create(request.clone()), snapshot.floor_of(&request.key));
         stream
     };
     let streams = Vec::from_iter(requests.iter().map(open));
@@ -100,6 +100,42 @@ impl World {
         self.call(name, &request)
     }
 
+    /// Fills a small quota with new keys, updates one, and deletes them again.
+    pub(super) fn fill(&mut self, name: &str) -> Result<(), Broken> {
+        let tenant = self.cluster.tenant(name);
+        let store = self.cluster.machine().reader();
+        let usage = || store.prefix_use(tenant.prefix.as_bytes()).unwrap_or_default();
+        if usage().quota_bytes > 3_000 {
+            return Ok(());
+        }
+
+        let mut created = 0;
+        while self.try_put(name, format!("f{created}"))? {
+            created += 1;
+            equal(
+                "new keys get no reserve",
+                &name,
+                usage().used_bytes <= usage().quota_bytes,
+                true,
+            )?;
+        }
+        for _ in 0..created.min(5) {
+            let is_accepted = self.try_put(name, "f0".to_owned())?;
+            equal("a full tenant can update its keys", &name, is_accepted, true)?;
+        }
+
+        let all = pb::DeleteRangeRequest { key: "f".into(), range_end: "g".into(), prev_kv: false };
+        self.call(name, &InternalRaftRequest { delete_range: Some(all), ..Default::default() })
+    }
+
+    /// Puts an empty value, and returns whether that was accepted.
+    fn try_put(&mut self, name: &str, key: String) -> Result<bool, Broken> {
+        let before = self.cluster.revision();
+        let put = Some(pb::PutRequest { key: key.into(), ..Default::default() });
+        self.call(name, &InternalRaftRequest { put, ..Default::default() })?;
+        Ok(self.cluster.revision() > before)
+    }
+
     /// Proposes a request of a tenant, and returns what the tenant gets.
     pub(super) fn propose(
         &mut self,
@@ -140,7 +176,7 @@ impl World {
     /// Compacts the private store as far as the cluster has compacted the tenant.
     pub(super) fn follow_compaction(&mut self, name: &str) {
         let snapshot = self.cluster.snapshot(0);
-        let compacted = snapshot.compacted_in(&self.cluster.tenant(name).range());
+        let compacted = self.cluster.compacted_for(name);
         self.private(name).fill_up_to(snapshot.revision());
         // It is refused if nothing was compacted.
         let _ = self.private(name).compact(compacted);
@@ -162,7 +198,8 @@ impl World {
         self.cluster
             .machine()
             .permit(Some(&self.cluster.identity(name)), &Call::Range(&request))?;
-        let mut response = read(&self.cluster.snapshot(0), request)?;
+        let snapshot = self.cluster.snapshot(0).for_tenant(tenant.prefix.as_bytes());
+        let mut response = read(&snapshot, request)?;
         response.to_tenant(&tenant).map(|()| response)
     }
 
@@ -179,6 +216,10 @@ impl World {
                 prev_kv: requests.random.percent(70),
                 ..Default::default()
             };
+            // An event exactly at a floor still has its previous pair, which a private store has dropped.
+            let floor =
+                self.cluster.snapshot(0).floor_of(self.cluster.tenant(name).prefix.as_bytes());
+            request.prev_kv &= floor != Some(request.start_revision);
             own.push(request.clone());
             equal(ALIKE, &name, request.to_store(&self.cluster.tenant(name)), Ok(()))?;
             in_store.push(request);
@@ -230,7 +271,11 @@ impl World {
         let revision = self.requests(name).revision();
         let tenant_id = self.cluster.tenant(name).id.cast_unsigned();
         let change = Change::CompactTenant(TenantCompaction { tenant_id, revision });
+        let before = self.cluster.snapshot(0).newest_compacted();
         let outcome = self.cluster.change(name, change)?;
+
+        let rule = "a tenant's compaction takes no history from root";
+        equal(rule, &name, self.cluster.snapshot(0).newest_compacted(), before)?;
         equal(ALIKE, &("a compaction", revision), outcome, self.private(name).compact(revision))
     }
 }

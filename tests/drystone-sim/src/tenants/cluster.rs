@@ -87,7 +87,7 @@ impl Cluster {
         let grant = pb::AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() };
         let nothing = InternalRaftRequest::default;
         for (request, extension) in [
-            (attributes(), FeatureLevel::TENANTS.raise([])),
+            (attributes(), FeatureLevel::SUPPORTED.raise([])),
             (InternalRaftRequest { auth_user_add: Some(add), ..nothing() }, Vec::new()),
             (InternalRaftRequest { auth_user_grant_role: Some(grant), ..nothing() }, Vec::new()),
             (
@@ -114,6 +114,12 @@ impl Cluster {
 
     pub(super) fn tenant(&self, name: &str) -> Arc<Tenant> {
         self.machine().auth().tenant(name).expect("the tenant was added").clone()
+    }
+
+    /// The oldest revision that a tenant can read.
+    pub(super) fn compacted_for(&self, name: &str) -> i64 {
+        let tenant = self.tenant(name);
+        self.snapshot(0).for_tenant(tenant.prefix.as_bytes()).compacted_in(&tenant.range())
     }
 
     pub(super) fn identity(&self, user: &str) -> Identity {
@@ -196,7 +202,7 @@ impl Cluster {
     pub(super) fn check_counts(&self, quotas: u64) -> Result<(), Broken> {
         let Member { backend, machine, .. } = &self.members[0];
         let of_others = sum_of_records(backend, |key| !key.starts_with(b"/t/"))?;
-        if machine.live_bytes() > quotas + of_others {
+        if machine.live_bytes() > with_reserve(quotas) + of_others {
             let text = format!("{} bytes count, with quotas of {quotas}", machine.live_bytes());
             return Err(("tenants within their quotas do not fill the cluster", text));
         }
@@ -222,8 +228,10 @@ impl Cluster {
             let tombstones: u64 = keys.map(|key| 20 + key.len() as u64).sum();
             let stored = sum_of_records(&swept, |key| key.starts_with(&exact.prefix))?;
             equal("a quota counts what is kept", &exact, exact.used_bytes, stored + tombstones)?;
-            if exact.prefix.starts_with(b"/t/") && exact.used_bytes > exact.quota_bytes {
-                return Err(("no tenant is above its quota", format!("{exact:?}")));
+            if exact.prefix.starts_with(b"/t/")
+                && exact.used_bytes > with_reserve(exact.quota_bytes)
+            {
+                return Err(("no tenant is above its quota and reserve", format!("{exact:?}")));
             }
         }
         Ok(())
@@ -253,13 +261,18 @@ impl Cluster {
             self.propose("root", attributes(), &reopen.encode())?.map_err(failed)?;
             equal(rule, &(), self.machine().membership().is_open_to_etcd(), discards)?;
         }
-        for kind in ["drystoneTenancy", "drystoneCompactRev"] {
+        for kind in ["drystoneTenancy", "drystoneCompactRev", "drystoneCompactFloor"] {
             let left = meta_records(&self.members[0].backend, kind.as_bytes()).map_err(failed)?;
             equal(rule, &kind, left, Vec::new())?;
         }
         equal(rule, &(), self.members[0].hash()?, hash)?;
         (0..MEMBERS).try_for_each(|member| self.catch_up(member))
     }
+}
+
+/// Small updates may exceed a quota by a tenth.
+fn with_reserve(quota: u64) -> u64 {
+    quota.saturating_add(quota / 10)
 }
 
 fn sum_of_records(backend: &MemBackend, is_wanted: impl Fn(&[u8]) -> bool) -> Result<u64, Broken> {

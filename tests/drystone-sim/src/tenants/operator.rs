@@ -54,10 +54,28 @@ impl World {
         equal("only root changes tenants", &name, outcome, Err(EtcdError::PermissionDenied))
     }
 
-    /// It is refused if the tenant uses more already.
+    /// It is refused if the tenant's live data does not fit. History that does not fit is compacted.
     pub(super) fn change_limits(&mut self, name: &'static str) -> Result<(), Broken> {
         let settings = self.settings(name, name);
-        self.cluster.change("root", Change::UpdateTenant(settings)).map(drop)
+        let prefix = self.cluster.tenant(name).prefix.clone();
+        let before = self.cluster.machine().reader().prefix_use(prefix.as_bytes());
+        let is_exceeded = before.is_some_and(|it| it.used_bytes > settings.quota_bytes);
+        if self.cluster.change("root", Change::UpdateTenant(settings))?.is_ok() && is_exceeded {
+            self.follow_compaction(name);
+        }
+        Ok(())
+    }
+
+    pub(super) fn end_grace(&mut self, name: &str) -> Result<(), Broken> {
+        let tenant = self.cluster.tenant(name);
+        let Some(revision) = self.cluster.snapshot(0).floor_of(tenant.prefix.as_bytes()) else {
+            return Ok(());
+        };
+        let tenant_id = tenant.id.cast_unsigned();
+        self.must(Change::CompactTenant(own::TenantCompaction { tenant_id, revision }))?;
+
+        let compacted = self.cluster.snapshot(0).compacted_in(&tenant.range());
+        equal("root's compaction of a tenant removes its history", &name, compacted, revision)
     }
 
     pub(super) fn compact_all(&mut self) -> Result<(), Broken> {
