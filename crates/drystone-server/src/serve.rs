@@ -14,7 +14,7 @@ use crate::bootstrap::open::{self, Opened};
 use crate::bootstrap::rejoin::regain_vote;
 use crate::http::{Endpoint, Traffic};
 use crate::integrity::{corrupt, damage, digest, start, terms};
-use crate::member::auto_compact::auto_compact;
+use crate::member::auto_compact::{auto_compact, compact_tenants};
 use crate::member::directory::{watch_for_moves, yield_to_removal};
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
@@ -330,6 +330,7 @@ impl Server {
             tokio::spawn(watch_for_moves(cluster.layout.clone(), stop())),
             tokio::spawn(crate::membership::superseded::watch(cluster.clone(), stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),
+            tokio::spawn(compact_tenants(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
         ];
         if cluster.config.auto_join {

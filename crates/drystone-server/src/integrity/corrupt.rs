@@ -24,6 +24,8 @@ use tokio::sync::watch;
 /// Read timeout while another member hashes its store. It sends progress during that time, except
 /// members of older releases.
 const HASH_SILENCE_MAX: Duration = Duration::from_secs(10);
+/// Compaction checks that pass before the whole store is hashed again. Some prefix may be compacted all the time.
+const CHECKS_BETWEEN_HASHES: u32 = 4;
 
 /// Why a member gave no hash.
 #[derive(Debug, thiserror::Error)]
@@ -182,18 +184,53 @@ pub(crate) async fn check_compactions(proposer: Arc<Proposer>, mut stop: watch::
         return;
     }
     let mut checked = 0;
+    let mut checks_to_skip = 0;
     while sleep_unless_stopped(proposer.cluster.config.compact_hash_check_interval, &mut stop).await
     {
         if is_checking(&proposer.cluster) {
-            let hashes = check_newest_compaction(&proposer, &mut checked).await;
+            let mut hashes =
+                proposer.cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
+            if checks_to_skip > 0 {
+                checks_to_skip -= 1;
+            } else if let Some(hash) = hash_for_prefixes(&proposer, &hashes, checked).await {
+                hashes.insert(0, hash);
+                checks_to_skip = CHECKS_BETWEEN_HASHES;
+            }
+
+            let hashes = check_newest_compaction(&proposer, hashes, &mut checked).await;
             tracing::info!("number-of-hashes-checked" = hashes, "finished compaction hash check");
         }
     }
 }
 
+/// Hashes the current state if an unchecked compaction is not covered by `hashes`. A compaction of a prefix
+/// takes no hash, and neither does the next compaction of the store.
+async fn hash_for_prefixes(proposer: &Proposer, hashes: &[HashKv], checked: i64) -> Option<HashKv> {
+    let own = Authority::of_this_member();
+    let quotas = proposer.cluster.view().reader(&own).quotas();
+    if quotas.is_empty() || proposer.cluster.membership().members().count() == 1 {
+        return None;
+    }
+
+    let snapshot = proposer.reader.snapshot(&own).ok()?;
+    let floors = quotas.iter().filter_map(|quota| snapshot.floor_of(&quota.prefix));
+    let compacted = floors.fold(snapshot.newest_compacted(), i64::max);
+    if compacted <= hashes.first().map_or(checked, |hash| hash.revision.max(checked)) {
+        return None;
+    }
+
+    let hash = own_hash(&proposer.reader, snapshot).await;
+    // This round trip lets the followers apply the hashed revision.
+    proposer.reader.confirm_read().await.ok()?;
+    hash.inspect_err(|error| tracing::warn!(%error, "failed to hash the compacted prefixes")).ok()
+}
+
 /// Compares the newest compaction for which all members have a hash. Returns how many were checked.
-async fn check_newest_compaction(proposer: &Proposer, checked: &mut i64) -> usize {
-    let hashes = proposer.cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
+async fn check_newest_compaction(
+    proposer: &Proposer,
+    hashes: Vec<HashKv>,
+    checked: &mut i64,
+) -> usize {
     let unchecked = hashes.into_iter().take_while(|hash| hash.revision > *checked);
     let unchecked: Vec<HashKv> = unchecked.collect();
     for (number, hash) in (1..).zip(&unchecked) {

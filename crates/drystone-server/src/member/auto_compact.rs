@@ -1,4 +1,4 @@
-//! Automatic compaction (`--auto-compaction-mode`).
+//! Automatic compaction (`--auto-compaction-mode`), and the deferred compactions of tenants.
 
 use crate::member::etcd_checks::check_compaction;
 use crate::member::proposer::Proposer;
@@ -12,6 +12,33 @@ use drystone_member::{Compactor, Retention};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+
+/// Root can read the history that a tenant has compacted for at least this long, unless the space is needed.
+const TENANT_GRACE: Duration = Duration::from_secs(300);
+/// Lets the apply thread catch up between two tenants.
+const TENANT_PAUSE: Duration = Duration::from_millis(20);
+
+/// Removes the history that tenants compacted a grace period ago, while this member leads.
+pub(crate) async fn compact_tenants(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
+    loop {
+        let deferred = proposer.deferred_compactions();
+        if !sleep_unless_stopped(TENANT_GRACE, &mut stop).await {
+            return;
+        }
+
+        for compaction in deferred {
+            if !proposer.cluster.raft.is_leader() || !proposer.can_compact_tenants() {
+                break;
+            }
+            if let Err(error) = proposer.compact_tenant(compaction).await {
+                tracing::warn!(%error, "failed to remove a tenant's compacted history; will retry");
+            }
+            if !sleep_unless_stopped(TENANT_PAUSE, &mut stop).await {
+                return;
+            }
+        }
+    }
+}
 
 /// Compacts old revisions while this member leads, until `stop` is set. The log messages are
 /// etcd's.
@@ -29,7 +56,16 @@ pub(crate) async fn auto_compact(proposer: Arc<Proposer>, mut stop: watch::Recei
             return;
         }
         let leads = proposer.cluster.raft.is_leader();
-        let revision = proposer.cluster.revision();
+        let revision = match retention {
+            Retention::Revisions(kept) if leads => match unraised_revision(&proposer, kept).await {
+                Ok(revision) => revision,
+                Err(error) => {
+                    tracing::warn!(%error, "skipped auto revision compaction");
+                    continue;
+                }
+            },
+            _ => proposer.cluster.revision(),
+        };
         let Some(target) = compactor.turn(proposer.cluster.now(), revision, leads) else {
             continue;
         };
@@ -37,6 +73,14 @@ pub(crate) async fn auto_compact(proposer: Arc<Proposer>, mut stop: watch::Recei
             compactor.done(proposer.cluster.now(), target);
         }
     }
+}
+
+/// The current revision, less those that imports have skipped during the last `kept` writes.
+async fn unraised_revision(proposer: &Proposer, kept: i64) -> anyhow::Result<i64> {
+    let snapshot = proposer.reader.snapshot(&Authority::of_this_member())?;
+    let revision = snapshot.revision();
+    let skipped = tokio::task::spawn_blocking(move || snapshot.skipped_revisions(kept)).await??;
+    Ok(revision - skipped)
 }
 
 /// Compacts up to `revision`; true if it is compacted, even if it was before.

@@ -1,5 +1,8 @@
 //! Proposals, and other requests to the member's threads.
 
+mod bulk;
+mod reclaim;
+
 use crate::member::alarm::AlarmGuard;
 use crate::member::authors::PendingAuthors;
 use crate::member::cluster::Cluster;
@@ -35,6 +38,8 @@ const CHANGE_MAX: Duration = Duration::from_secs(60);
 struct Encoded {
     data: Vec<u8>,
     is_too_large: bool,
+    /// False if the cluster's quota did not allow it.
+    has_room: bool,
 }
 
 /// Removes a waiter from the table when its request is dropped.
@@ -63,6 +68,8 @@ pub(crate) struct Proposer {
     pub(super) no_space: AlarmGuard,
     /// Where writes of clients wait for their turn.
     writes: WriteQueues,
+    /// Held by the write that compacts tenants to make room.
+    reclaiming: tokio::sync::Mutex<()>,
 }
 
 impl Proposer {
@@ -76,6 +83,7 @@ impl Proposer {
             lease_batches: Mutex::default(),
             no_space: AlarmGuard::default(),
             writes: WriteQueues::new(),
+            reclaiming: tokio::sync::Mutex::default(),
             cluster,
         }
     }
@@ -101,6 +109,7 @@ impl Proposer {
         let kind = command.label();
         // A tenant's revokes take turns with the writes of other tenants.
         let class = if authority.tenant().is_some() { Class::Client } else { Class::of(&command) };
+        let bulk = authority.tenant().and_then(|tenant| self.bulk_of(tenant, &command));
 
         // The command is encoded before the future is made: the future is moved several times on
         // its way to a worker, and so stays small.
@@ -108,10 +117,15 @@ impl Proposer {
         let header = Some(header(id, authority.who()));
         let mut request = InternalRaftRequest { header, ..Default::default() };
         let extension = command.put_into(&mut request);
-        let admitted = self.admit(&request).map(|()| self.encode(authority, &request, &extension));
+        let admitted = self
+            .admit(&request)
+            .map(|has_room| Encoded { has_room, ..self.encode(authority, &request, &extension) });
 
         let began = std::time::Instant::now();
         async move {
+            if let Some(bulk) = bulk {
+                Box::pin(self.wait_for_bulk(authority, bulk)).await;
+            }
             let answer = self.propose_encoded(id, class, authority, admitted, &extension).await;
             self.cluster.metrics.requests.proposed(kind, &answer, began);
             if let Some(record) = authority.record() {
@@ -136,7 +150,7 @@ impl Proposer {
         // The author does not count, since etcd has none.
         let is_too_large = data.len() > self.cluster.config.max_request_bytes;
         author.append_to(&mut data);
-        Encoded { data, is_too_large }
+        Encoded { data, is_too_large, has_room: true }
     }
 
     /// Proposes an encoded command that was admitted, and waits for its result.
@@ -148,13 +162,11 @@ impl Proposer {
         admitted: Result<Encoded, EtcdError>,
         extension: &[u8],
     ) -> Result<Answer, EtcdError> {
-        let Encoded { data, is_too_large } = match admitted {
-            Err(EtcdError::NoSpace) => {
-                Box::pin(self.raise_no_space()).await;
-                return Err(EtcdError::NoSpace);
-            }
-            admitted => admitted?,
-        };
+        let Encoded { data, is_too_large, has_room } = admitted?;
+        let mut data = Bytes::from(data);
+        if !has_room {
+            Box::pin(self.make_room(&data, is_too_large)).await?;
+        }
         if is_too_large {
             return Err(EtcdError::RequestTooLarge);
         }
@@ -173,7 +185,6 @@ impl Proposer {
 
         // The timeout begins again. Otherwise a write that had waited long would be proposed, and then
         // fail with an unknown outcome.
-        let mut data = Bytes::from(data);
         let began = Instant::now();
         let deadline = began + timeout;
         let rounds = self.cluster.raft.rounds_with_leader();
@@ -319,15 +330,32 @@ impl Proposer {
         self.consensus.offer(input, Class::Client.waiting_max())
     }
 
-    /// Refuses a command before it is proposed, if the member stops or the store is full.
-    fn admit(&self, request: &InternalRaftRequest) -> Result<(), EtcdError> {
+    /// Refuses a command before it is proposed, if the member stops. Returns whether the store has room for it.
+    fn admit(&self, request: &InternalRaftRequest) -> Result<bool, EtcdError> {
         if self.cluster.lifecycle.is_stopping() {
             return Err(EtcdError::Stopped);
         }
-        if self.has_room(request) {
-            return Ok(());
+        Ok(self.has_room(request))
+    }
+
+    /// Compacts tenants for an entry that does not fit, and raises the alarm if that is not enough.
+    async fn make_room(&self, data: &Bytes, is_too_large: bool) -> Result<(), EtcdError> {
+        let request = decode_request(data).map_err(|_| EtcdError::NoSpace)?;
+        let cost = quota::cost(&request);
+        if !is_too_large && !self.raised_no_space() && self.can_compact_tenants() {
+            let timeout = self.cluster.config.request_timeout();
+            let reclaimed = tokio::time::timeout(timeout, self.reclaim(cost)).await;
+            if self.has_room(&request) {
+                return Ok(());
+            }
+            // An interrupted attempt does not show that the cluster is full.
+            if !matches!(reclaimed, Ok(Ok(()))) {
+                return Err(EtcdError::Busy);
+            }
         }
-        self.no_space.refused(quota::cost(request));
+
+        self.no_space.refused(cost);
+        self.raise_no_space().await;
         Err(EtcdError::NoSpace)
     }
 

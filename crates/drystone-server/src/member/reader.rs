@@ -104,7 +104,10 @@ impl Reader {
             view.reader(authority).snapshot()
         };
         authority.holds(&self.cluster.auth())?;
-        Ok(snapshot)
+        Ok(match authority.tenant() {
+            Some(tenant) => snapshot.for_tenant(tenant.prefix.as_bytes()),
+            None => snapshot,
+        })
     }
 
     /// A snapshot for the rest of a read whose revision the caller was allowed to read.

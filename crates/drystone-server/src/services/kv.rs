@@ -369,7 +369,7 @@ impl Kv for KvService {
         let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
         check_compaction(&self.reader, &authority, request.revision).await?;
-        // A tenant's quota falls at once, and its records are removed together with those of others.
+        // A tenant's records are removed later, together with those of others.
         let physical = request.physical && authority.tenant().is_none();
         let command = match authority.tenant() {
             Some(tenant) => Command::Tenancy(Change::CompactTenant(TenantCompaction {

@@ -1,6 +1,7 @@
 //! Tenants and quotas on prefixes, as clients see them.
 
 mod sweep;
+mod writes;
 
 use crate::READY_MAX;
 use crate::auth::{Guarded, by, denied, login, put, range};
@@ -281,7 +282,9 @@ async fn a_tenant_compacts_only_itself() {
     ada.kv().compact(ada.ask(compact)).await.unwrap();
     fails_with(ada.kv().compact(ada.ask(compact)).await, EtcdError::Compacted);
     fails_with(ada.all_at(last - 1).await, EtcdError::Compacted);
-    fails_with(root.all_at(last - 1).await, EtcdError::Compacted);
+    root.all_at(last - 1).await.unwrap();
+    let (_, mut responses) = root.watch(first).await.unwrap();
+    assert_eq!(responses.message().await.unwrap().unwrap().events.len(), 4);
     assert_eq!(bob.all_at(first).await.unwrap().kvs[0].value, "1");
     let (_, mut responses) = ada.watch(first).await.unwrap();
     assert_eq!(responses.message().await.unwrap().unwrap().compact_revision, last);

@@ -8,6 +8,9 @@ use std::sync::Arc;
 
 /// A write counts once for each so many bytes.
 const WRITE_BYTES: usize = 16 << 10;
+/// Key visits that a tenant gets for each write of its rate. A visit takes about 40 ns, so the default rate allows
+/// 0.5% of the apply thread: too little to reach another tenant's 99th percentile.
+const VISITS_PER_WRITE: usize = 128;
 
 /// The limits of one tenant on this member. They begin anew after each change of the tenant, so that a higher rate
 /// applies at once.
@@ -16,12 +19,20 @@ pub(crate) struct Rates {
     tenant_version: u64,
     pub(crate) writes: RateLimit,
     pub(crate) reads: RateLimit,
+    /// Separate from `writes`, so that a large delete does not hold up the tenant's leader election.
+    pub(crate) bulk_writes: RateLimit,
 }
 
 impl Cluster {
     /// Waits until the tenant may propose so many bytes.
     pub(crate) async fn wait_to_write(&self, tenant: &Tenant, bytes: usize) {
         self.rates_of(tenant).writes.take(bytes.div_ceil(WRITE_BYTES), tenant.write_rate_max).await;
+    }
+
+    /// Waits until the tenant may propose an entry that visits so many keys.
+    pub(crate) async fn wait_to_visit(&self, tenant: &Tenant, visits: usize) {
+        let writes = visits.div_ceil(VISITS_PER_WRITE);
+        self.rates_of(tenant).bulk_writes.take(writes, tenant.write_rate_max).await;
     }
 
     /// Waits until the tenant may read so many bytes.
