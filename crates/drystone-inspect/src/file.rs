@@ -3,11 +3,13 @@
 use crate::error::{Error, Result};
 use crate::index::{Index, IndexWriter};
 use crate::progress::Progress;
+use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
+use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{Read as _, Table};
 use drystone_snapshot::{SnapshotFile, Trailer};
-use drystone_types::Revision;
 use drystone_types::text::with_sources;
+use drystone_types::{KeyRange, Revision};
 use prost::Message as _;
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
@@ -20,7 +22,8 @@ pub(crate) struct StoreFile {
     /// For people.
     pub(crate) name: String,
     pub(crate) index: Index,
-    pub(crate) oldest_revision: i64,
+    /// The compacted revisions of prefixes. The empty prefix stands for all keys.
+    compacted: Vec<(Bytes, i64)>,
     pub(crate) revision: i64,
     /// False for a snapshot file, and for a state that is known to be of another history than the cluster's.
     pub(crate) is_of_backup: bool,
@@ -32,13 +35,11 @@ impl StoreFile {
     pub(crate) fn open(path: &Path, name: String, progress: &Progress) -> Result<Self> {
         let records = open_verified(path, &name, progress)?;
 
-        let compacted = records.get(Table::Meta, drystone_mvcc::SCHEDULED_COMPACT.as_bytes());
-        let compacted =
-            compacted.map_err(read_failed(&name))?.and_then(|it| Revision::from_key(&it));
-        let oldest_revision = compacted.map_or(1, |(revision, _)| revision.main.max(1));
+        let scheduled = compaction_mark(&records, &name, drystone_mvcc::SCHEDULED_COMPACT)?;
+        let compacted = compacted_prefixes(&records, &name, scheduled)?;
 
         let mut index = IndexWriter::new()?;
-        let mut revision = oldest_revision;
+        let mut revision = scheduled;
         for_each_record(&records, &name, Table::Key, |key, value| {
             let (Some((at, _)), Ok(pair)) = (Revision::from_key(key), KeyValue::decode(value))
             else {
@@ -51,7 +52,14 @@ impl StoreFile {
         })?;
         let index = index.finish()?;
 
-        Ok(Self { name, index, oldest_revision, revision, is_of_backup: false, records })
+        Ok(Self { name, index, compacted, revision, is_of_backup: false, records })
+    }
+
+    /// The oldest revision at which all keys of a range can be read.
+    pub(crate) fn oldest_revision(&self, range: &KeyRange) -> i64 {
+        let overlaps = |prefix: &[u8]| range.start.starts_with(prefix) || range.contains(prefix);
+        let marks = self.compacted.iter().filter(|(prefix, _)| overlaps(&prefix[..]));
+        marks.map(|(_, revision)| *revision).fold(1, i64::max)
     }
 
     /// The pair that a put stored.
@@ -61,6 +69,33 @@ impl StoreFile {
         let pair = record.and_then(|record| KeyValue::decode(record).ok());
         pair.ok_or_else(|| unreadable(&self.name, "it has changed since it was opened"))
     }
+}
+
+/// The revision in one of etcd's compaction records, and at least 1.
+fn compaction_mark(records: &SnapshotFile, name: &str, key: &str) -> Result<i64> {
+    let mark = records.get(Table::Meta, key.as_bytes()).map_err(read_failed(name))?;
+    Ok(mark.and_then(|it| Revision::from_key(&it)).map_or(1, |(revision, _)| revision.main.max(1)))
+}
+
+/// etcd's `scheduled` mark has the newest compaction of any prefix, but other keys keep their history.
+fn compacted_prefixes(
+    records: &SnapshotFile,
+    name: &str,
+    scheduled: i64,
+) -> Result<Vec<(Bytes, i64)>> {
+    let stored = meta_records(records, OwnRecord::PrefixCompaction.key());
+    let mut marks = Vec::new();
+    for (prefix, value) in stored.map_err(read_failed(name))? {
+        let revision =
+            <[u8; 8]>::try_from(&value[..]).map_err(|_| unreadable(name, "a record is damaged"))?;
+        marks.push((prefix, i64::from_be_bytes(revision)));
+    }
+
+    // An etcd that has run on this data has compacted all keys, and left the marks of prefixes behind.
+    let finished = compaction_mark(records, name, drystone_mvcc::FINISHED_COMPACT)?;
+    let are_current = marks.iter().any(|(_, revision)| *revision == scheduled);
+    marks.push((Bytes::new(), if are_current { finished } else { scheduled }));
+    Ok(marks)
 }
 
 /// Opens a snapshot and verifies its SHA-256. A copy of etcd's database has none, and is accepted.

@@ -155,6 +155,9 @@ async fn a_tenant_comes_back_from_the_backup_and_survives_a_kill() {
             "ada lease revoke $(ada lease list | tail -1); ada put a 2; ada compaction {revision}; {archived}"
         ),
     );
+    // Root can read that history until the tenant's quota has no room for it.
+    run(&site, "ctl diff / --from $(cat then)");
+    run(&site, "ctl tenant update ada --quota 120; ctl tenant update ada --quota 1MiB");
     fails(&site, "ctl tenant restore ada -y --to $(cat then)", "is compacted");
     run(&site, "ctl tenant restore ada -y --to $(cat then) --backup file://$PWD/backup");
     run(
@@ -210,6 +213,18 @@ async fn a_tenant_writes_right_after_deleting_keys_whose_tombstones_fill_its_quo
     run(&site, "long=$(printf %0100000d 0); for n in 1 2 3 4 5; do ada put $n$long v; done");
     run(&site, "ada del '' --prefix; printf %0700000d 0 | ada put a");
     assert_eq!(run(&site, "ada get a --print-value-only | wc -c"), "700001\n");
+}
+
+#[tokio::test]
+async fn a_snapshot_has_the_history_of_a_tenant_when_another_is_compacted() {
+    let site = with_tenant(&[]).await;
+    run(&site, "ctl tenant add bob --quota 1MiB; ctl put /tenants/bob/a 1; ada put a 1");
+    run(&site, "ctl put /tenants/bob/b 2; ada put a 2; ctl tenant update ada --quota 100");
+    run(&site, "ctl snapshot save all.db");
+
+    let exported = run(&site, "ctl tenant export bob bob.db --snapshot all.db --at 3");
+    assert!(exported.contains("Exported 1 key "), "{exported}");
+    fails(&site, "ctl tenant export ada ada.db --snapshot all.db --at 3", "is compacted");
 }
 
 #[tokio::test]
