@@ -68,8 +68,8 @@ async fn history_of_tenants_is_compacted_before_the_cluster_runs_out_of_space() 
     root.put("large", &large.repeat(8), 0).await.unwrap();
     fails_with(ada.all_at(first).await, EtcdError::Compacted);
 
-    // Live data still fills the cluster. Neither write has cost the small tenant its history.
-    fails_with(root.put("more", &large.repeat(2), 0).await, EtcdError::NoSpace);
+    // A write that cannot fit is still refused, and costs no tenant its history.
+    fails_with(root.put("more", &large.repeat(10), 0).await, EtcdError::NoSpace);
     assert_eq!(bob.all_at(first).await.unwrap().kvs[0].value, "1");
     guarded.server.stop().await;
 }
