@@ -135,6 +135,16 @@ impl Inspector {
         Ok(View { may_be_stale: true, ..View::new(self.source.clone(), revision, &self.progress) })
     }
 
+    /// The prefix of a tenant, if the source is a snapshot that has that tenant.
+    ///
+    /// # Errors
+    /// If the snapshot cannot be read.
+    #[doc(hidden)]
+    pub fn prefix_in_snapshot(&self, tenant: &str) -> Result<Option<String>> {
+        let Source::File(file) = &self.source else { return Ok(None) };
+        Ok(file.tenants()?.into_iter().find(|it| it.name == tenant).map(|it| it.prefix))
+    }
+
     /// The newest state, however long a quorum takes.
     pub(crate) async fn confirmed(&self, key: &[u8]) -> Result<View> {
         let revision = match &self.source {

@@ -167,7 +167,7 @@ impl View {
     pub async fn oldest_revision(&self, key: &[u8]) -> Result<i64> {
         match &self.source {
             Source::Cluster(cluster) => cluster.oldest_revision(key).await,
-            Source::File(file) => Ok(file.oldest_revision),
+            Source::File(file) => Ok(file.oldest_revision(&KeyRange::key(key.to_vec()))),
         }
     }
 
@@ -179,7 +179,7 @@ impl View {
     pub async fn oldest_revision_below(&self, prefix: &[u8]) -> Result<i64> {
         match &self.source {
             Source::Cluster(cluster) => cluster.oldest_revision_below(prefix).await,
-            Source::File(file) => Ok(file.oldest_revision),
+            Source::File(file) => Ok(file.oldest_revision(&KeyRange::prefix(prefix))),
         }
     }
 

@@ -102,7 +102,7 @@ pub(crate) enum Permission<'a> {
     Root,
     /// Whoever may make this call.
     Call(Call<'a>),
-    /// The tenant with this ID, if its state allows the call.
+    /// The tenant with this ID, if its state allows the call. From feature level 6, root too.
     Tenant(i64, Call<'a>),
 }
 

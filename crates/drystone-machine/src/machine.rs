@@ -1,6 +1,7 @@
 //! Applies committed entries to the store, leases, membership, alarms and auth.
 
 mod auth;
+mod compaction;
 mod describe;
 mod dispatch;
 mod etcd_txn;
@@ -158,7 +159,8 @@ impl Machine {
             _ => None,
         };
 
-        let store = Store::open(backend.clone(), config.store)?;
+        let mut store = Store::open(backend.clone(), config.store)?;
+        store.set_elastic_quotas(membership.feature_level() >= FeatureLevel::TENANT_TRANSFERS);
         membership.note_revision(store.revision());
 
         let mut records = Vec::new();

@@ -43,6 +43,7 @@ pub fn needs_of(
     let Some(tenant) = tenant else { return Ok(needs(call, attachments)) };
     let needs = match call {
         Call::Compact(_) => vec![Need::Write(tenant.range())],
+        Call::Snapshot(_) => vec![Need::Read(tenant.range())],
         // These see only the tenant's own leases, and must go on while it is frozen or imported.
         Call::LeaseKeepAlive(_) | Call::LeaseLeases(_) => vec![Need::User],
         call => needs(call, attachments),

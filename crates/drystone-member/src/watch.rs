@@ -184,6 +184,10 @@ impl<F: Fn() -> Snapshot> History for LazyHistory<F> {
     fn compacted_in(&self, range: &KeyRange) -> i64 {
         self.snapshot().compacted_in(range)
     }
+
+    fn floor_of(&self, prefix: &[u8]) -> Option<i64> {
+        self.snapshot().floor_of(prefix)
+    }
 }
 
 /// The watcher that a message requests.

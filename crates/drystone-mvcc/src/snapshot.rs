@@ -18,6 +18,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 mod changes;
+mod live;
 mod quotas;
 mod raises;
 mod verify;

@@ -65,6 +65,12 @@ pub trait History {
     fn compacted_in(&self, _range: &KeyRange) -> i64 {
         -1
     }
+
+    /// The revision at which the tenant with this prefix has compacted, while others can still read below it.
+    #[doc(hidden)]
+    fn floor_of(&self, _prefix: &[u8]) -> Option<i64> {
+        None
+    }
 }
 
 /// A piece of history.

@@ -224,6 +224,15 @@ impl Hub {
         Some(self.admit(slot, create))
     }
 
+    /// [`Hub::create`] for a client to which the revisions below `floor` count as compacted.
+    #[doc(hidden)]
+    pub fn create_above(&mut self, stream: StreamId, create: Create, floor: Option<i64>) {
+        let compacted = self.compacted;
+        self.compacted = floor.map_or(compacted, |floor| floor.max(compacted));
+        self.create(stream, create);
+        self.compacted = compacted;
+    }
+
     /// Queues the response to a create request that the caller refuses (a missing permission, an
     /// invalid token), in order with the other responses.
     pub fn refuse(&mut self, stream: StreamId, reason: impl Into<Cow<'static, str>>) {
@@ -448,7 +457,9 @@ impl Hub {
         self.leave_position(slot);
         let watcher = &mut self.watchers[slot];
         watcher.state = State::Synced;
-        watcher.set_indexed(&mut self.index, slot, true);
+        if !mutant!("watch.resynced_watcher_not_indexed") {
+            watcher.set_indexed(&mut self.index, slot, true);
+        }
         let stream = watcher.stream;
         self.answer_progress(stream);
     }

@@ -165,6 +165,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: alarms after a restart are not the model's",
     ),
     mutant(
+        "machine.arrived_lease_keeps_its_clock",
+        None,
+        "A lease that has moved does not start again with its full TTL.",
+        "tenants: a lease expires earlier than the source promised",
+    ),
+    mutant(
         "machine.checkpoints_kept_for_etcd",
         None,
         "Leases keep their remaining times when the cluster is opened to etcd.",
@@ -197,6 +203,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: revision and pairs after a restart are not the model's",
     ),
     mutant(
+        "machine.late_transfer_write_applied",
+        None,
+        "A delayed write of a restore or a move is applied after that has ended.",
+        "tenants: an acknowledged key changes",
+    ),
+    mutant(
         "machine.lease_judged_by_clock",
         Some(14571),
         "The leader refuses a put when the lease has run out by its own clock, which no other \
@@ -220,6 +232,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "The limit of learners is that of the member that applies an entry.",
         "store: the addition is not answered as the log requires",
+    ),
+    mutant(
+        "machine.move_without_proof",
+        None,
+        "The source gives up a tenant without comparing fingerprints.",
+        "tenants: a write during the hold is lost",
     ),
     mutant(
         "machine.permission_asked_of_one_branch",
@@ -256,6 +274,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A restart or an installed snapshot begins without users, roles and permissions.",
         "store: users, roles and permissions after a restart are not the model's",
+    ),
+    mutant(
+        "machine.stale_copy_renews_leases",
+        None,
+        "A cluster renews the leases of a tenant that it does not serve.",
+        "tenants: two clusters renew one lease",
     ),
     mutant(
         "machine.tenant_compacts_for_root",
@@ -504,6 +528,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: a transaction takes another branch than the model",
     ),
     mutant(
+        "mvcc.copied_key_is_new",
+        None,
+        "A restored or moved key gets a new create revision and version.",
+        "tenants: the copy never matches",
+    ),
+    mutant(
         "mvcc.count_stops_at_limit",
         None,
         "The count of a read stops at its limit.",
@@ -708,6 +738,18 @@ pub const MUTANTS: &[Mutant] = &[
         "raft: a vote is sent before it is durable; two votes in a term",
     ),
     mutant(
+        "transfer.released_lock_restored",
+        None,
+        "A restore brings back a key that the holder of its lease has deleted.",
+        "tenants: a lease has other keys than its holder knows",
+    ),
+    mutant(
+        "transfer.robbed_lease_lives_on",
+        None,
+        "An import takes a key from a lease without revoking it.",
+        "tenants: a client renews a lease whose key is gone",
+    ),
+    mutant(
         "wal.segment_dropped_too_far",
         None,
         "When segments are dropped, one that is still needed goes with them.",
@@ -792,6 +834,12 @@ pub const MUTANTS: &[Mutant] = &[
         "watch.restored_watchers_stay_synced",
         Some(15271),
         "When a snapshot replaces the store, watchers miss what happened between.",
+        "watch: an event is missing",
+    ),
+    mutant(
+        "watch.resynced_watcher_not_indexed",
+        None,
+        "A tenant's watcher that has caught up does not return to the live path.",
         "watch: an event is missing",
     ),
     mutant(

@@ -28,6 +28,7 @@ pub(crate) enum Purpose {
     Load,
     Audit,
     Tenants,
+    Transfers,
 }
 
 /// The stream of one purpose.

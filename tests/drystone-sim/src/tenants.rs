@@ -9,6 +9,7 @@ mod cluster;
 mod operator;
 mod private;
 mod requests;
+mod transfers;
 
 use crate::random::{Draw, Purpose, stream};
 use cluster::{Cluster, MEMBERS};
@@ -96,7 +97,8 @@ pub(crate) fn run(seed: u64, mut trace: impl FnMut(fmt::Arguments<'_>)) -> Resul
     }
     world.cluster.check_counts(world.quotas.values().sum())?;
     world.cluster.check_restore()?;
-    world.cluster.check_reopening()
+    world.cluster.check_reopening()?;
+    transfers::run(seed, trace)
 }
 
 impl World {

@@ -11,10 +11,9 @@ use drystone_api::leasepb::Lease;
 use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{self, Empty, step::Action};
 use drystone_auth::{Origin, Phase, Tenant};
-use drystone_backend::{
-    Backend as _, BackendError, Batch, KeyBounds, MemBackend, Read, Table, Visit,
-};
+use drystone_backend::{Backend as _, BackendError, KeyBounds, MemBackend, Read, Table, Visit};
 use drystone_snapshot::Export;
+use drystone_snapshot::tenant::{STORAGE_VERSION, small_tables};
 use drystone_transfer::Transfer;
 use drystone_types::text::{escape, with_sources};
 use drystone_types::{KeyRange, Revision};
@@ -24,9 +23,6 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::path::Path;
-
-/// etcd 3.5 does not read it, and later ones upgrade from it.
-const STORAGE_VERSION: &str = "3.6.0";
 
 /// What an export has written.
 #[derive(Clone, Copy, Debug, Default)]
@@ -110,7 +106,10 @@ pub async fn export(
     // A TTL of 0 marks a lease that has expired. Its keys were left out above.
     ttls.retain(|_, ttl| *ttl > 0);
     exported.leases = ttls.len();
-    let small = small_tables(ttls, &revision, &origin(view, &tenant, purpose).await?)?;
+    let mut batch = small_tables(&ttls, view.revision);
+    origin(view, &tenant, purpose).await?.store(&mut batch);
+    let small = MemBackend::new();
+    small.write(&batch).map_err(Error::temporary)?;
 
     view.progress.set("writing the snapshot", 0);
     let store = Staged { records: records.finish()?, small };
@@ -142,23 +141,6 @@ async fn origin(view: &View, tenant: &Tenant, purpose: Purpose<'_>) -> Result<Or
             None
         },
     })
-}
-
-/// The snapshot's leases and compaction marks. It has no history, so it is compacted at `revision`.
-fn small_tables(ttls: BTreeMap<i64, i64>, revision: &[u8], origin: &Origin) -> Result<MemBackend> {
-    let mut batch = Batch::new();
-    origin.store(&mut batch);
-    for (id, ttl) in ttls {
-        let lease = Lease { id, ttl, remaining_ttl: 0 };
-        batch.put(Table::Lease, id.to_be_bytes().to_vec(), lease.encode_to_vec());
-    }
-    for mark in [drystone_mvcc::SCHEDULED_COMPACT, drystone_mvcc::FINISHED_COMPACT] {
-        batch.put(Table::Meta, mark, revision.to_vec());
-    }
-
-    let small = MemBackend::new();
-    small.write(&batch).map_err(Error::temporary)?;
-    Ok(small)
 }
 
 /// A tenant, and the TTLs of its leases by the ids that it sees. A cluster has both only as they are now.

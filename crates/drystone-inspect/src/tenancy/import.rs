@@ -78,7 +78,11 @@ impl Import {
         check_size(tenancy, &contents)?;
         let needed =
             if method == Method::Rewrite { contents.estimated_bytes } else { contents.bytes };
-        check_quota(tenant, used.quota_bytes, needed)?;
+        // A full tenant may have used the reserve for small updates.
+        let reserve = if method == Method::Restore { used.quota_bytes / 10 } else { 0 };
+        if needed > used.quota_bytes.saturating_add(reserve) {
+            return Err(over_quota(tenant, used.quota_bytes, needed));
+        }
         tenancy.check_room(&tenant.prefix, needed)?;
 
         let hold_seconds = HOLD_SECONDS_MIN + used.live_bytes / SAVED_BYTES_PER_SECOND_MIN;
@@ -205,15 +209,12 @@ fn check_size(tenancy: &Tenancy, contents: &Contents) -> Result<()> {
     Ok(())
 }
 
-fn check_quota(tenant: &pb::Tenant, quota_bytes: u64, needed: u64) -> Result<()> {
-    if needed > quota_bytes {
-        return Err(Error::Invalid(format!(
-            "the keys need a quota of {}, and the tenant has {}: raise it with `drystone ctl \
-             tenant update {} --quota`",
-            format_bytes(needed),
-            format_bytes(quota_bytes),
-            tenant.name
-        )));
-    }
-    Ok(())
+fn over_quota(tenant: &pb::Tenant, quota_bytes: u64, needed: u64) -> Error {
+    Error::Invalid(format!(
+        "the keys need a quota of {}, and the tenant has {}: raise it with `drystone ctl \
+         tenant update {} --quota`",
+        format_bytes(needed),
+        format_bytes(quota_bytes),
+        tenant.name
+    ))
 }

@@ -43,6 +43,7 @@ impl Machine {
             Permission::Call(call) => self.permit_entry(caller, &call),
             Permission::Tenant(id, call) => match tenant_of(&self.auth, caller) {
                 Some(tenant) if tenant.id == id => self.permit(caller, &call),
+                None if self.has_floors() && self.auth.is_open_to(caller) => Ok(()),
                 _ => Err(EtcdError::PermissionDenied),
             },
         }

@@ -58,7 +58,11 @@ impl Machine {
 
     pub(super) fn txn(&mut self, request: pb::TxnRequest, tenant: Option<i64>) -> ApplyResult {
         let txn = convert::txn(request);
-        let run = if self.has_etcd_rules() { Store::txn_as_etcd } else { Store::txn };
+        let run = match (self.has_etcd_rules(), tenant) {
+            (true, Some(_)) => Store::txn_as_tenant,
+            (true, None) => Store::txn_as_etcd,
+            (false, _) => Store::txn,
+        };
         let leases = OwnLeases { lessor: &self.lessor, owners: &self.lease_owners, tenant };
         let outcome = run(&mut self.store, &mut self.batch, &txn, &leases);
         answer(outcome, |outcome| {

@@ -3,13 +3,11 @@
 use super::{ApplyResult, Machine, answer, update_attachments};
 use crate::convert;
 use crate::outcome::{Answer, Output, TokenChange};
-use crate::tenancy::{Phase, Tenant, TenantState, ToStore as _, check, tenant_of};
+use crate::tenancy::{Phase, Tenant, TenantState, ToStore as _, check};
 use bytes::Bytes;
-use drystone_api::drystonepb::{
-    ImportedKey, TenantCompaction, TenantSettings, tenancy_change::Change,
-};
+use drystone_api::drystonepb::{ImportedKey, TenantSettings, tenancy_change::Change};
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{CompactionResponse, PutRequest};
+use drystone_api::etcdserverpb::PutRequest;
 use drystone_api::raw::DeleteRangeResponse;
 use drystone_auth::{Identity, Permission, PermissionKind};
 use drystone_mvcc::{Leases, Op, PrefixQuota, Txn};
@@ -51,6 +49,12 @@ impl Machine {
     #[must_use]
     pub fn is_lease_of(&self, tenant: &Tenant, id: LeaseId) -> bool {
         self.lease_owners.owns(tenant.id, id)
+    }
+
+    /// How many keys a lease of the tenant with this ID has; 0 for any other lease.
+    #[must_use]
+    pub fn leased_key_count(&self, tenant: i64, id: LeaseId) -> usize {
+        if self.lease_owners.owns(tenant, id) { self.lessor.key_count(id).unwrap_or(0) } else { 0 }
     }
 
     /// Whether a lease exists, but not for this tenant.
@@ -284,17 +288,6 @@ impl Machine {
             update_attachments(&mut self.lessor, &outcome.lease_changes);
             Answer::Empty
         })
-    }
-
-    fn compact_tenant(
-        &mut self,
-        caller: Option<&Identity>,
-        wanted: TenantCompaction,
-    ) -> ApplyResult {
-        let prefix = tenant_of(&self.auth, caller).expect("it was checked").prefix.as_bytes();
-        let compacted = self.store.compact_prefix(&mut self.batch, prefix, wanted.revision);
-        let header = convert::header(self.store.revision());
-        answer(compacted, |()| Answer::Compaction(CompactionResponse { header }))
     }
 
     /// Removes all that etcd would not apply alike. Keys, users and roles stay.

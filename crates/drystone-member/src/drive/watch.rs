@@ -170,6 +170,12 @@ impl<O> WatchLoop<O> {
         stream
     }
 
+    /// Paces a new stream as if it were a tenant's, for the simulator.
+    #[doc(hidden)]
+    pub fn set_allowance(&mut self, stream: StreamId, allowance: Allowance) {
+        self.hub.set_allowance(stream, allowance);
+    }
+
     /// Closes a stream and all its watchers.
     pub fn close(&mut self, stream: StreamId) {
         self.hub.close_stream(stream);
@@ -227,7 +233,8 @@ impl<O> WatchLoop<O> {
                 self.hub.refuse(stream, driver.cancel_reason(EtcdError::TenantWatchLimit));
             }
             Ok(()) => {
-                self.hub.create(stream, create);
+                let floor = tenant.and_then(|it| driver.history()?.floor_of(it.prefix.as_bytes()));
+                self.hub.create_above(stream, create, floor);
                 self.count(stream);
             }
             Err(error) => self.hub.refuse(stream, driver.cancel_reason(error)),

@@ -1,5 +1,7 @@
 //! Tenants and quotas on prefixes, as clients see them.
 
+mod connections;
+mod snapshot;
 mod sweep;
 mod writes;
 

@@ -4,6 +4,7 @@ mod rig;
 
 use drystone_api::drystonepb::{self as own, tenancy_change::Change};
 use drystone_api::methods::*;
+use drystone_api::transferpb::{self, Empty, step::Action};
 use drystone_api::{authpb, etcdserverpb as pb, v3electionpb, v3lockpb};
 use rig::{Rig, Route};
 
@@ -31,6 +32,7 @@ fn is_mutating(method: Method) -> bool {
         | Method::Auth(UserAdd | UserDelete | UserChangePassword | UserGrantRole | UserRevokeRole)
         | Method::Auth(RoleAdd | RoleDelete | RoleGrantPermission | RoleRevokePermission)
         | Method::Tenancy(Tenancy::Change | Tenancy::DiscardAndReopen)
+        | Method::Transfer(Transfer::Advance)
         | Method::Migration(Migration::Finish | Migration::Reopen)
         | Method::Leadership(Leadership::SetPriority) => true,
         Method::KV(Range | RangeStream)
@@ -42,6 +44,7 @@ fn is_mutating(method: Method) -> bool {
         | Method::Auth(AuthStatus | UserGet | UserList | RoleGet | RoleList)
         | Method::Health(Health::Check | Health::List | Health::Watch)
         | Method::Tenancy(Tenancy::List | Tenancy::Leases)
+        | Method::Transfer(Transfer::Statuses | Transfer::Describe | Transfer::Changes)
         | Method::Migration(Migration::Status)
         | Method::Leadership(Leadership::Priorities)
         | Method::Inspection(Load | Times | Usage | Versions | NextChange)
@@ -67,7 +70,7 @@ fn every_change_through_the_proxy_is_attributed() {
 fn call_all(route: Route) {
     let mut rig = Rig::start(route);
     // Until `users` enables auth, only the certificate names the caller.
-    for calls in [keys, members, users, tenants, migration] {
+    for calls in [keys, members, users, tenants, transfers, migration] {
         calls(&mut rig);
     }
 
@@ -186,6 +189,43 @@ fn tenants(rig: &mut Rig) {
             import.tenant_version = rig.response::<own::TenancyListResponse>().tenants[0].version;
         }
         rig.call("Tenancy/Change", operation, label, &own::TenancyChange { change: Some(change) });
+    }
+}
+
+fn transfers(rig: &mut Rig) {
+    for (transfer_id, mut action, operation, label) in [
+        (1, Action::Hold(600), "tenant_hold", "TenantHold"),
+        (1, Action::Release(Empty {}), "tenant_release", "TenantRelease"),
+        (2, Action::Hold(600), "tenant_hold", "TenantHold"),
+        (2, Action::Commit(0), "tenant_move", "TenantMove"),
+        (3, Action::Arrive(Default::default()), "tenant_arrive", "TenantArrive"),
+        (3, Action::Raise(1_000), "tenant_import", "TenantImport"),
+        (3, Action::Seal(Empty {}), "tenant_ready", "TenantReady"),
+        (3, Action::Finish(0), "tenant_import_finish", "TenantImportFinish"),
+        (4, Action::Fence(Empty {}), "tenant_fence", "TenantFence"),
+        (5, Action::Reclaim(0), "tenant_reclaim", "TenantReclaim"),
+    ] {
+        let describe = message!(transferpb::DescribeRequest, name = "t", scan = true);
+        rig.send(Method::Transfer(Transfer::Describe), &describe).unwrap();
+        let found = rig.response::<transferpb::Description>();
+        let tenant = found.account.unwrap().tenant.unwrap();
+        let tenant_version = tenant.version;
+        match &mut action {
+            Action::Commit(fingerprint) => *fingerprint = found.fingerprint,
+            // Only a frozen tenant can be fenced.
+            Action::Arrive(account) => {
+                account.tenant = Some(own::Tenant { frozen: true, ..tenant })
+            }
+            _ => {}
+        }
+
+        let step = transferpb::Step {
+            name: "t".into(),
+            transfer_id,
+            tenant_version,
+            action: Some(action),
+        };
+        rig.call("Transfer/Advance", operation, label, &step);
     }
 }
 

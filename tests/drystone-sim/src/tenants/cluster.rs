@@ -39,6 +39,7 @@ pub(super) struct Cluster {
     /// Each entry with its result on the first member.
     log: Vec<(Entry, Outcome)>,
     members: Vec<Member>,
+    now: Duration,
     /// The hashes that any member has taken during compactions, by the two revisions.
     compaction_hashes: BTreeMap<(i64, i64), HashKv>,
 }
@@ -52,7 +53,11 @@ pub(super) fn entry(index: u64, data: Vec<u8>) -> Entry {
 }
 
 pub(super) fn apply(machine: &mut Machine, entry: &Entry) -> Result<Outcome, Broken> {
-    let mut output = machine.apply(std::slice::from_ref(entry), Duration::ZERO).map_err(failed)?;
+    apply_at(machine, entry, Duration::ZERO)
+}
+
+fn apply_at(machine: &mut Machine, entry: &Entry, now: Duration) -> Result<Outcome, Broken> {
+    let mut output = machine.apply(std::slice::from_ref(entry), now).map_err(failed)?;
     Ok(output.outcomes.remove(0).answer)
 }
 
@@ -81,8 +86,13 @@ impl Cluster {
         let config = MachineConfig { store, ..MachineConfig::default() };
         let members = (0..MEMBERS).map(|_| Member::open(MemBackend::new(), &config));
         let members = members.collect::<Result<_, _>>()?;
-        let mut cluster =
-            Self { config, log: Vec::new(), members, compaction_hashes: BTreeMap::new() };
+        let mut cluster = Self {
+            config,
+            log: Vec::new(),
+            members,
+            now: Duration::ZERO,
+            compaction_hashes: BTreeMap::new(),
+        };
         let add = pb::AuthUserAddRequest { name: "root".into(), ..Default::default() };
         let grant = pb::AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() };
         let nothing = InternalRaftRequest::default;
@@ -135,14 +145,32 @@ impl Cluster {
         request.header = Some(header(1, Some(&self.identity(user))));
         let entry =
             entry(self.log.len() as u64 + 1, [&request.encode_to_vec(), extension].concat());
-        let outcome = apply(&mut self.members[0].machine, &entry)?;
+        let outcome = apply_at(&mut self.members[0].machine, &entry, self.now)?;
         self.log.push((entry, outcome.clone()));
         Ok(outcome)
     }
 
     pub(super) fn change(&mut self, user: &str, change: Change) -> Result<Outcome, Broken> {
+        self.command(user, Command::Tenancy(change))
+    }
+
+    pub(super) fn leader(&mut self) -> &mut Machine {
+        &mut self.members[0].machine
+    }
+
+    /// Revokes the leases that have expired by then.
+    pub(super) fn advance_clock(&mut self, now: Duration) -> Result<(), Broken> {
+        self.now = now;
+        for lease in self.leader().expired_leases(now, usize::MAX) {
+            self.command("root", Command::LeaseRevoke(pb::LeaseRevokeRequest { id: lease.0 }))?
+                .map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn command(&mut self, user: &str, command: Command) -> Result<Outcome, Broken> {
         let mut request = InternalRaftRequest::default();
-        let extension = Command::Tenancy(change).put_into(&mut request);
+        let extension = command.put_into(&mut request);
         self.propose(user, request, &extension)
     }
 

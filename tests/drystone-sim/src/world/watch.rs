@@ -14,7 +14,7 @@ use drystone_machine::{Auth, Identity, Machine};
 use drystone_member::drive::{Room, WATCH_TICK, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory, watch_response};
 use drystone_mvcc::Snapshot;
-use drystone_watch::{History, Response, WatchId};
+use drystone_watch::{Allowance, History, Response, WatchId};
 use prost::Message as _;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -67,6 +67,7 @@ impl World {
             driver.take(watches, command, clock);
         }
         let round = watches.round(&mut driver, clock);
+        let wait = watches.wait(clock).min(WATCH_TICK);
         let responses = driver.pieces.iter().flat_map(|(_, piece)| piece);
         let responses = responses.filter(|it| !it.response.events.is_empty()).count();
         for (stream, piece) in driver.pieces {
@@ -77,7 +78,7 @@ impl World {
             Ok(true) => self.wake(m, Actor::Hub),
             Ok(false) => {
                 self.pause_hub(m, responses);
-                self.set_timer(m, Actor::Hub, WATCH_TICK);
+                self.set_timer(m, Actor::Hub, wait);
             }
             Err(error) => self.give_up(m, &format!("a watcher's history: {error}")),
         }
@@ -356,6 +357,12 @@ impl HubDriver<'_> {
         | HubCommand::Drained(stream)) = command;
         if let HubCommand::Open(_) = command {
             let id = watches.open(stream, clock);
+            // Some streams are paced like a tenant's, and must receive the same events.
+            if stream % 4 == 3 {
+                let allowance =
+                    Allowance { tenant: 1, bytes_per_second: 20_000_000, free_watchers: 1 };
+                watches.set_allowance(id, allowance);
+            }
             self.outlets.insert(stream, Outlet { id, pieces: 0 });
             return;
         }

@@ -217,7 +217,7 @@ async fn check_risks(
         import.raises_by
     );
     if import.raises_by > UNASKED_RAISE_MAX
-        && !import.is_own
+        && !context.flags.changed("to")
         && !context.flags.changed("bump-revision")
     {
         let text = format!(

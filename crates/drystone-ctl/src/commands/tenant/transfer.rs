@@ -77,7 +77,7 @@ async fn export_at(
     purpose: Purpose<'_>,
 ) -> Result<(View, Exported), Failure> {
     // A backup or a snapshot may have a tenant that the cluster no longer has.
-    let mut prefix = String::new();
+    let mut prefix = inspector.prefix_in_snapshot(name)?.unwrap_or_default();
     if let (Ok(cluster), Point::Now | Point::Revision(_) | Point::Time(_)) =
         (inspector.cluster(), point)
     {

@@ -49,7 +49,11 @@ pub(super) fn prefixes(cluster: &Cluster) -> Registry {
     }
     for tenant in auth.tenants() {
         let rates = cluster.rates_of(tenant);
-        for (limit, rate) in [("max-write-rate", &rates.writes), ("max-read-rate", &rates.reads)] {
+        for (limit, rate) in [
+            ("max-write-rate", &rates.writes),
+            ("max-write-rate", &rates.bulk_writes),
+            ("max-read-rate", &rates.reads),
+        ] {
             let name = metric!("drystone_tenant_delayed_calls_total");
             registry.counter(name, &[&tenant.name, limit]).increment(rate.delayed());
         }

@@ -59,6 +59,7 @@ impl<'a> TenantView<'a> {
             tenant_id: tenant.id,
             cluster_id: cluster.0,
             is_fenced: false,
+            restore_point: None,
         };
         origin.store(&mut batch);
         let small_tables = MemBackend::new();

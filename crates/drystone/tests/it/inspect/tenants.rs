@@ -1,5 +1,7 @@
 //! The life of a tenant, with the commands of an operator.
 
+mod transfers;
+
 use super::{Site, drystone, programs};
 use drystone_cluster::{Program, Stop};
 use std::time::Duration;
@@ -250,19 +252,23 @@ async fn a_restore_that_cannot_begin_leaves_the_tenant_active_and_no_file() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_that_ends_during_an_import_keeps_none_of_its_keys() {
     let own = Site::start(&drystone(), &[]).await;
-    // Each key of a lock takes a round trip, and the one of the first lease comes last.
+    // The first lease has a key in the first batch and one in the last.
     own.run(
         r#"grant() { printf %x 0x$(ctl lease grant 600 | cut -d' ' -f2); }; first=$(grant); other=$(grant)
-           for n in $(seq 50); do ctl put $n/$other v --lease $other; done
-           ctl put a v --lease $first; ctl put a/$first v --lease $first; ctl snapshot save own.db"#,
+           for n in $(seq 50); do printf %015000d 0 | ctl put a$n --lease $other; done
+           ctl put a v --lease $first; ctl put b v --lease $first; ctl snapshot save own.db"#,
     );
-    let site = with_tenant_on(&drystone().delayed(Duration::from_millis(30)), &[]).await;
+    let site = with_tenant_on(
+        &drystone().delayed(Duration::from_millis(30)),
+        &["--max-request-bytes=40000"],
+    )
+    .await;
     let revoke = r#"for _ in $(seq 300); do
         id=$(ctl get /tenants/ada/a -w fields | awk '/"Lease"/ {print $3}'); [ -z "$id" ] || break
     done; ctl lease revoke $(printf %x $id)"#;
     let file = own.dir.path().join("own.db");
     run(&site, &format!("ctl tenant import ada {} & {revoke}; wait $!", file.display()));
-    assert_eq!(run(&site, "ada get a --prefix; ada lease list | head -1"), "found 1 leases\n");
+    assert_eq!(run(&site, "ada get a; ada get b; ada lease list | head -1"), "found 1 leases\n");
 }
 
 /// The console reads its backup and its records for all visitors, with the code of these commands.

@@ -1,0 +1,203 @@
+//! What a tenant's clients know stays true through restores, exports and moves.
+
+use super::{Site, drystone, fails, run, with_tenant};
+use drystone_api::transferpb::transfer_client::TransferClient;
+use drystone_api::transferpb::{DescribeRequest, Empty, Step, step::Action};
+
+const REVISION: &str = "$(ctl get a -w fields | awk '/\"Revision\"/ {print $3}')";
+const GRANT: &str = "$(printf %x 0x$(ada lease grant 600 | cut -d' ' -f2))";
+/// Everything that a client can remember of the keys, except mod revisions.
+const PAIRS: &str =
+    "ada get '' --prefix -w fields | grep -E '\"(Key|CreateRevision|Version|Value|Lease)\"'";
+/// Clients retry UNAVAILABLE until their timeout.
+const BRIEFLY: &str = "ETCDCTL_COMMAND_TIMEOUT=3s ada";
+
+async fn without_tenant() -> Site {
+    let site = Site::start(&drystone(), &["--bcrypt-cost=4"]).await;
+    site.run("ctl user add root:pw; ctl user grant-role root root; ctl auth enable");
+    site
+}
+
+fn move_to(target: &Site) -> String {
+    format!("ctl tenant move ada -y --to {}", target.cluster.endpoints()[0])
+}
+
+/// The response to one renewal of a lease in hexadecimal digits, with its headers.
+fn renew(site: &Site, lease: &str) -> String {
+    let script = format!(
+        r#"token=$(curl -s $ETCDCTL_ENDPOINTS/v3/auth/authenticate -d '{{"name":"ada","password":"pw"}}' | sed 's/.*"token":"//; s/".*//')
+           curl -si $ETCDCTL_ENDPOINTS/v3/lease/keepalive -H "Authorization: $token" -d '{{"ID":'$((0x{lease}))'}}'"#
+    );
+    run(site, &script)
+}
+
+/// Takes one step, like a command that dies afterwards.
+async fn abandon(site: &Site, action: Action) {
+    let endpoint = drystone_client::Endpoint::parse(&site.cluster.endpoints()[0]).unwrap();
+    let mut config = drystone_client::Config::new(vec![endpoint]);
+    config.credentials =
+        drystone_client::Credentials::Password { user: "root".into(), password: "pw".into() };
+    let client = drystone_client::Client::new(config).unwrap();
+
+    let request = DescribeRequest { name: "ada".into(), scan: false };
+    let found = client
+        .read_with("test", request, |to, it| async { TransferClient::new(to).describe(it).await });
+    let tenant_version = found.await.unwrap().account.unwrap().tenant.unwrap().version;
+    let step = Step {
+        name: "ada".into(),
+        transfer_id: tenant_version,
+        tenant_version,
+        action: Some(action),
+    };
+    client
+        .read_with("test", step, |to, it| async { TransferClient::new(to).advance(it).await })
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn a_restore_keeps_numbers_history_watches_and_the_keys_of_live_leases() {
+    let site = with_tenant(&[]).await;
+    run(&site, "ada put a 1; ada put a 2; ada put b 1");
+    let plain = run(&site, PAIRS);
+    run(
+        &site,
+        &format!(
+            "early={GRANT}; ada put lock/$early '' --lease $early; echo {REVISION} > point
+         late={GRANT}; ada put lock/$late '' --lease $late; ada del lock/$early; ada del a c"
+        ),
+    );
+    let leased = run(&site, PAIRS);
+
+    let events = run(&site, &format!(
+        "ada put b 2 > /dev/null; ada put c 1 > /dev/null; echo {REVISION} > later
+         ETCDCTL_USER=ada:pw drystone ctl watch '' --prefix --rev $(cat later) > events & trap \"kill $!\" EXIT
+         see() {{ timeout 30 sh -c \"until grep -q $1 events; do sleep 0.1; done\"; }}
+         see PUT; ctl tenant restore ada -y --to $(cat point) > /dev/null; see DELETE; cat events"
+    ));
+    assert_eq!(events, "PUT\nc\n1\nPUT\na\n2\nPUT\nb\n1\nDELETE\nc\n\n");
+    assert_eq!(run(&site, PAIRS), plain + &leased);
+
+    run(&site, "ctl tenant restore ada -y --to $(cat later)");
+    assert_eq!(run(&site, "ada get a d"), "b\n2\nc\n1\n");
+}
+
+#[tokio::test]
+async fn a_tenant_moves_there_and_back_with_its_password_limits_and_leases() {
+    let old = with_tenant(&[]).await;
+    let new = without_tenant().await;
+    let lease = run(&old, &format!("printf {GRANT}"));
+    run(
+        &old,
+        &format!(
+            "ctl tenant update ada --max-watches 7; ada put a 1; ada put a 2; ada put l 1 --lease {lease}"
+        ),
+    );
+    fails(&old, &move_to(&old), "already serves it");
+    run(&old, &format!("{} --dry-run", move_to(&new)));
+    assert_eq!(run(&new, "ctl tenant list"), "");
+
+    for (source, target) in [(&old, &new), (&new, &old)] {
+        let pairs = run(source, PAIRS);
+        let seen: i64 = run(source, &format!("printf {REVISION}")).parse().unwrap();
+        run(source, &format!("{0}; {0}", move_to(target)));
+
+        assert_eq!(run(target, PAIRS), pairs);
+        assert!(renew(target, &lease).contains(r#""TTL":"600""#));
+        fails(target, &format!("ada get a --rev {}", seen + 1), "compacted");
+        run(
+            target,
+            "ctl tenant list -w json | grep -q '\"max_watches\":7'; ada del a; ada put b 1",
+        );
+
+        let refusal = renew(source, &lease).to_lowercase();
+        assert!(
+            refusal.contains("another cluster serves") && refusal.contains("connection: close"),
+            "{refusal}"
+        );
+        run(
+            source,
+            "ctl tenant list | grep -q 'ada  *moved'; ctl tenant remove ada -y; ctl tenant resume ada",
+        );
+        fails(source, &format!("{BRIEFLY} get l --consistency s"), "another cluster serves");
+        fails(source, "ctl tenant resume ada", "this copy is stale");
+        fails(source, "ctl tenant restore ada --to 3 -y", "another cluster serves");
+    }
+
+    // A forced return ends all sessions, which may have had other keys meanwhile.
+    run(&new, "ctl tenant resume ada --force -y");
+    assert_eq!(run(&new, "ada get '' --prefix; ada lease list"), "b\n1\nfound 0 leases\n");
+}
+
+#[tokio::test]
+async fn a_freeze_stops_lease_clocks_and_an_export_then_stops_renewals() {
+    let site = with_tenant(&[]).await;
+    let lease = run(&site, &format!("printf {GRANT}"));
+    run(
+        &site,
+        "ada put a 1 --lease $(ada lease grant 5 | cut -d' ' -f2); ctl tenant freeze ada; sleep 7",
+    );
+    assert_eq!(run(&site, "ada get a"), "a\n1\n");
+    assert!(renew(&site, &lease).contains(r#""TTL":"600""#));
+
+    run(&site, "ctl tenant export ada out.db; ada get a");
+    assert!(renew(&site, &lease).contains("no longer renews"));
+
+    assert!(
+        run(&site, "ctl tenant resume ada 2>&1")
+            .contains("Warning: the tenant ada was frozen and exported")
+    );
+    assert!(renew(&site, &lease).contains(r#""TTL":"600""#));
+    run(&site, &format!("ada put b 1; test {REVISION} -gt 2000000000"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_command_strands_no_tenant() {
+    let site = with_tenant(&[]).await;
+    run(&site, &format!("ada put a 1; echo {REVISION} > point"));
+    abandon(&site, Action::Hold(1)).await;
+    site.wait_for("ETCDCTL_USER=ada:pw ctl put a 2");
+
+    abandon(&site, Action::BeginRestore(Empty {})).await;
+    run(&site, "ctl tenant list | grep -q importing; ctl tenant restore ada -y --to $(cat point)");
+    assert_eq!(run(&site, "ada get a"), "a\n1\n");
+}
+
+#[tokio::test]
+async fn an_import_checks_whose_data_the_file_has_and_how_far_it_raises_the_revision() {
+    let site = with_tenant(&[]).await;
+    run(
+        &site,
+        "ctl tenant add bank --quota 1MiB; ctl put /tenants/bank/a 1; ctl tenant export bank bank.db",
+    );
+    fails(
+        &site,
+        "ctl tenant import ada bank.db --bump-revision 9000000000000 < /dev/null",
+        "permanently",
+    );
+    let said = run(&site, "ctl tenant import ada bank.db 2>&1 < /dev/null");
+    assert!(said.contains("data of the tenant bank") && said.contains("was not stopped"), "{said}");
+
+    run(
+        &site,
+        "ctl tenant import bank bank.db -y --bump-revision 900000000000000; ctl tenant export bank high.db",
+    );
+    let other = with_tenant(&[]).await;
+    fails(
+        &other,
+        &format!("ctl tenant import ada -y {}/high.db", site.dir.path().display()),
+        "separate cluster",
+    );
+
+    for (setup, key) in [("ctl quota set / 1MB --per-folder", "k"), (":", "namespaces/kube-system")]
+    {
+        let shared = Site::start(&drystone(), &[]).await;
+        shared.run(&format!("{setup}; ctl put /one/{key} 1; ctl snapshot save one.db; ctl put /two/{key} 2; ctl snapshot save two.db"));
+        let import = format!("ctl tenant import ada -y {}", shared.dir.path().display());
+        run(&other, &format!("{import}/one.db"));
+        fails(&other, &format!("{import}/two.db"), "several customers");
+        fails(&other, &format!("{import}/two.db --folder /three/"), "has no keys in /three/");
+        run(&other, &format!("{import}/two.db --folder /two/"));
+        assert_eq!(run(&other, "ada get '' --prefix"), format!("/two/{key}\n2\n"));
+    }
+}
