@@ -1,5 +1,7 @@
 //! Checks the files that a configuration names, without starting a member.
 
+use drystone_access::tokens::Tokens;
+use drystone_auth::{JwtError, JwtSpec, TokenSpec};
 use drystone_config::{Config, certificates};
 use std::io;
 
@@ -12,8 +14,30 @@ pub fn check_files(config: &Config) -> anyhow::Result<()> {
     if let Some(file) = config.backup.as_ref().and_then(|backup| backup.key_file.as_deref()) {
         drystone_archive::Key::read(file)?;
     }
-    let tokens = drystone_access::tokens::Tokens::open(&config.auth_token, config.auth_token_ttl);
-    let errors = [certificates(config).err(), tokens.err()];
+
+    // Each check stops at its first error, so the files that a missing one would hide are also checked alone.
+    let mut peers_only = config.clone();
+    peers_only.listen_client_urls.clear();
+    peers_only.listen_client_http_urls.clear();
+    peers_only.listen_metrics_urls.clear();
+    let token_error = |spec: &TokenSpec| Tokens::open(spec, config.auth_token_ttl).err();
+    let mut errors = vec![
+        certificates(config).err(),
+        certificates(&peers_only).err(),
+        token_error(&config.auth_token),
+    ];
+    if let TokenSpec::Jwt(spec) = &config.auth_token {
+        for one_key in [
+            JwtSpec { public_key: None, ..spec.clone() },
+            JwtSpec { private_key: None, ..spec.clone() },
+        ] {
+            let error = token_error(&TokenSpec::Jwt(one_key));
+            errors.push(error.filter(|it| {
+                !matches!(it.downcast_ref::<JwtError>(), Some(JwtError::MissingKey(_)))
+            }));
+        }
+    }
+
     errors.into_iter().flatten().find(|error| !is_missing_file(error)).map_or(Ok(()), Err)
 }
 

@@ -79,6 +79,10 @@ fn config_check_accepts_missing_keys_but_not_invalid_ones() {
     for flags in [
         "--listen-peer-urls=https://127.0.0.1:1 --peer-cert-file=FILE --peer-key-file=FILE",
         "--auth-token=jwt,sign-method=RS256,priv-key=FILE",
+        "--auth-token=jwt,sign-method=RS256,priv-key=FILE,pub-key=missing.pem",
+        "--auth-token=jwt,sign-method=RS256,priv-key=missing.pem,pub-key=FILE",
+        "--listen-metrics-urls=https://127.0.0.1:2 --cert-file=missing.pem --key-file=missing.pem \
+         --listen-peer-urls=https://127.0.0.1:1 --peer-cert-file=FILE --peer-key-file=FILE",
     ] {
         for (file, is_accepted) in [("missing.pem", true), ("Cargo.toml", false)] {
             let command = format!("config check {}", flags.replace("FILE", file));
