@@ -56,7 +56,7 @@ impl Operation {
             Command::Auth(command) => of_auth(command, author),
             Command::LoginAttempt if author.kind == AuthorKind::Login => plain("login"),
             Command::LoginAttempt => plain("login_failed"),
-            Command::Tenancy(change) => of_tenancy(change),
+            Command::Tenancy(change) => of_tenancy(change, applied),
             Command::Transfer(step) => of_transfer(step),
             Command::Membership(change, _) => of_change(change),
             Command::Publish(_, changes) if !changes.is_empty() => of_cluster(&changes[0]),
@@ -128,7 +128,7 @@ fn of_cluster(change: &ClusterChange) -> Option<Operation> {
     }
 }
 
-fn of_tenancy(change: &tenancy_change::Change) -> Option<Operation> {
+fn of_tenancy(change: &tenancy_change::Change, applied: &AppliedEntry<'_>) -> Option<Operation> {
     use tenancy_change::Change;
     let of_tenant = |name, tenant: &str| with(name, json!({"tenant": text(tenant)}));
     let with_settings = |name, settings: &TenantSettings| {
@@ -155,6 +155,13 @@ fn of_tenancy(change: &tenancy_change::Change) -> Option<Operation> {
         Change::BeginImport(import) => of_tenant("tenant_import_begin", &import.name),
         Change::ImportKeys(import) => of_tenant("tenant_import", &import.name),
         Change::FinishImport(import) => of_tenant("tenant_import_finish", &import.name),
+        // When no keys are left, it compacts the tenant at a new revision.
+        Change::ClearTenant(clear) if matches!(applied.answer, Some(Answer::DeleteRange(it)) if it.deleted == 0) => {
+            with(
+                "tenant_compact",
+                json!({"tenant": text(&clear.name), "compact_revision": applied.revision()}),
+            )
+        }
         Change::ClearTenant(_) => plain("delete"),
         Change::CompactTenant(compaction) => {
             with("tenant_compact", json!({"compact_revision": compaction.revision}))

@@ -181,6 +181,7 @@ fn tenants(rig: &mut Rig) {
         (Change::RemoveTenant(name()), "tenant_remove", "TenantRemove"),
         (Change::BeginPurge(import()), "tenant_purge_begin", "TenantPurgeBegin"),
         (Change::ClearTenant(import()), "delete", "TenantClear"),
+        (Change::ClearTenant(import()), "tenant_compact", "TenantClear"),
         (Change::PurgeTenant(name()), "tenant_purge", "TenantPurge"),
         (Change::AddTenant(settings), "tenant_add", "TenantAdd"),
     ] {
