@@ -38,7 +38,7 @@ pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let session = context.session(formats, Limit::None).await?;
     let mut signals = Signals::new()?;
     let mut place = QueueEntry::new(&session.client, queue, ttl).await?;
-    place.take(Bytes::new(), &mut signals).await?;
+    place.take(Bytes::new(), &mut signals, "mutex: session is expired").await?;
     if !command.is_empty() {
         let ran = place.run(command).await;
         place.leave().await?;
@@ -82,7 +82,7 @@ async fn campaign(
     let session = context.session(RPC, Limit::None).await?;
     let mut signals = Signals::new()?;
     let mut place = QueueEntry::new(&session.client, queue, DEFAULT_TTL_SECONDS).await?;
-    place.take(proposal, &mut signals).await?;
+    place.take(proposal, &mut signals, "elect: session expired").await?;
     place.show(context, &session, "elect: session expired").await?;
     tokio::select! {
         () = signals.received() => {
@@ -249,9 +249,14 @@ impl QueueEntry {
     }
 
     /// Joins the queue and waits until this key is the first. A signal meanwhile makes it leave.
-    async fn take(&mut self, value: Bytes, signals: &mut Signals) -> Result<(), Failure> {
+    async fn take(
+        &mut self,
+        value: Bytes,
+        signals: &mut Signals,
+        if_expired: &str,
+    ) -> Result<(), Failure> {
         let taken = tokio::select! {
-            taken = self.wait(value) => taken,
+            taken = self.wait(value, if_expired) => taken,
             () = signals.received() => Err(Failure::new(Exit::ERROR, "context canceled")),
         };
         if taken.is_err() {
@@ -261,7 +266,7 @@ impl QueueEntry {
         taken
     }
 
-    async fn wait(&mut self, value: Bytes) -> Result<(), Failure> {
+    async fn wait(&mut self, value: Bytes, if_expired: &str) -> Result<(), Failure> {
         let failed = |error: Error| Failure::call(&error);
         let key = self.key.clone();
         let new = pb::Compare {
@@ -292,12 +297,12 @@ impl QueueEntry {
         let own = self.client.range(own).await.map_err(failed)?;
         self.acquired = revision(own.header.as_ref());
         match own.count {
-            0 => Err(Failure::new(Exit::ERROR, "mutex: session is expired")),
+            0 => Err(Failure::new(Exit::ERROR, if_expired)),
             _ => Ok(()),
         }
     }
 
-    /// Prints this key.
+    /// Prints this key. If the output fails, the command ends, so it deletes the key.
     async fn show(
         &self,
         context: &mut Context<'_>,
@@ -309,7 +314,13 @@ impl QueueEntry {
         if found.kvs.is_empty() {
             return Err(Failure::new(Exit::ERROR, otherwise));
         }
-        context.show(session, Answer::Get(&found, GetStyle { value_only: false }))
+
+        let shown = context.show(session, Answer::Get(&found, GetStyle { value_only: false }));
+        if shown.is_err() {
+            // If this fails too, the lease's expiry removes the key.
+            let _ = self.leave().await;
+        }
+        shown
     }
 
     /// Deletes this key.

@@ -15,4 +15,9 @@ async fn the_revision_ttl_and_exit_code_of_a_lock_are_those_of_etcdctl() {
 
     assert!(site.run("ctl lease timetolive $(ctl lease list | tail -1)").contains("TTL(60s)"));
     site.fails("ctl lock L -- sh -c 'kill -9 $$'", 255, "signal");
+
+    for command in ["lock L", "elect L me"] {
+        let keys = site.run(&format!("ctl {command} > /dev/full || ctl get --prefix L/"));
+        assert_eq!(keys, "", "{command}");
+    }
 }
