@@ -29,6 +29,15 @@ pub enum Error {
         /// The limit.
         max: u64,
     },
+    /// An endpoint requires TLS.
+    #[doc(hidden)]
+    #[error(
+        "{endpoint} requires TLS, which bench does not support; use an http:// or unix:// endpoint"
+    )]
+    TlsUnsupported {
+        /// The endpoint.
+        endpoint: String,
+    },
 }
 
 impl Error {

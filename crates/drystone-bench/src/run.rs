@@ -74,6 +74,10 @@ async fn env(common: &Common) -> Result<Arc<Env>, Error> {
     if endpoints.is_empty() {
         return Err(drystone_client::Error::NoEndpoints.into());
     }
+    if let Some(endpoint) = endpoints.iter().find(|endpoint| endpoint.is_secure(false)) {
+        return Err(Error::TlsUnsupported { endpoint: endpoint.as_str().to_owned() });
+    }
+
     let wires: Vec<Wire> = endpoints
         .iter()
         .cycle()

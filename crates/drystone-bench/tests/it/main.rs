@@ -154,6 +154,11 @@ async fn errors_are_reported() {
     let line = "bench put --endpoints 127.0.0.1:1";
     let error = run(&Bench::try_parse_from(line.split_whitespace()).unwrap()).await.unwrap_err();
     assert!(error.to_string().contains("127.0.0.1:1"), "{error}");
+
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let line = format!("bench put --endpoints https://{}", listener.local_addr().unwrap());
+    let error = run(&Bench::try_parse_from(line.split_whitespace()).unwrap()).await.unwrap_err();
+    assert!(error.to_string().contains("requires TLS"), "{error}");
 }
 
 #[tokio::test]
