@@ -118,7 +118,11 @@ impl Authorizer {
     /// tenant exists, a certificate needs no user for leases, so its lease IDs were accepted but not translated.
     pub(crate) async fn has_missed_tenant(&self, authority: &Authority) -> bool {
         let (Some(who), None) = (authority.who(), authority.tenant()) else { return false };
-        if self.cluster.auth().is_enabled() && self.cluster.auth().user(&who.user).is_none() {
+        // A certificate without a common name, such as the proxy's, is never a tenant.
+        if !who.user.is_empty()
+            && self.cluster.auth().is_enabled()
+            && self.cluster.auth().user(&who.user).is_none()
+        {
             self.try_to_catch_up().await;
         }
         self.cluster.auth().tenant(&who.user).is_some()

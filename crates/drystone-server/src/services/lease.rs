@@ -65,6 +65,16 @@ impl LeaseService {
         };
         renew(&self.proposer, LeaseId(id)).await
     }
+
+    /// The leases that the caller may see, as this member has applied them.
+    async fn list(&self, authority: &Authority) -> Result<Vec<LeaseId>, EtcdError> {
+        if let Some(tenant) = authority.tenant().cloned() {
+            let ttls = self.proposer.inspect(authority, move |it| it.leases_of(&tenant)).await?;
+            return Ok(ttls.into_keys().map(LeaseId).collect());
+        }
+        let who = authority.who().cloned();
+        self.proposer.ask(authority, |reply| ApplyInput::Leases(who, reply)).await?
+    }
 }
 
 /// The remaining time of a lease on this member, which must lead.
@@ -263,18 +273,19 @@ impl Lease for LeaseService {
         request: Request<LeaseLeasesRequest>,
     ) -> Result<Response<LeaseLeasesResponse>, Status> {
         let (caller, request) = split(request);
-        let (_, authority) =
-            self.authorizer.authorize_current(&caller, request).await?.into_parts();
-        let leases = if let Some(tenant) = authority.tenant().cloned() {
-            let ttls = self.proposer.inspect(&authority, move |it| it.leases_of(&tenant)).await?;
-            ttls.into_keys().map(LeaseId).collect()
-        } else {
-            let who = authority.who().cloned();
-            self.proposer.ask(&authority, |reply| ApplyInput::Leases(who, reply)).await??
-        };
+        let authorize = || self.authorizer.authorize_current(&caller, request);
+        let (_, authority) = authorize().await?.into_parts();
+        let mut leases = self.list(&authority).await;
+        // Checked afterwards, because the tenant may be applied meanwhile. An empty list reveals nothing.
+        let is_empty = leases.as_ref().is_ok_and(Vec::is_empty);
+        if !is_empty && self.authorizer.has_missed_tenant(&authority).await {
+            let (_, authority) = authorize().await?.into_parts();
+            leases = self.list(&authority).await;
+        }
+
         Ok(Response::new(LeaseLeasesResponse {
             header: self.cluster.header(self.cluster.revision()),
-            leases: leases.into_iter().map(|id| LeaseStatus { id: id.0 }).collect(),
+            leases: leases?.into_iter().map(|id| LeaseStatus { id: id.0 }).collect(),
         }))
     }
 }

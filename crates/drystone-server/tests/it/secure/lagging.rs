@@ -55,7 +55,8 @@ async fn the_first_tenant_watches_and_keeps_its_lease_on_a_member_that_lags() {
     // This waits for the feature level.
     let quota = own::Quota { prefix: "q/".into(), bytes: 1 << 20, per_folder: false };
     eventually(|| async { change(Change::SetQuota(quota.clone())).await.ok() }).await;
-    ready(&config(follower, "root")).await;
+    let other = ready(&config(follower, "root")).await;
+    other.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await.unwrap();
 
     pauses[follower].notify_waiters();
     let tenant = own::Tenant { name: "shop".into(), prefix: "shop/".into(), ..Default::default() };
@@ -69,8 +70,10 @@ async fn the_first_tenant_watches_and_keeps_its_lease_on_a_member_that_lags() {
         lagging.watch(watch, WatchOptions { created_notify: true, ..Default::default() });
     let mut keeper = lagging.keep_alive(id);
     let left = lagging.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: false });
-    let (created, renewed, left) = tokio::join!(watch.next(), keeper.next(), left);
+    let listed = lagging.lease_leases(pb::LeaseLeasesRequest {});
+    let (created, renewed, left, listed) = tokio::join!(watch.next(), keeper.next(), left, listed);
     assert!(!created.unwrap().unwrap().canceled);
     assert_eq!(renewed.unwrap().map(|it| it.ttl), Some(600));
     assert_eq!(left.unwrap().granted_ttl, 600);
+    assert_eq!(listed.unwrap().leases, [pb::LeaseStatus { id }]);
 }
