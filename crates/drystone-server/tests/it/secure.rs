@@ -13,7 +13,7 @@ use drystone_api::etcdserverpb::{
     AuthUserGrantRoleRequest, RangeRequest, kv_client::KvClient,
 };
 use drystone_client::{Client, Config as ClientConfig, TlsSettings, Transport};
-use drystone_server::{Config, Parsed, Server, parse};
+use drystone_server::{Config, Server};
 use drystone_tls::testing::{Authority, Order, write};
 use std::path::Path;
 use std::sync::Arc;
@@ -268,7 +268,7 @@ fn member(
     more: &[&str],
 ) -> Config {
     let (_, url) = cluster[n].split_once('=').unwrap();
-    let mut args = vec![
+    let args = [
         format!("--name=m{n}"),
         format!("--data-dir={}", folder.path().display()),
         "--listen-client-urls=https://127.0.0.1:0".to_owned(),
@@ -284,11 +284,7 @@ fn member(
         files.flag("peer-trusted-ca-file", "ca.crt"),
         "--peer-client-cert-auth".to_owned(),
     ];
-    args.extend(more.iter().map(|&arg| arg.to_owned()));
-    match parse(args, []).unwrap() {
-        Parsed::Run { config, .. } => *config,
-        other => panic!("{other:?}"),
-    }
+    crate::parsed(args, more)
 }
 
 #[tokio::test(flavor = "multi_thread")]
