@@ -14,6 +14,7 @@ use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_types::{KeyRange, LeaseId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// In [`Table::Meta`], with the name behind it.
 const RECORD: &[u8] = OwnRecord::Tenant.key();
@@ -46,6 +47,12 @@ pub struct Tenant {
     /// Its latest restore, import, export or move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<Transfer>,
+    /// The leases that an unfinished import has revoked. A rerun must not grant them again.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub revoked: BTreeSet<i64>,
+    /// The revisions before and after each of its latest restores. In between, it had a mixture of two states.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restores: Vec<(i64, i64)>,
 }
 
 impl Tenant {
@@ -131,6 +138,19 @@ impl Tenant {
             tenant.ok_or_else(|| corrupt(Table::Meta, &[RECORD, &name].concat(), "no tenant"))
         };
         meta_records(store, RECORD)?.into_iter().map(decode).collect()
+    }
+
+    /// Ends the holds in a restored store. The commands that placed them belong to the old cluster.
+    ///
+    /// # Errors
+    /// Those of [`Tenant::load_all`].
+    pub fn release_all(store: &dyn Read, out: &mut Batch) -> Result<(), BackendError> {
+        for tenant in Self::load_all(store)? {
+            if matches!(tenant.phase(), Phase::Held { .. }) {
+                Self { transfer: None, ..tenant }.store(out);
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn store(&self, out: &mut Batch) {

@@ -84,6 +84,7 @@ pub fn complete_restore(
         }
     }
 
+    drystone_machine::tenancy::Tenant::release_all(store, &mut batch)?;
     let broken = Auth::delete_broken_tenants(store, &mut batch)?;
     store.write(&batch)?;
     store.flush()?;

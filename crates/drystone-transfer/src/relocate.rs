@@ -22,6 +22,9 @@ const ATTEMPTS_MAX: usize = 5;
 const FEW_CHANGES: usize = 50;
 const ROUNDS_MAX: usize = 20;
 
+/// No cluster can be raised beyond 2^53, and the source keeps advancing during the move.
+const REVISION_MAX: i64 = (1 << 53) - (1 << 30);
+
 /// What a move has left to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plan {
@@ -240,6 +243,7 @@ fn decide(
         Phase::Exported => format!("it was frozen and exported, so it may be running elsewhere. {resume} first"),
         _ if tenant.removed => format!("it is removed. {resume} first"),
         _ if tenant.importing => "its restore or import has not finished. Run that command again".to_owned(),
+        _ if source.revision > REVISION_MAX => format!("the source's revision {} is too high for another cluster", source.revision),
         _ if !source.foreign_key.is_empty() => format!(
             "its key {} has another user's lease, which cannot move. Delete the key, or put it without a lease",
             source.foreign_key.escape_ascii()

@@ -1,6 +1,6 @@
 //! Gives a tenant the keys of a snapshot.
 //!
-//! The tenant is offline from the first change until a second pass has found nothing left to change. A restore serves
+//! The tenant is offline from the first change until a whole pass has found nothing left to change. A restore serves
 //! the same clients as before, so their leases keep exactly the keys that they have. An import serves the clients of
 //! the snapshot, so a lease that it would take a key from is revoked, and its holder notices.
 
@@ -11,8 +11,8 @@ use drystone_api::transferpb::{Empty, step::Action};
 use drystone_probe::mutant;
 use std::collections::BTreeSet;
 
-/// One pass writes and one verifies. The others absorb leases that were already expiring.
-const PASSES_MAX: usize = 5;
+/// Up to two passes write, and one verifies. The others absorb leases that were already expiring.
+const PASSES_MAX: usize = 6;
 
 /// The result of a restore or an import.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,6 +46,10 @@ pub async fn restore<S: Site>(
         // The cluster enforces this too.
         _ if present.is_some_and(|it| it.lease != 0) => Choice::Leave,
         None => Choice::Delete,
+        // Watchers expect a key to be created before it is modified, so it gets its old numbers in the next pass.
+        Some(pair) if pair.lease == 0 && present.is_none() => {
+            Choice::Put(KeyValue { create_revision: 0, ..pair }, None)
+        }
         Some(pair) if pair.lease == 0 => Choice::Put(pair, None),
         _ if mutant!("transfer.released_lock_restored") => Choice::copy(wanted, &snapshot.leases),
         // Its holder has given it up. With its old create revision, it would overtake the present holder.
@@ -55,7 +59,7 @@ pub async fn restore<S: Site>(
         // The data returns for one TTL, under a lease that its former holder cannot renew.
         Some(pair) => {
             let ttl = snapshot.leases.get(&pair.lease).copied();
-            Choice::Put(KeyValue { lease: pair.lease ^ salt, ..pair }, ttl)
+            Choice::Put(KeyValue { lease: pair.lease ^ salt, create_revision: 0, ..pair }, ttl)
         }
     };
 

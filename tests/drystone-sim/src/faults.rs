@@ -270,6 +270,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: revisions are not the model's",
     ),
     mutant(
+        "machine.revoked_lease_imported_again",
+        None,
+        "The rerun of an import grants a lease that the first run has revoked.",
+        "tenants: a client renews a lease whose key is gone",
+    ),
+    mutant(
         "machine.rights_missing_after_reopening",
         None,
         "A restart or an installed snapshot begins without users, roles and permissions.",

@@ -127,6 +127,7 @@ pub(super) const TENANT: &[Command] = &[
             Flag::text("to-cacert", "", "CA certificates of the target; by default --cacert"),
             Flag::text("to-cert", "", "client certificate for the target; by default --cert"),
             Flag::text("to-key", "", "key of --to-cert"),
+            Flag::bool("force", "move even from a cluster with an extremely high revision"),
             Flag::bool("dry-run", "check both clusters and show the plan, but change nothing"),
             YES,
         ],

@@ -59,11 +59,19 @@ pub async fn export(
     purpose: Purpose<'_>,
 ) -> Result<Exported> {
     let file = new_file(path)?;
-    let (tenant, mut ttls) = tenant_in(view, name, purpose).await?;
+    let (tenant, mut ttls) = tenant_in(view, name).await?;
     if tenant.state.import().is_some() && !matches!(tenant.phase(), Phase::Moved { .. }) {
         return Err(Error::Invalid(format!(
             "an import or restore of the tenant {name} had not finished at {view}, so it has only a \
              part of its keys there"
+        )));
+    }
+
+    if let Some((before, _)) =
+        tenant.restores.iter().find(|(before, after)| (before + 1..*after).contains(&view.revision))
+    {
+        return Err(Error::Invalid(format!(
+            "the tenant {name} was being restored at {view}, so it has a mixture of two states there: use revision {before}, from before that restore"
         )));
     }
 
@@ -144,20 +152,17 @@ async fn origin(view: &View, tenant: &Tenant, purpose: Purpose<'_>) -> Result<Or
 }
 
 /// A tenant, and the TTLs of its leases by the ids that it sees. A cluster has both only as they are now.
-async fn tenant_in(
-    view: &View,
-    name: &str,
-    purpose: Purpose<'_>,
-) -> Result<(Tenant, BTreeMap<i64, i64>)> {
+async fn tenant_in(view: &View, name: &str) -> Result<(Tenant, BTreeMap<i64, i64>)> {
     let file = match &view.source {
         Source::File(file) => file,
         Source::Cluster(cluster) => {
             let listed = cluster.tenancy().await?.tenant(name)?.clone();
+            let found = cluster.describe_tenant(name, false).await?;
             let is_whole = !listed.importing
-                || match cluster.describe_tenant(name, false).await?.phase() {
+                || match found.phase() {
                     transferpb::Phase::Moved => true,
                     // An interrupted restore has kept the history, and can start over from it.
-                    transferpb::Phase::Restoring => matches!(purpose, Purpose::Restore(_)),
+                    transferpb::Phase::Restoring => true,
                     _ => false,
                 };
             if !is_whole {
@@ -169,6 +174,7 @@ async fn tenant_in(
             }
             let tenant = Tenant {
                 name: listed.name,
+                restores: found.restores.into_iter().collect(),
                 prefix: listed.prefix,
                 id: listed.id.cast_signed(),
                 ..Tenant::default()

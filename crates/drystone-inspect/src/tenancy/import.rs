@@ -35,7 +35,7 @@ pub struct Import {
     pub contents: Contents,
     pub method: Method,
     pub phase: Phase,
-    /// Whether the file is an export of this tenant in this cluster.
+    /// Whether the file is an export of this tenant, and not a handover from another cluster.
     pub is_own: bool,
     pub has_leases: bool,
     /// By how much it raises the revision of the cluster.
@@ -63,7 +63,7 @@ impl Import {
 
         let found = site.describe(false).await?;
         let is_own = |it: &Origin| {
-            it.tenant_id == site.tenant.id && [0, header.cluster_id].contains(&it.cluster_id)
+            it.tenant_id == site.tenant.id && (!it.is_fenced || it.cluster_id == header.cluster_id)
         };
         let is_own = contents.origin.as_ref().is_some_and(is_own);
         // After half an import, the leases are no longer those of the tenant's clients.

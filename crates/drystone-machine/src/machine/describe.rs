@@ -48,6 +48,7 @@ impl Machine {
         };
         found.set_phase(phase);
         found.transfer_id = tenant.transfer.map_or(0, |it| it.id);
+        found.restores = tenant.restores.iter().copied().collect();
         found.leases = self.leases_of(tenant);
 
         let quota = self.store.reader().prefix_use(tenant.prefix.as_bytes());

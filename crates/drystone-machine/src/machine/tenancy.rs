@@ -104,7 +104,8 @@ impl Machine {
                 self.set_state(tenant, |old| old.incomplete(purge.import_id))
             }
             Change::BeginImport(import) => {
-                let tenant = Tenant { transfer: None, ..tenant(&import.name) };
+                let tenant =
+                    Tenant { transfer: None, restores: Vec::new(), ..tenant(&import.name) };
                 self.set_state(tenant, |old| old.incomplete(import.import_id));
                 let raised = import.min_revision.max(self.store.revision() + 1);
                 self.store.raise_revision(&mut self.batch, raised);

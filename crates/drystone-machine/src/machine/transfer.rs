@@ -15,6 +15,9 @@ use drystone_types::LeaseId;
 use std::mem::take;
 use std::time::Duration;
 
+/// How many restores a tenant remembers.
+const RESTORES_MAX: usize = 16;
+
 impl Machine {
     pub(super) fn advance_transfer(
         &mut self,
@@ -37,7 +40,7 @@ impl Machine {
         }
 
         let id = step.transfer_id;
-        let tenant = Tenant::clone(self.auth.tenant(&step.name).expect("it was checked"));
+        let mut tenant = Tenant::clone(self.auth.tenant(&step.name).expect("it was checked"));
         let offline = tenant.state.incomplete(id);
         let (state, phase) = match action {
             Action::Write(write) => return self.write_copy(&tenant, take(write), now),
@@ -50,7 +53,13 @@ impl Machine {
             Action::Revoke(leases) => {
                 let ids = leases.ids.iter().map(|id| LeaseId(tenant.translate_lease(*id)));
                 self.revoke_leases(&tenant, ids.collect());
-                return Ok(Ok(Answer::Empty));
+                if tenant.phase() == Phase::Arriving
+                    || mutant!("machine.revoked_lease_imported_again")
+                {
+                    return Ok(Ok(Answer::Empty));
+                }
+                tenant.revoked.extend(&leases.ids);
+                (offline, Phase::Importing)
             }
             Action::Hold(seconds) => {
                 // This wakes the task that ends abandoned holds.
@@ -79,6 +88,7 @@ impl Machine {
             Action::Reclaim(revision) => (self.reclaim(&tenant, *revision), Phase::Done),
         };
 
+        track_copy(&mut tenant, phase, self.store.revision());
         self.set_tenant(Tenant { state, transfer: Some(Transfer { id, phase }), ..tenant });
         output.auth_changed = true;
         Ok(Ok(Answer::Empty))
@@ -104,7 +114,7 @@ impl Machine {
             return Ok(Err(EtcdError::FutureRev));
         }
 
-        for (id, ttl) in write.leases {
+        for (id, ttl) in write.leases.into_iter().filter(|(id, _)| !tenant.revoked.contains(id)) {
             self.grant_paused(tenant, in_store(id), ttl, now);
         }
 
@@ -189,5 +199,20 @@ impl Machine {
             self.revoke_leases(tenant, self.lease_owners.of(tenant.id).collect());
         }
         tenant.state.complete()
+    }
+}
+
+/// Updates what a tenant remembers of its restores and imports as it enters `phase`.
+fn track_copy(tenant: &mut Tenant, phase: Phase, revision: i64) {
+    let unfinished = tenant.restores.last_mut().filter(|(_, end)| *end == i64::MAX);
+    match (phase, unfinished) {
+        (Phase::Restoring, None) => tenant.restores.push((revision, i64::MAX)),
+        (Phase::Done, Some((_, end))) => *end = revision,
+        _ => {}
+    }
+    tenant.restores.drain(..tenant.restores.len().saturating_sub(RESTORES_MAX));
+
+    if phase != Phase::Importing {
+        tenant.revoked.clear();
     }
 }

@@ -96,7 +96,7 @@ fn is_next(action: &Action, tenant: &Tenant, is_own: bool, is_unchanged: bool) -
         }
         Action::Fence(_) => is_unchanged && tenant.state == TenantState::Frozen,
         Action::Reclaim(_) => {
-            is_unchanged && matches!(phase, Phase::Exported | Phase::Moved { .. })
+            is_unchanged && matches!(phase, Phase::Exported | Phase::Ready | Phase::Moved { .. })
         }
     }
 }

@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 #[doc(hidden)]
 impl Store {
     /// Writes pairs in one new revision, with their own create revisions and versions. Version 0 deletes a key.
-    /// The caller checks leases and quotas.
+    /// Create revision 0 makes an ordinary put. The caller checks leases and quotas.
     ///
     /// # Errors
     /// When the store has failed.
@@ -32,7 +32,8 @@ impl Store {
             }
 
             assert!(create_revision <= revision, "a copied key precedes all keys created later");
-            let kept = (!mutant!("mvcc.copied_key_is_new")).then_some((create_revision, version));
+            let kept = (create_revision > 0 && !mutant!("mvcc.copied_key_is_new"))
+                .then_some((create_revision, version));
             change.put_as(&Put { lease: LeaseId(lease), ..Put::new(key, value) }, kept)?;
         }
         Ok(change.finish().1)

@@ -13,6 +13,7 @@
 mod applied;
 mod durable;
 mod histories;
+pub(crate) mod holds;
 mod integrity;
 mod lifecycle;
 mod raft;

@@ -197,6 +197,15 @@ impl Proposer {
                 Err(EtcdError::AuthOldRevision) if Instant::now() < deadline => {
                     (id, data) = self.renewed(authority, &data, extension)?;
                 }
+                // A hold began while it was on its way. It waits like the writes that arrive later.
+                Err(EtcdError::TenantHeld) if Instant::now() < deadline => {
+                    permit = None;
+                    Box::pin(
+                        self.cluster.outlast_hold(authority.tenant().map_or("", |it| &it.name)),
+                    )
+                    .await?;
+                    (id, data) = self.renewed(authority, &data, extension)?;
+                }
                 answer => return answer,
             }
         }

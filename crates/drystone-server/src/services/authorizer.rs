@@ -1,6 +1,7 @@
 //! The check of permissions with which every call begins.
 
 use crate::member::cluster::Cluster;
+use crate::member::cluster::holds::{HOLD_POLL, HOLD_WAIT_MAX};
 use crate::member::reader::Reader;
 use bytes::Bytes;
 use drystone_access::passwords::Passwords;
@@ -10,12 +11,7 @@ use drystone_api::errors::EtcdError;
 use drystone_auth::token_index;
 use prost::Message;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::Instant;
-
-/// How long a tenant's request waits for a restore or a move, and how often it checks. etcdctl times out after 5 s.
-const HOLD_WAIT_MAX: Duration = Duration::from_secs(3);
-const HOLD_POLL: Duration = Duration::from_millis(10);
 
 /// Makes the [`Authority`] that a service needs to read or propose.
 #[derive(Debug)]

@@ -56,7 +56,8 @@ pub(super) fn run(seed: u64, mut trace: impl FnMut(fmt::Arguments<'_>)) -> Resul
         trace(format_args!("tenants: {command:?} in cluster {home}"));
 
         for has_faults in [true, true, false] {
-            let lifetime = world.borrow_mut().random.random_range(0..60);
+            let requests = if matches!(command, Command::Move) { 45 } else { 15 };
+            let lifetime = world.borrow_mut().random.random_range(0..requests);
             world.borrow_mut().requests_left = has_faults.then_some(lifetime);
             let outcome =
                 execute(&world, command, home, &snapshot).now_or_never().expect("nothing waits");

@@ -4,6 +4,7 @@ use drystone_inspect::Inspector;
 use drystone_inspect::tenancy::TenantSite;
 use drystone_transfer::{Move, Moved, Plan};
 
+use super::replacement::UNASKED_RAISE_MAX;
 use super::{name, report};
 use crate::commands::inspect::{Field, keys, open_with_settings};
 use crate::commands::quota::warn_if_overcommitted;
@@ -35,10 +36,20 @@ pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure>
         source: &TenantSite::new(source.cluster()?, &here, tenant, progress),
         target: &TenantSite::new(target.cluster()?, &there, tenant, progress),
     };
-    let (plan, from, _) = waiter.wait(procedure.plan()).await?;
+    let (plan, from, onto) = waiter.wait(procedure.plan()).await?;
     let action = match plan {
         Plan::Nothing => format!("The tenant {name} is already on {to}"),
         Plan::Open => format!("Finish the move of the tenant {name} to {to}"),
+        Plan::Copy
+            if from.revision - onto.revision > UNASKED_RAISE_MAX
+                && !context.flags.bool("force") =>
+        {
+            let text = format!(
+                "the move would permanently raise the revision of all tenants on {to} to {}: accept that with --force",
+                from.revision
+            );
+            return Err(Failure::new(Exit::ERROR, text));
+        }
         Plan::Copy => {
             let live_bytes = here.use_of(tenant.prefix.as_bytes()).live_bytes;
             there.check_room(&tenant.prefix, live_bytes).map_err(|it| of_target(it.into()))?;

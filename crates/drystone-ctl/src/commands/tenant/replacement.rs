@@ -23,7 +23,7 @@ pub(super) const RAISED: &str = "Note: the cluster's revision was raised. Save i
 /// A raise above this needs a confirmation. It is a thousand imports, or three years at 10,000 writes per second.
 const USUAL_RAISE_MAX: i64 = 1_000_000_000_000;
 /// A raise above this also needs `--bump-revision`. It would use up a hundredth of all revisions.
-const UNASKED_RAISE_MAX: i64 = 90 * USUAL_RAISE_MAX;
+pub(super) const UNASKED_RAISE_MAX: i64 = 90 * USUAL_RAISE_MAX;
 
 pub(super) fn import_command(name: &str, file: &Path) -> String {
     let file = shell_word(file.as_os_str().as_encoded_bytes());

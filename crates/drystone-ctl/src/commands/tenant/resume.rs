@@ -81,19 +81,14 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
         }
     }
 
-    if found.phase() == Phase::Ready {
-        let arrival = Transfer { site, id: found.transfer_id };
-        arrival.step(Action::Finish(found.revision.saturating_add(bump))).await?;
-    } else {
-        reclaim(site, version, bump).await?;
-    }
+    reclaim(site, version, bump).await?;
     context.err(RAISED);
     Ok(())
 }
 
 pub(super) fn exported_warning(name: &str) -> String {
     format!(
-        "the tenant {name} was frozen and exported. If the export is running elsewhere, stop it there first. Its writes there are not brought back."
+        "the tenant {name} was frozen and exported. If the export is running elsewhere, stop it there and restart its clients. Its writes there are not brought back."
     )
 }
 

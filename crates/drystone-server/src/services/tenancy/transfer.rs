@@ -1,6 +1,8 @@
 //! The Transfer service: the steps of a restore, an import or a move. `drystone-transfer` drives them.
 
 use super::{Reply, TenancyService, refused};
+use drystone_access::Authority;
+use drystone_api::drystonepb::{TenantCompaction, tenancy_change::Change};
 use drystone_api::errors::EtcdError;
 use drystone_api::transferpb::{self as pb, step::Action, transfer_server::Transfer};
 use drystone_machine::command::Command;
@@ -39,17 +41,14 @@ impl Transfer for TenancyService {
 
     async fn advance(&self, request: Request<pb::Step>) -> Reply<pb::AdvanceResponse> {
         let (step, authority) = self.authorize(request).await?;
-        if let Some(Action::Write(write)) = &step.action {
-            self.check_room(write.encoded_len())?;
-        }
-
         let snapshot = self.reader.snapshot(&authority)?;
         let verdict =
             check_step(&step, &self.cluster.membership(), &self.cluster.auth(), &snapshot);
         drop(snapshot);
         match verdict {
             Ok(Verdict::Apply) => {
-                drop(self.proposer.propose(&authority, Command::Transfer(Box::new(step))).await?)
+                self.make_room(&authority, &step).await?;
+                self.proposer.propose(&authority, Command::Transfer(Box::new(step))).await?;
             }
             Ok(Verdict::Repeated) => {}
             Err(changed @ Refusal::Changed(_)) => return Err(Status::aborted(changed.to_string())),
@@ -60,6 +59,26 @@ impl Transfer for TenancyService {
 }
 
 impl TenancyService {
+    /// In a nearly full cluster, the tenant gives up its history so that it does not stay offline.
+    async fn make_room(&self, authority: &Authority, step: &pb::Step) -> Result<(), EtcdError> {
+        let Some(Action::Write(write)) = &step.action else { return Ok(()) };
+        if self.check_room(write.encoded_len()).is_ok() {
+            return Ok(());
+        }
+
+        let tenant_id =
+            self.cluster.auth().tenant(&step.name).map_or(0, |it| it.id.cast_unsigned());
+        let compaction = TenantCompaction { tenant_id, revision: self.cluster.revision() };
+        match self
+            .proposer
+            .propose(authority, Command::Tenancy(Change::CompactTenant(compaction)))
+            .await
+        {
+            Ok(_) | Err(EtcdError::Compacted) => self.check_room(write.encoded_len()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Refuses imported data that does not fit, without the alarm that would stop the other tenants.
     pub(super) fn check_room(&self, bytes: usize) -> Result<(), EtcdError> {
         let fits =

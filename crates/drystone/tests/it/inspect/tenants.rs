@@ -47,7 +47,7 @@ async fn a_control_plane_moves_in_from_its_own_store_with_its_leases_and_locks()
         run(&site, &format!("ctl tenant import ada {}", file.display()));
 
         let values = "get '' --prefix --print-value-only --sort-by=CREATE";
-        assert_eq!(run(&site, &format!("ada {values}")), "new\n1\n2\n");
+        assert_eq!(run(&site, &format!("ada {values}")), "1\n2\nnew\n");
         assert_eq!(run(&site, "ada lease list | sort"), own.run("cat leases"));
         assert!(run(&site, "ada get a -w fields").contains("\"Revision\" : 10000000"));
     }

@@ -159,17 +159,14 @@ impl World {
 
     /// Tells the clients what a step was meant to change.
     pub(super) fn follow_step(&mut self, at: usize, before: Phase) -> Result<(), Broken> {
-        if before == Phase::Importing {
-            // An import may revoke leases, and their holders notice.
-            let live = self.clusters[at].machine().describe(NAME, false).leases;
-            self.clients.promises.retain(|lease, _| live.contains_key(lease));
-        }
         if !matches!(before, Phase::Restoring | Phase::Importing) || self.phase(at) != Phase::Done {
             return Ok(());
         }
 
         if before == Phase::Importing {
-            // It may also bring back keys that a holder has deleted.
+            // An import may revoke leases, and bring back keys that a holder has deleted.
+            let live = self.clusters[at].machine().describe(NAME, false).leases;
+            self.clients.promises.retain(|lease, _| live.contains_key(lease));
             self.clients.promises.keys().try_for_each(|lease| self.check_owned(at, *lease))?;
             self.clients.pairs = self.pairs(at);
         }

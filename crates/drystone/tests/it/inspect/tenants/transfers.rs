@@ -73,9 +73,11 @@ async fn a_restore_keeps_numbers_history_watches_and_the_keys_of_live_leases() {
         "ada put b 2 > /dev/null; ada put c 1 > /dev/null; echo {REVISION} > later
          ETCDCTL_USER=ada:pw drystone ctl watch '' --prefix --rev $(cat later) > events & trap \"kill $!\" EXIT
          see() {{ timeout 30 sh -c \"until grep -q $1 events; do sleep 0.1; done\"; }}
-         see PUT; ctl tenant restore ada -y --to $(cat point) > /dev/null; see DELETE; cat events"
+         see PUT; ctl tenant restore ada -y --to $(cat point) > /dev/null; ada put end 1 > /dev/null; see end; cat events"
     ));
-    assert_eq!(events, "PUT\nc\n1\nPUT\na\n2\nPUT\nb\n1\nDELETE\nc\n\n");
+    assert_eq!(events, "PUT\nc\n1\nPUT\na\n2\nPUT\nb\n1\nDELETE\nc\n\nPUT\na\n2\nPUT\nend\n1\n");
+    run(&site, "ada del end");
+    fails(&site, "ctl tenant restore ada -y --to $(($(cat later) + 1))", "was being restored");
     assert_eq!(run(&site, PAIRS), plain + &leased);
 
     run(&site, "ctl tenant restore ada -y --to $(cat later)");
