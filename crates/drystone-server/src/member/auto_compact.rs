@@ -20,7 +20,7 @@ const TENANT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Removes the history that tenants compacted a grace period ago, while this member leads.
 pub(crate) async fn compact_tenants(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
-    loop {
+    while proposer.cluster.applied.wait_for_tenants(&mut stop).await {
         let deferred = proposer.deferred_compactions();
         if !sleep_unless_stopped(TENANT_GRACE, &mut stop).await {
             return;

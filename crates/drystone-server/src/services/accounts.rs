@@ -178,6 +178,12 @@ impl Accounts {
     ) {
         while sleep_unless_stopped(SWEEP_INTERVAL, &mut stop).await {
             self.sweep(|| cluster.auth(), &memory);
+
+            // The connections of the last tenant must still be closed after it is purged.
+            let is_unused = self.0.lock().is_empty();
+            if is_unused && !cluster.applied.wait_for_tenants(&mut stop).await {
+                return;
+            }
         }
     }
 

@@ -5,6 +5,7 @@ use drystone_member::Position;
 use drystone_types::{Applied, LeaderPriorities, MemberId, Term};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use tokio::sync::{Notify, watch};
 
 /// The newest applied entry, and what follows from the state after it.
 #[derive(Debug, Default)]
@@ -17,6 +18,7 @@ pub(crate) struct AppliedStatus {
     is_learner: AtomicBool,
     has_migrated: AtomicBool,
     has_tenants: AtomicBool,
+    has_tenants_changed: Notify,
     has_fast_failover: AtomicBool,
     priorities: Mutex<LeaderPriorities>,
 }
@@ -62,6 +64,18 @@ impl AppliedStatus {
         self.has_tenants.load(Ordering::Acquire)
     }
 
+    /// Lets a periodic task sleep while there are no tenants. False if the server stops first.
+    pub(crate) async fn wait_for_tenants(&self, stop: &mut watch::Receiver<bool>) -> bool {
+        let changed = self.has_tenants_changed.notified();
+        if self.has_tenants() {
+            return true;
+        }
+        tokio::select! {
+            () = changed => true,
+            _ = stop.changed() => false,
+        }
+    }
+
     /// Whether the cluster is or was open to etcd.
     pub(crate) fn has_migrated(&self) -> bool {
         self.has_migrated.load(Ordering::Acquire)
@@ -79,7 +93,11 @@ impl AppliedStatus {
     pub(in crate::member) fn set_applied(&self, applied: Applied, machine: &Machine) {
         *self.position.lock() =
             Position { index: machine.applied().index, revision: machine.reader().revision() };
-        self.has_tenants.store(machine.auth().has_tenants(), Ordering::Release);
+        let has_tenants = machine.auth().has_tenants();
+        if has_tenants != self.has_tenants() {
+            self.has_tenants.store(has_tenants, Ordering::Release);
+            self.has_tenants_changed.notify_waiters();
+        }
         self.term.store(applied.term.0, Ordering::Release);
         self.index.store(applied.index.0, Ordering::Release);
     }
