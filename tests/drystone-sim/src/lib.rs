@@ -26,6 +26,9 @@ mod tenants;
 mod trace;
 mod world;
 
+#[cfg(feature = "full")]
+#[doc(hidden)]
+pub use attempt::may_find;
 pub use attempt::{Attempt, Finding, PANIC, attempt};
 pub use knobs::{Birth, Knobs};
 pub use panics::capture_panics;

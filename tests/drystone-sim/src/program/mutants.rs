@@ -3,7 +3,7 @@
 use super::{bar, brief, shrink_and_keep, thread_time, try_seed};
 use anyhow::Context;
 use drystone_sim::faults::{MUTANTS, Mutant};
-use drystone_sim::{Finding, Plan};
+use drystone_sim::{Finding, Plan, may_find};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::PathBuf;
@@ -81,6 +81,8 @@ fn hunt_all(options: &Options, mutants: &[&'static Mutant], jobs: usize) -> Vec<
             let hunt = hunt(options, mutant);
             if hunt.found.is_none() {
                 bar.suspend(|| println!("NOT FOUND {} in {} runs", mutant.name, hunt.runs));
+            } else if bar.is_hidden() {
+                eprintln!("found {} in {} runs", mutant.name, hunt.runs);
             }
             hunts.push(hunt);
             bar.inc(1);
@@ -109,7 +111,8 @@ fn hunt(options: &Options, mutant: &'static Mutant) -> Hunt {
         }
         let seed = options.from + runs;
         runs += 1;
-        if let Some(finding) = try_seed(seed, Some(mutant.name)).finding
+        if may_find(seed, mutant)
+            && let Some(finding) = try_seed(seed, Some(mutant.name)).finding
             && try_seed(seed, None).finding.is_none()
         {
             break Some((seed, finding));
