@@ -28,16 +28,20 @@ const REVISION_MAX: i64 = (1 << 53) - (1 << 30);
 /// What a move has left to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plan {
+    /// The source still serves the tenant.
     Copy,
     /// The source has given up the tenant, and the target is not open yet.
     Open,
+    /// The target serves the tenant.
     Nothing,
 }
 
 /// The result of a move.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Moved {
+    /// The number of keys on the target.
     pub keys: u64,
+    /// The number of leases on the target.
     pub leases: usize,
     /// How long neither cluster accepted writes. `None` if an earlier run began that time.
     pub held: Option<Duration>,
@@ -46,7 +50,9 @@ pub struct Moved {
 /// The two ends of a move.
 #[derive(Debug)]
 pub struct Move<'a, S> {
+    /// The cluster that gives up the tenant.
     pub source: &'a S,
+    /// The cluster that takes it.
     pub target: &'a S,
 }
 

@@ -11,13 +11,16 @@ use drystone_api::transferpb::{ChangesResponse, Description, Step, step::Action}
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// A result of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
+/// Why a transfer has stopped.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The tenant has changed or was compacted meanwhile. Starting over can succeed.
     #[error("{0}")]
     Changed(String),
+    /// Anything else. The text is for the operator.
     #[error("{0}")]
     Failed(String),
 }
@@ -25,6 +28,7 @@ pub enum Error {
 /// Ascending keys, and whether more follow.
 pub type Page = (Vec<KeyValue>, bool);
 
+/// A set of keys that can be read in order.
 pub trait Keys {
     /// The first keys from `start` on. A cluster reads each page at its newest revision.
     async fn page(&self, start: &[u8]) -> Result<Page>;
@@ -32,36 +36,47 @@ pub trait Keys {
 
 /// One tenant in one cluster. Implementations retry while a member is unavailable.
 pub trait Site: Keys {
+    /// The tenant's name.
     fn name(&self) -> &str;
+    /// Its state and leases. With `scan`, also its fingerprint.
     async fn describe(&self, scan: bool) -> Result<Description>;
+    /// A page of its history, from a revision on.
     async fn changes(&self, from: i64) -> Result<ChangesResponse>;
     /// Returns the cluster's revision after the step.
     async fn advance(&self, step: Step) -> Result<i64>;
 
+    /// The most bytes of keys in one step.
     fn batch_bytes_max(&self) -> usize;
+    /// A random number.
     fn random(&self) -> u64;
     /// The time since any fixed moment.
     fn now(&self) -> Duration;
+    /// Reports what the transfer is doing.
     fn progress(&self, step: &'static str, count: u64);
 }
 
 /// The state that a restore or an import gives a tenant.
 #[derive(Debug)]
 pub struct Snapshot<K> {
+    /// Each of their leases is in `leases`.
     pub keys: K,
     /// The granted TTLs, by lease ID.
     pub leases: BTreeMap<i64, i64>,
+    /// The revision at which it was taken.
     pub revision: i64,
 }
 
 /// Sends the steps of one transfer to one cluster.
 #[derive(Debug)]
 pub struct Transfer<'a, S> {
+    /// The cluster.
     pub site: &'a S,
+    /// The transfer ID.
     pub id: u64,
 }
 
 impl<'a, S: Site> Transfer<'a, S> {
+    /// A transfer with a new ID.
     pub fn new(site: &'a S) -> Self {
         Self { site, id: site.random() }
     }
@@ -92,6 +107,7 @@ impl<'a, S: Site> Transfer<'a, S> {
     }
 }
 
+/// The tenant's settings and version, if it exists.
 #[must_use]
 pub fn tenant_of(description: &Description) -> Option<&Tenant> {
     description.account.as_ref()?.tenant.as_ref()

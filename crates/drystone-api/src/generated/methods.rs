@@ -86,6 +86,12 @@ services! {
         List: Unary,
         Watch: ServerStream,
     }
+    Transfer = "transferpb.Transfer" {
+        Statuses: Unary,
+        Describe: Unary,
+        Changes: Unary,
+        Advance: Unary,
+    }
     Election = "v3electionpb.Election" {
         Campaign: Unary,
         Proclaim: Unary,
