@@ -18,6 +18,9 @@ use super::quota::{size, use_fields, warn_if_overcommitted};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 
+const RAISED: &str = "Note: the cluster's revision was raised. Save its snapshots and exports again, since older \
+                      ones now need a larger --bump-revision.";
+
 fn name(context: &Context<'_>) -> Result<String, Failure> {
     exact_args(context, "give the name of one tenant").map(|[name]| name)
 }

@@ -13,13 +13,12 @@ use drystone_inspect::{Inspector, View};
 use drystone_transfer::Replaced;
 use drystone_types::KeyRange;
 
+use super::RAISED;
 use super::resume::{RECLAIM_BUMP, exported_warning, reclaim};
 use crate::commands::inspect::{Field, Records, Waiter, keys};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 
-pub(super) const RAISED: &str = "Note: the cluster's revision was raised. Save its snapshots and exports again, since older \
-                      ones now need a larger --bump-revision.";
 /// A raise above this needs a confirmation. It is a thousand imports, or three years at 10,000 writes per second.
 const USUAL_RAISE_MAX: i64 = 1_000_000_000_000;
 /// A raise above this also needs `--bump-revision`. It would use up a hundredth of all revisions.

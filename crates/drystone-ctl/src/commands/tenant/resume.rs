@@ -5,8 +5,7 @@ use drystone_api::transferpb::{Phase, step::Action};
 use drystone_inspect::tenancy::TenantSite;
 use drystone_transfer::{Site as _, Transfer, tenant_of};
 
-use super::replacement::RAISED;
-use super::{name, report};
+use super::{RAISED, name, report};
 use crate::commands::inspect::open;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
