@@ -363,7 +363,7 @@ impl Client {
     {
         let limit = self.timeout.map(|limit| Instant::now() + limit);
         let mut backoff = Backoff::new(&self.inner.config);
-        let mut corrupt = 0;
+        let mut refusals = 0;
         loop {
             let mut request = tonic::Request::new(request.clone());
             if let Some(limit) = limit {
@@ -374,15 +374,17 @@ impl Client {
                 Ok(response) => return Ok(response.into_inner()),
                 Err(status) => Error::from_status(&status),
             };
-            // With the alarm CORRUPT every member gives this answer.
-            corrupt += usize::from(error.is(EtcdError::Corrupt));
+            // With the alarm CORRUPT every member gives this answer. The same goes for a tenant that has moved,
+            // but the typed API keeps trying until the name resolves to the new cluster.
+            let has_moved = !self.follows_leader && error.is(EtcdError::TenantElsewhere);
+            refusals += usize::from(has_moved || error.is(EtcdError::Corrupt));
             // The typed API reports the cause instead of pausing until the deadline.
             let is_last = self.follows_leader
                 && sent.load(Ordering::Relaxed)
                 && error.is_transient()
                 && limit.is_some_and(|limit| Instant::now() + backoff.pause_after(&error) >= limit);
             if is_last
-                || corrupt >= self.inner.transport.endpoints()
+                || refusals >= self.inner.transport.endpoints()
                 || !self.may_repeat(repeat, &error)
                 || !backoff.another(&error).await
             {

@@ -9,8 +9,6 @@ const GRANT: &str = "$(printf %x 0x$(ada lease grant 600 | cut -d' ' -f2))";
 /// Everything that a client can remember of the keys, except mod revisions.
 const PAIRS: &str =
     "ada get '' --prefix -w fields | grep -E '\"(Key|CreateRevision|Version|Value|Lease)\"'";
-/// Clients retry UNAVAILABLE until their timeout.
-const BRIEFLY: &str = "ETCDCTL_COMMAND_TIMEOUT=3s ada";
 
 async fn without_tenant() -> Site {
     let site = Site::start(&drystone(), &["--bcrypt-cost=4"]).await;
@@ -121,7 +119,7 @@ async fn a_tenant_moves_there_and_back_with_its_password_limits_and_leases() {
             source,
             "ctl tenant list | grep -q 'ada  *moved'; ctl tenant remove ada -y; ctl tenant resume ada",
         );
-        fails(source, &format!("{BRIEFLY} get l --consistency s"), "another cluster serves");
+        fails(source, "ada get l --consistency s", "another cluster serves");
         fails(source, "ctl tenant resume ada", "this copy is stale");
         fails(source, "ctl tenant restore ada --to 3 -y", "another cluster serves");
     }
