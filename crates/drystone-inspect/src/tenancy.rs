@@ -27,6 +27,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 use tonic::Code;
 
+/// More than an entry with one key has besides that key and its value.
+const ENTRY_OVERHEAD_BYTES: usize = 256;
 /// How long a transfer waits for a cluster that is electing a leader or has a hung member.
 const PATIENCE: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

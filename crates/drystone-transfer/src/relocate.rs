@@ -224,9 +224,6 @@ fn decide(
     source: &Description,
     target: &Description,
 ) -> std::result::Result<Plan, String> {
-    let Some(tenant) = tenant_of(source) else {
-        return Err("the source has no such tenant. See `drystone ctl tenant list`".to_owned());
-    };
     for (side, cluster) in [("source", source), ("target", target)] {
         if !cluster.is_supported {
             return Err(format!(
@@ -235,6 +232,9 @@ fn decide(
         }
     }
 
+    let Some(tenant) = tenant_of(source) else {
+        return Err("the source has no such tenant. See `drystone ctl tenant list`".to_owned());
+    };
     let copy = tenant_of(target);
     let is_same = copy.is_some_and(|it| it.id == tenant.id);
     let is_stale = matches!(target.phase(), Phase::Arriving | Phase::Ready | Phase::Moved);
@@ -244,7 +244,7 @@ fn decide(
         Phase::Moved if target.phase() == Phase::Ready && target.transfer_id == source.transfer_id => return Ok(Plan::Open),
         Phase::Moved if is_same && !is_stale => return Ok(Plan::Nothing),
         Phase::Moved | Phase::Arriving | Phase::Ready => {
-            "the source does not serve it. Set --endpoints to the cluster that does, or finish an interrupted move with its original endpoints".to_owned()
+            "the source does not serve it. Set --endpoints to the cluster that does, or finish an interrupted move with its original endpoints. If no other cluster has the tenant, `drystone ctl tenant resume --force` serves this copy again".to_owned()
         }
         Phase::Exported => format!("it was frozen and exported, so it may be running elsewhere. {resume} first"),
         _ if tenant.removed => format!("it is removed. {resume} first"),

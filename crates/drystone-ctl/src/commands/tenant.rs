@@ -10,6 +10,7 @@ pub(crate) use resume::resume;
 pub(crate) use transfer::{export, import, restore};
 
 use drystone_api::drystonepb::{Tenant, TenantName, TenantSettings, tenancy_change::Change};
+use drystone_api::transferpb::Phase;
 use drystone_go::format_bytes;
 
 use super::exact_args;
@@ -162,6 +163,16 @@ pub(crate) async fn purge(context: &mut Context<'_>) -> Result<Exit, Failure> {
         );
         return Err(Failure::new(Exit::ERROR, text));
     }
+
+    let phase = waiter.wait(cluster.describe_tenant(&name, false)).await?.phase();
+    if phase == Phase::Ready && !context.flags.bool("force") {
+        let text = format!(
+            "the source may already have given up the tenant {name} for this copy. Resume it here and run the move \
+             again, or use --force if `drystone ctl tenant list` on the source does not show it as moved"
+        );
+        return Err(Failure::new(Exit::ERROR, text));
+    }
+
     let live = format_bytes(tenancy.use_of(tenant.prefix.as_bytes()).live_bytes);
     let question =
         format!("This DELETES the tenant {name} with {live} of live data. Type its name to go on:");

@@ -144,7 +144,7 @@ pub(super) const TENANT: &[Command] = &[
         "purge",
         "<name>",
         "Delete a removed tenant and all its data for good",
-        &[YES],
+        &[Flag::bool("force", "also delete the complete copy of an unfinished move"), YES],
         Action::TenantPurge,
     ),
 ];

@@ -60,7 +60,9 @@ pub async fn export(
 ) -> Result<Exported> {
     let file = new_file(path)?;
     let (tenant, mut ttls) = tenant_in(view, name).await?;
-    if tenant.state.import().is_some() && !matches!(tenant.phase(), Phase::Moved { .. }) {
+    if let Phase::Moved { revision } = tenant.phase() {
+        refuse_stale(view, name, revision)?;
+    } else if tenant.state.import().is_some() {
         return Err(Error::Invalid(format!(
             "an import or restore of the tenant {name} had not finished at {view}, so it has only a \
              part of its keys there"
@@ -133,6 +135,16 @@ pub async fn export(
     Ok(exported)
 }
 
+/// From the revision at which a tenant has moved away, its keys here say nothing about its state.
+fn refuse_stale(view: &View, name: &str, moved_at: i64) -> Result<()> {
+    if view.revision < moved_at {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "the tenant {name} had moved to another cluster at {view}: use that cluster's history or backup, or a revision before {moved_at}"
+    )))
+}
+
 async fn origin(view: &View, tenant: &Tenant, purpose: Purpose<'_>) -> Result<Origin> {
     let cluster_id = match view.cluster() {
         Some(cluster) => cluster.header(tenant.prefix.as_bytes(), true).await?.cluster_id,
@@ -160,7 +172,9 @@ async fn tenant_in(view: &View, name: &str) -> Result<(Tenant, BTreeMap<i64, i64
             let found = cluster.describe_tenant(name, false).await?;
             let is_whole = !listed.importing
                 || match found.phase() {
-                    transferpb::Phase::Moved => true,
+                    transferpb::Phase::Moved => {
+                        refuse_stale(view, name, found.revision).map(|()| true)?
+                    }
                     // An interrupted restore has kept the history, and can start over from it.
                     transferpb::Phase::Restoring => true,
                     _ => false,

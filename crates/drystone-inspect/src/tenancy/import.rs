@@ -1,7 +1,7 @@
 //! Checks that a tenant can take the keys of a snapshot, and chooses how they are written.
 
 use super::rewrite::Rewrite;
-use super::{Contents, Tenancy, TenantSite, TenantState, new_id, state};
+use super::{Contents, ENTRY_OVERHEAD_BYTES, Tenancy, TenantSite, TenantState, new_id, state};
 use crate::error::{Error, Result};
 use drystone_api::drystonepb::{self as pb, TenantImport, TenantName, tenancy_change::Change};
 use drystone_api::transferpb::{Empty, Phase, step::Action};
@@ -11,8 +11,6 @@ use drystone_mvcc::RAISED_REVISION_MAX;
 use drystone_transfer::{Replaced, Site as _, Transfer, tenant_of};
 use drystone_types::text::escape;
 
-/// More than an entry with one key has besides that key and its value.
-const ENTRY_OVERHEAD_BYTES: usize = 256;
 /// While the present keys are saved, writes are held for at most this time, plus a second for so many live bytes.
 const HOLD_SECONDS_MIN: u64 = 30;
 const SAVED_BYTES_PER_SECOND_MIN: u64 = 500_000;

@@ -7,14 +7,17 @@ use crate::progress::Progress;
 use drystone_api::drystonepb as pb;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::limits::RESPONSE_BYTES_MAX;
+use drystone_api::transferpb::step::Action;
 use drystone_api::transferpb::transfer_client::TransferClient;
 use drystone_api::transferpb::{
     ChangesRequest, ChangesResponse, DescribeRequest, Description, Step,
 };
 use drystone_auth::Tenant;
-use drystone_client::{Code, ErrorKind, Transport};
+use drystone_client::{Code, ErrorKind, EtcdError, Transport};
 use drystone_transfer::{self as transfer, Keys, Page, Result, Site};
 use drystone_types::KeyRange;
+use drystone_types::text::escape;
+use prost::Message as _;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -58,6 +61,11 @@ impl TenantSite {
 
 pub(super) fn service(transport: Transport) -> TransferClient<Transport> {
     TransferClient::new(transport).max_decoding_message_size(RESPONSE_BYTES_MAX)
+}
+
+/// Far above the limit, gRPC refuses the message before the member sees it.
+fn is_too_large(error: &drystone_client::Error) -> bool {
+    error.is(EtcdError::RequestTooLarge) || error.to_string().contains("larger than max")
 }
 
 pub(super) fn to_transfer(error: Error) -> transfer::Error {
@@ -118,7 +126,17 @@ impl Site for TenantSite {
         // A step can be repeated as safely as a read.
         let attempt = |to, request| async { service(to).advance(request).await };
         let send = || self.cluster.client.read_with("tenancy", step.clone(), attempt);
-        Ok(persistently(send).await.map_err(to_transfer)?.revision)
+        match (persistently(send).await, &step.action) {
+            (Err(Error::Call(error)), Some(Action::Write(write))) if is_too_large(&error) => {
+                // A large value is alone in its batch.
+                let key = write.pairs.first().map(|it| escape(&it.key)).unwrap_or_default();
+                let needed = step.encoded_len() + super::ENTRY_OVERHEAD_BYTES;
+                Err(transfer::Error::Failed(format!(
+                    "the key {key} is too large for the target: raise its members' --max-request-bytes to {needed}"
+                )))
+            }
+            (response, _) => Ok(response.map_err(to_transfer)?.revision),
+        }
     }
 
     fn batch_bytes_max(&self) -> usize {

@@ -122,6 +122,12 @@ impl Machine {
                 let deleted = auth.delete_user(out, &user.name);
                 deleted.map(|()| output.tokens.push(TokenChange::UserDropped(user.name.clone())))
             }
+            // The cluster that serves the tenant would keep the old password.
+            AuthCommand::UserChangePassword(change)
+                if auth.tenant(&change.name).is_some_and(|it| it.is_elsewhere()) =>
+            {
+                return Err(EtcdError::TenantElsewhere);
+            }
             AuthCommand::UserChangePassword(change) => {
                 let password = hash(&change.password, &change.hashed_password);
                 let changed = auth.change_password(out, &change.name, password);

@@ -81,7 +81,10 @@ impl Machine {
                     mark!("machine.move_found_a_difference");
                     return Ok(Err(EtcdError::TenancyChanged));
                 }
-                (offline, Phase::Moved { revision: self.store.revision() })
+                // The move gets its own revision, so the one before it is the last state of the tenant here.
+                let revision = self.store.revision() + 1;
+                self.store.raise_revision(&mut self.batch, revision);
+                (offline, Phase::Moved { revision })
             }
             Action::Finish(revision) => (self.finish_copy(&tenant, *revision, now), Phase::Done),
             Action::Fence(_) => (tenant.state, Phase::Exported),

@@ -11,7 +11,8 @@ use crate::commands::quota::warn_if_overcommitted;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 
-const UNFINISHED: &str = "The move has not finished. Run the same command again to continue it.";
+const UNFINISHED: &str =
+    "The move has not finished. Fix any cause below, then run the same command again.";
 
 pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let name = name(context)?;

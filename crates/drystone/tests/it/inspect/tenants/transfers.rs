@@ -11,7 +11,7 @@ const PAIRS: &str =
     "ada get '' --prefix -w fields | grep -E '\"(Key|CreateRevision|Version|Value|Lease)\"'";
 
 async fn without_tenant() -> Site {
-    let site = Site::start(&drystone(), &["--bcrypt-cost=4"]).await;
+    let site = Site::start(&drystone(), &["--bcrypt-cost=4", "--max-request-bytes=9000"]).await;
     site.run("ctl user add root:pw; ctl user grant-role root root; ctl auth enable");
     site
 }
@@ -40,10 +40,11 @@ async fn abandon(site: &Site, action: Action) {
     let request = DescribeRequest { name: "ada".into(), scan: false };
     let found = client
         .read_with("test", request, |to, it| async { TransferClient::new(to).describe(it).await });
-    let tenant_version = found.await.unwrap().account.unwrap().tenant.unwrap().version;
+    let found = found.await.unwrap();
+    let tenant_version = found.account.unwrap().tenant.unwrap().version;
     let step = Step {
         name: "ada".into(),
-        transfer_id: tenant_version,
+        transfer_id: found.transfer_id,
         tenant_version,
         action: Some(action),
     };
@@ -120,6 +121,17 @@ async fn a_tenant_moves_there_and_back_with_its_password_limits_and_leases() {
             "ctl tenant list | grep -q 'ada  *moved'; ctl tenant remove ada -y; ctl tenant resume ada",
         );
         fails(source, "ada get l --consistency s", "another cluster serves");
+        fails(
+            source,
+            "echo new | ctl user passwd ada --interactive=false",
+            "another cluster serves",
+        );
+        fails(
+            source,
+            "ctl snapshot save late.db; ctl tenant export ada out.db --snapshot late.db",
+            "had moved",
+        );
+        run(source, &format!("ctl tenant export ada out.db --snapshot late.db --at {seen}"));
         fails(source, "ctl tenant resume ada", "this copy is stale");
         fails(source, "ctl tenant restore ada --to 3 -y", "another cluster serves");
     }
@@ -200,4 +212,21 @@ async fn an_import_checks_whose_data_the_file_has_and_how_far_it_raises_the_revi
         run(&other, &format!("{import}/two.db --folder /two/"));
         assert_eq!(run(&other, "ada get '' --prefix"), format!("/two/{key}\n2\n"));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_move_leaves_the_source_serving_and_a_sealed_copy_is_not_purged_by_accident() {
+    let old = with_tenant(&[]).await;
+    let new = without_tenant().await;
+    for bytes in [10_000, 700_000] {
+        run(&old, &format!("printf %0{bytes}d 0 | ada put big"));
+        fails(&old, &move_to(&new), "the key big is too large for the target");
+    }
+    fails(&new, "ctl tenant resume ada --force -y", "only part of it");
+
+    abandon(&new, Action::Seal(Empty {})).await;
+    fails(&new, "ctl tenant remove ada -y; ctl tenant purge ada -y", "may already have given up");
+    run(&new, "ctl tenant resume ada");
+    run(&old, &format!("ada put big small; {}", move_to(&new)));
+    assert_eq!(run(&new, "ada get big"), "big\nsmall\n");
 }
