@@ -37,7 +37,11 @@ pub(crate) fn entry_out(entry: pb::Entry) -> Entry {
 }
 
 pub(crate) fn entries_out(entries: impl IntoIterator<Item = pb::Entry>) -> Vec<Entry> {
-    entries.into_iter().map(entry_out).collect()
+    // `collect` would reuse the buffer and then reallocate it, because the two types differ in size.
+    let entries = entries.into_iter();
+    let mut converted = Vec::with_capacity(entries.size_hint().0);
+    converted.extend(entries.map(entry_out));
+    converted
 }
 
 pub(crate) fn hard_state_in(state: HardState) -> pb::HardState {

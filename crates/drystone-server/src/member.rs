@@ -32,4 +32,5 @@ pub(crate) mod times;
 pub(crate) mod transport;
 pub(crate) mod view;
 mod wait;
+pub(crate) mod waiters;
 pub(crate) mod writes;

@@ -3,7 +3,7 @@
 //! A connection that is woken by the first answer of a batch writes that answer alone. On a busy
 //! machine it also takes the processor from the thread that has the other answers.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::task::Waker;
 
 /// So many tasks are woken without waiting for the end of their batch.
@@ -12,13 +12,18 @@ const DEFERRED_MAX: usize = 128;
 thread_local! {
     /// `Some` during a batch.
     static DEFERRED: RefCell<Option<Vec<Waker>>> = const { RefCell::new(None) };
+    /// The empty buffer of the last batch, for the next one.
+    static SPARE: Cell<Vec<Waker>> = const { Cell::new(Vec::new()) };
 }
 
 /// Runs `answer`, and then wakes the tasks that it passed to [`wake`]. It must not wait for them.
 pub(crate) fn batch<T>(answer: impl FnOnce() -> T) -> T {
-    let outer = DEFERRED.replace(Some(Vec::new()));
+    let outer = DEFERRED.replace(Some(SPARE.take()));
     let result = answer();
-    DEFERRED.replace(outer).into_iter().flatten().for_each(Waker::wake);
+
+    let mut deferred = DEFERRED.replace(outer).unwrap_or_default();
+    deferred.drain(..).for_each(Waker::wake);
+    SPARE.set(deferred);
     result
 }
 

@@ -51,9 +51,15 @@ impl Proposal {
 }
 
 fn take_command(request: &mut InternalRaftRequest, data: &Bytes) -> Result<Command, String> {
-    let command = (request.put.take().map(Command::Put))
-        .or_else(|| request.txn.take().map(Command::Txn))
-        .or_else(|| request.delete_range.take().map(Command::DeleteRange))
+    // The two common commands skip the chain below, which moves its result at each link.
+    if let Some(put) = request.put.take() {
+        return Ok(Command::Put(put));
+    }
+    if let Some(txn) = request.txn.take() {
+        return Ok(Command::Txn(txn));
+    }
+
+    let command = (request.delete_range.take().map(Command::DeleteRange))
         .or_else(|| request.range.take().map(Command::Range))
         .or_else(|| request.compaction.take().map(Command::Compact))
         .or_else(|| request.lease_revoke.take().map(Command::LeaseRevoke))

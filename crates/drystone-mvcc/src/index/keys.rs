@@ -177,7 +177,10 @@ impl Keys {
         };
         let wanted = head(rest);
         let heads = &packed.heads[..packed.len];
-        let mut low = heads.iter().filter(|head| **head < wanted).count();
+        // `count` checks each addition for overflow, which prevents vector instructions.
+        let mut low =
+            heads.iter().fold(0_u32, |sum, head| sum.wrapping_add(u32::from(*head < wanted)))
+                as usize;
         let mut high = low + heads[low..].iter().take_while(|head| **head == wanted).count();
         while low < high {
             let middle = usize::midpoint(low, high);

@@ -227,6 +227,10 @@ impl Replica {
 
 /// Orders messages by recipient, and merges those that one message can replace.
 fn merge(mut messages: Vec<Message>, bytes_max: u64) -> Vec<Message> {
+    if messages.len() < 2 {
+        return messages;
+    }
+
     messages.sort_by_key(|message| message.to);
     // Each with the bytes of its entries.
     let mut merged: Vec<(Message, u64)> = Vec::with_capacity(messages.len());

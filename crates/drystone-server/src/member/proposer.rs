@@ -8,15 +8,15 @@ use crate::member::authors::PendingAuthors;
 use crate::member::cluster::Cluster;
 use crate::member::ids::Ids;
 use crate::member::inbox::{self, Class};
-use crate::member::inputs::{ApplyInput, Input, Inspect, LeaseBatch, Reply};
+use crate::member::inputs::{ApplyInput, Input, Inspect, LeaseBatch};
 use crate::member::reader::Reader;
 use crate::member::threads::Consensus;
 use crate::member::timeout::timeout_error;
 use crate::member::times::Times;
+use crate::member::waiters::Waiters;
 use crate::member::writes::WriteQueues;
 use bytes::Bytes;
 use crossbeam_channel::Sender;
-use dashmap::DashMap;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
@@ -44,7 +44,7 @@ struct Encoded {
 
 /// Removes a waiter from the table when its request is dropped.
 struct WaiterGuard<'a> {
-    waiters: &'a DashMap<u64, Reply>,
+    waiters: &'a Waiters,
     id: u64,
 }
 

@@ -81,9 +81,10 @@ impl Consensus {
     pub(super) fn run_rounds(&self) {
         let mut state = self.lock();
         for _ in 0..OWN_ROUNDS_MAX {
-            if state.due_at() <= self.now() {
-                state = self.round(state);
+            if state.due_at() > self.now() {
+                break;
             }
+            state = self.round(state);
         }
         self.leave_to_member(state);
     }

@@ -2,9 +2,9 @@
 
 use super::{Handover, fatal, release, send};
 use crate::member::cluster::Cluster;
-use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken, Reply};
+use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
+use crate::member::waiters::Waiters;
 use crossbeam_channel::Sender;
-use dashmap::DashMap;
 use drystone_api::errors::EtcdError;
 use drystone_machine::Answer;
 use drystone_member::drive::{
@@ -129,7 +129,7 @@ pub(crate) struct Consensus {
     pub(super) cluster: Arc<Cluster>,
     pub(crate) apply: Sender<ApplyInput>,
     /// Requests that wait for the result of their proposal, by its id.
-    pub(crate) waiters: DashMap<u64, Reply>,
+    pub(crate) waiters: Waiters,
     pub(super) handover: Handover<Rounds>,
     should_campaign: AtomicBool,
     origin: Instant,
@@ -146,7 +146,7 @@ impl Consensus {
         Self {
             cluster,
             apply,
-            waiters: DashMap::new(),
+            waiters: Waiters::default(),
             handover: Handover::default(),
             should_campaign: AtomicBool::new(false),
             origin: Instant::now(),
