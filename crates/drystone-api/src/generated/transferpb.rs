@@ -85,7 +85,10 @@ pub struct Step {
     /// The version that the tenant must have, unless the step continues a restore, an import or an arrival.
     #[prost(uint64, tag = "3")]
     pub tenant_version: u64,
-    #[prost(oneof = "step::Action", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
+    #[prost(
+        oneof = "step::Action",
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+    )]
     pub action: ::core::option::Option<step::Action>,
 }
 /// Nested message and enum types in `Step`.
@@ -207,10 +210,10 @@ pub mod transfer_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// All methods need the role root, are linearizable, and can be retried. Keys and lease IDs are as the tenant sees them.
     #[derive(Debug, Clone)]
     pub struct TransferClient<T> {
@@ -250,13 +253,14 @@ pub mod transfer_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             TransferClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -294,55 +298,96 @@ pub mod transfer_client {
         pub async fn statuses(
             &mut self,
             request: impl tonic::IntoRequest<super::StatusesRequest>,
-        ) -> std::result::Result<tonic::Response<super::StatusesResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::StatusesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/transferpb.Transfer/Statuses");
+            let path = http::uri::PathAndQuery::from_static(
+                "/transferpb.Transfer/Statuses",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("transferpb.Transfer", "Statuses"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("transferpb.Transfer", "Statuses"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn describe(
             &mut self,
             request: impl tonic::IntoRequest<super::DescribeRequest>,
         ) -> std::result::Result<tonic::Response<super::Description>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/transferpb.Transfer/Describe");
+            let path = http::uri::PathAndQuery::from_static(
+                "/transferpb.Transfer/Describe",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("transferpb.Transfer", "Describe"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("transferpb.Transfer", "Describe"));
             self.inner.unary(req, path, codec).await
         }
         /// The next page of a tenant's history.
         pub async fn changes(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ChangesResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ChangesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/transferpb.Transfer/Changes");
+            let path = http::uri::PathAndQuery::from_static(
+                "/transferpb.Transfer/Changes",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("transferpb.Transfer", "Changes"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("transferpb.Transfer", "Changes"));
             self.inner.unary(req, path, codec).await
         }
         /// A step fails with ABORTED if the tenant has changed, or with FAILED_PRECONDITION, and then has no effect.
         pub async fn advance(
             &mut self,
             request: impl tonic::IntoRequest<super::Step>,
-        ) -> std::result::Result<tonic::Response<super::AdvanceResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::AdvanceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/transferpb.Transfer/Advance");
+            let path = http::uri::PathAndQuery::from_static(
+                "/transferpb.Transfer/Advance",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("transferpb.Transfer", "Advance"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("transferpb.Transfer", "Advance"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -356,7 +401,7 @@ pub mod transfer_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with TransferServer.
@@ -365,7 +410,10 @@ pub mod transfer_server {
         async fn statuses(
             &self,
             request: tonic::Request<super::StatusesRequest>,
-        ) -> std::result::Result<tonic::Response<super::StatusesResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::StatusesResponse>,
+            tonic::Status,
+        >;
         async fn describe(
             &self,
             request: tonic::Request<super::DescribeRequest>,
@@ -403,7 +451,10 @@ pub mod transfer_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -458,16 +509,21 @@ pub mod transfer_server {
                 "/transferpb.Transfer/Statuses" => {
                     #[allow(non_camel_case_types)]
                     struct StatusesSvc<T: Transfer>(pub Arc<T>);
-                    impl<T: Transfer> tonic::server::UnaryService<super::StatusesRequest> for StatusesSvc<T> {
+                    impl<T: Transfer> tonic::server::UnaryService<super::StatusesRequest>
+                    for StatusesSvc<T> {
                         type Response = super::StatusesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StatusesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Transfer>::statuses(&inner, request).await };
+                            let fut = async move {
+                                <T as Transfer>::statuses(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -496,16 +552,21 @@ pub mod transfer_server {
                 "/transferpb.Transfer/Describe" => {
                     #[allow(non_camel_case_types)]
                     struct DescribeSvc<T: Transfer>(pub Arc<T>);
-                    impl<T: Transfer> tonic::server::UnaryService<super::DescribeRequest> for DescribeSvc<T> {
+                    impl<T: Transfer> tonic::server::UnaryService<super::DescribeRequest>
+                    for DescribeSvc<T> {
                         type Response = super::Description;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DescribeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Transfer>::describe(&inner, request).await };
+                            let fut = async move {
+                                <T as Transfer>::describe(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -534,16 +595,21 @@ pub mod transfer_server {
                 "/transferpb.Transfer/Changes" => {
                     #[allow(non_camel_case_types)]
                     struct ChangesSvc<T: Transfer>(pub Arc<T>);
-                    impl<T: Transfer> tonic::server::UnaryService<super::ChangesRequest> for ChangesSvc<T> {
+                    impl<T: Transfer> tonic::server::UnaryService<super::ChangesRequest>
+                    for ChangesSvc<T> {
                         type Response = super::ChangesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ChangesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Transfer>::changes(&inner, request).await };
+                            let fut = async move {
+                                <T as Transfer>::changes(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -572,13 +638,21 @@ pub mod transfer_server {
                 "/transferpb.Transfer/Advance" => {
                     #[allow(non_camel_case_types)]
                     struct AdvanceSvc<T: Transfer>(pub Arc<T>);
-                    impl<T: Transfer> tonic::server::UnaryService<super::Step> for AdvanceSvc<T> {
+                    impl<T: Transfer> tonic::server::UnaryService<super::Step>
+                    for AdvanceSvc<T> {
                         type Response = super::AdvanceResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::Step>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Step>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Transfer>::advance(&inner, request).await };
+                            let fut = async move {
+                                <T as Transfer>::advance(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -604,16 +678,25 @@ pub mod transfer_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
