@@ -127,6 +127,9 @@ pub(crate) fn run(seed: u64, mut trace: impl FnMut(fmt::Arguments<'_>)) -> Resul
             sleep(Duration::from_millis(pause)).await;
         }
         world.settle().await?;
+        if seed.is_multiple_of(4) {
+            World::new(seed).survive_wrong_clock().await?;
+        }
         World::new(seed).survive_outages().await
     })
 }
@@ -356,6 +359,29 @@ impl World {
         self.bucket.set(Mode::Sound);
         self.checker.await_repair(&self.sim).await?;
         self.checker.check_no_gap().await?;
+        self.stop_clusters_before(1).await
+    }
+
+    /// The leader's clock jumps far ahead while all images are young. Random steps rarely leave the retention
+    /// enough time to act before those states are too old to be checked.
+    async fn survive_wrong_clock(&mut self) -> Result<(), Broken> {
+        self.config.base_interval = 2 * INTERVAL;
+        self.config.retention = 600 * INTERVAL;
+        self.checker = Checker::new(self.bucket.clone(), self.config);
+        self.checker.distrust_times();
+        self.found(Cluster::empty());
+
+        for round in 0..7 {
+            if round == 5 {
+                self.checker.try_restores(&self.sim, &mut self.random).await?;
+                self.sim.lock().toggle_skew(0, 0);
+            }
+            self.write();
+            sleep(3 * INTERVAL).await;
+        }
+
+        sleep(60 * INTERVAL).await;
+        self.checker.try_restores(&self.sim, &mut self.random).await?;
         self.stop_clusters_before(1).await
     }
 
