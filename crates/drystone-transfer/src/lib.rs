@@ -6,14 +6,13 @@
 //! * Keys keep their create revisions and versions.
 //! * A procedure that is interrupted at any point finishes when it is run again.
 
+#![doc(hidden)]
+
 mod relocate;
 mod replace;
 mod site;
 mod writer;
 
-#[doc(hidden)]
-pub use {
-    relocate::{Move, Moved, Plan},
-    replace::{Replaced, import, is_in_a_queue, restore},
-    site::{Error, Keys, Page, Result, Site, Snapshot, Transfer, tenant_of},
-};
+pub use relocate::{Move, Moved, Plan};
+pub use replace::{Replaced, import, is_in_a_queue, restore};
+pub use site::{Error, Keys, Page, Result, Site, Snapshot, Transfer, tenant_of};
