@@ -11,7 +11,7 @@ use drystone_api::errors::EtcdError;
 use drystone_api::transferpb::{Account, Step, Write, step::Action};
 use drystone_mvcc::KeyValue;
 use drystone_probe::{mark, mutant};
-use drystone_types::LeaseId;
+use drystone_types::{KeyRange, LeaseId};
 use std::mem::take;
 use std::time::Duration;
 
@@ -126,6 +126,12 @@ impl Machine {
         for pair in write.pairs {
             let key = [tenant.prefix.as_bytes(), &pair.key].concat();
             if spares_leased && self.store.is_leased(&key) {
+                continue;
+            }
+
+            // A repeated creation would add to the version of the key.
+            let is_creation = pair.version > 0 && pair.create_revision == 0;
+            if is_creation && !self.store.first_keys(&KeyRange::key(key.clone())).is_empty() {
                 continue;
             }
 

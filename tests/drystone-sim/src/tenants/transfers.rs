@@ -210,3 +210,13 @@ impl World {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_delayed_copy_of_a_restore_step_changes_no_version() {
+        for seed in [3345, 6118, 9278] {
+            assert_eq!(super::run(seed, |_| {}), Ok(()), "seed {seed}");
+        }
+    }
+}
