@@ -141,7 +141,7 @@ pub struct Write {
     #[prost(btree_map = "int64, int64", tag = "1")]
     pub leases: ::prost::alloc::collections::BTreeMap<i64, i64>,
     /// Ascending by key. They get one new revision, and keep their create revisions and versions. Version 0 deletes a key.
-    /// Create revision 0 makes an ordinary put.
+    /// Create revision 0 creates a key, unless it exists.
     #[prost(message, repeated, tag = "2")]
     pub pairs: ::prost::alloc::vec::Vec<super::mvccpb::KeyValue>,
 }
