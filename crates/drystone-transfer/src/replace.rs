@@ -59,7 +59,9 @@ pub async fn restore<S: Site>(
         // The data returns for one TTL, under a lease that its former holder cannot renew.
         Some(pair) => {
             let ttl = snapshot.leases.get(&pair.lease).copied();
-            Choice::Put(KeyValue { lease: pair.lease ^ salt, create_revision: 0, ..pair }, ttl)
+            // The cluster ignores a create revision of 0 for a key that exists.
+            let create_revision = present.map_or(0, |_| pair.create_revision);
+            Choice::Put(KeyValue { lease: pair.lease ^ salt, create_revision, ..pair }, ttl)
         }
     };
 

@@ -230,3 +230,14 @@ async fn a_failed_move_leaves_the_source_serving_and_a_sealed_copy_is_not_purged
     run(&old, &format!("ada put big small; {}", move_to(&new)));
     assert_eq!(run(&new, "ada get big"), "big\nsmall\n");
 }
+
+#[tokio::test]
+async fn a_restore_overwrites_a_key_that_has_since_lost_its_lease() {
+    let site = with_tenant(&[]).await;
+    let lease = run(&site, &format!("printf {GRANT}"));
+    run(&site, &format!("ada put a 1 --lease {lease}; ctl snapshot save all.db"));
+    run(&site, &format!("ada lease revoke {lease}; ada put a 2"));
+
+    run(&site, "ctl tenant restore ada -y --to all.db");
+    assert_eq!(run(&site, "ada get a"), "a\n1\n");
+}
