@@ -2,12 +2,12 @@
 
 use crate::fair::{ClientId, FairQueue, Permit};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use tonic::Code;
 
 /// Requests and responses above this are large.
 pub(crate) const SMALL_BYTES_MAX: usize = 128 << 10;
-/// Logins of a tenant that compete with those of other clients: enough to use all password threads.
+/// The most passwords of one tenant that are checked at a time.
 pub const LOGINS_MAX: usize = 4;
 /// The codes of requests that a limit, a permission or a state has refused.
 const REFUSALS: [Code; 4] =
@@ -18,6 +18,7 @@ const REFUSALS: [Code; 4] =
 pub struct Account {
     pub(crate) requests: Usage,
     pub(crate) responses: Usage,
+    is_alone: AtomicBool,
     logins: Arc<FairQueue>,
     login_client: ClientId,
     started: AtomicU64,
@@ -26,10 +27,13 @@ pub struct Account {
 
 impl Default for Account {
     fn default() -> Self {
+        // Each login occupies a CPU, so half of them stay free for other tenants.
+        let logins = (drystone_go::process::processors() / 2).clamp(1, LOGINS_MAX);
         Self {
+            is_alone: AtomicBool::new(false),
             requests: Usage::default(),
             responses: Usage::default(),
-            logins: FairQueue::new(LOGINS_MAX),
+            logins: FairQueue::new(logins),
             login_client: ClientId::anonymous(),
             started: AtomicU64::new(0),
             refused: Default::default(),
@@ -47,6 +51,15 @@ impl Account {
     /// claim the tenant's name, so its logins first take turns by connection.
     pub async fn login_turn(&self, connection: ClientId) -> (ClientId, Permit) {
         (self.login_client, self.logins.acquire(connection, 1, 1).await)
+    }
+
+    /// The only tenant of a cluster has no neighbor to protect, so its requests are not refused for exceeding a share.
+    pub fn set_alone(&self, is_alone: bool) {
+        self.is_alone.store(is_alone, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_alone(&self) -> bool {
+        self.is_alone.load(Ordering::Relaxed)
     }
 
     pub fn count_start(&self) {

@@ -196,8 +196,9 @@ impl Reservation {
     fn charge_request(&self, tenant: &TenantPart, bytes: usize) -> bool {
         let own = self.request.load(Ordering::Acquire);
         let others = tenant.account.requests.in_class_of(own + bytes).saturating_sub(own);
-        let has_room =
-            self.all.used() <= self.all.bytes_max / 2 || others <= self.all.left() / TENANT_SHARE;
+        let has_room = self.all.used() <= self.all.bytes_max / 2
+            || others <= self.all.left() / TENANT_SHARE
+            || tenant.account.is_alone();
         if has_room {
             tenant.resize_request(own, own + bytes);
             tenant.note_progress();

@@ -86,8 +86,8 @@ impl CallGroup {
         self.is_canceled.load(Ordering::Acquire)
     }
 
-    fn sweep(&self, is_served: bool) {
-        if is_served && (!self.is_excess || self.signal.is_shared()) {
+    fn sweep(&self, is_served: bool, is_alone: bool) {
+        if is_served && (!self.is_excess || is_alone || self.signal.is_shared()) {
             self.draining_sweeps.store(0, Ordering::Release);
         } else if self.draining_sweeps.fetch_add(1, Ordering::AcqRel) < GRACE_SWEEPS {
             self.signal.drain();
@@ -121,11 +121,13 @@ impl Entry {
     }
 
     /// Returns the groups that hang.
-    fn sweep(&mut self, is_served: bool) -> Vec<Arc<CallGroup>> {
+    fn sweep(&mut self, is_served: bool, is_alone: bool) -> Vec<Arc<CallGroup>> {
+        self.account.set_alone(is_alone);
+
         let mut hung = Vec::new();
         self.groups.retain(|group| {
             let Some(group) = group.upgrade().filter(|it| !it.is_canceled()) else { return false };
-            group.sweep(is_served);
+            group.sweep(is_served, is_alone);
             if group.info.tick_idle() >= HUNG_SWEEPS && group.info.bytes() >= HUNG_BYTES_MIN {
                 hung.push(group);
             }
@@ -197,7 +199,7 @@ impl Accounts {
         entries.retain(|id, entry| {
             let tenant = auth.tenant(&entry.name).filter(|tenant| tenant.id == *id);
             let is_served = tenant.is_some_and(|it| !it.state.is_removed() && !it.is_elsewhere());
-            let hung = entry.sweep(is_served);
+            let hung = entry.sweep(is_served, !auth.has_several_tenants());
             let bytes: usize = hung.iter().map(|group| group.info.bytes()).sum();
             if shortage.is_some_and(|heavy_bytes| bytes >= heavy_bytes) {
                 hung_tenants.push((bytes, entry.name.clone(), hung));

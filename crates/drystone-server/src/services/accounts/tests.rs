@@ -79,3 +79,18 @@ fn a_hung_connection_is_closed_only_when_another_client_lacks_memory() {
     member.sweep(&tenants, 1);
     assert_eq!(groups.map(|it| it.is_canceled()), [true, false, false]);
 }
+
+#[test]
+fn the_only_tenant_is_not_held_to_a_share() {
+    let member = Member::default();
+    let groups = [1; 400].map(|id| member.connect(id, Some(1)));
+    let uploads =
+        || Vec::from_iter(groups.iter().filter_map(|it| member.memory.reserve(&it.info, 1 << 20)));
+
+    member.sweep(&[tenant(1)], GRACE_SWEEPS + 1);
+    assert!(groups.iter().all(|it| it.is_open()));
+    assert_eq!(uploads().len(), 400);
+
+    member.sweep(&[tenant(1), tenant(2)], 1);
+    assert_eq!(uploads().len(), 257);
+}
