@@ -12,7 +12,7 @@ use crate::tenant::{Tenant, lease_owners, store_lease_owner};
 use crate::{name, order};
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
-use rpds::RedBlackTreeMapSync;
+use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::{Bound, ControlFlow};
@@ -38,6 +38,8 @@ pub struct Auth {
     roles: RedBlackTreeMapSync<String, Arc<Role>>,
     /// They are here, so that readers see them change together with their users.
     tenants: RedBlackTreeMapSync<String, Arc<Tenant>>,
+    /// The prefixes of the tenants that another cluster serves.
+    prefixes_elsewhere: RedBlackTreeSetSync<Vec<u8>>,
     /// The revisions at which users got their passwords. The store has no place for them, so members
     /// differ in what they know: see [`Auth::password_revision`].
     password_revisions: RedBlackTreeMapSync<String, u64>,
@@ -75,6 +77,7 @@ impl Default for Auth {
             users: RedBlackTreeMapSync::new_sync(),
             roles: RedBlackTreeMapSync::new_sync(),
             tenants: RedBlackTreeMapSync::new_sync(),
+            prefixes_elsewhere: RedBlackTreeSetSync::new_sync(),
             password_revisions: RedBlackTreeMapSync::new_sync(),
         }
     }
@@ -107,7 +110,7 @@ impl Auth {
             auth.roles.insert_mut(name, Arc::new(role));
         }
         for tenant in Tenant::load_all(store)? {
-            auth.tenants.insert_mut(tenant.name.clone(), Arc::new(tenant));
+            auth.insert_tenant(tenant);
         }
         Ok(auth)
     }
@@ -497,8 +500,37 @@ impl Auth {
     pub fn set_tenant(&mut self, out: &mut Batch, tenant: Tenant) {
         let tenant = Tenant { version: self.revision(), ..tenant };
         tenant.store(out);
-        self.tenants.insert_mut(tenant.name.clone(), Arc::new(tenant));
+        self.insert_tenant(tenant);
         self.changed(out);
+    }
+
+    fn insert_tenant(&mut self, tenant: Tenant) {
+        if tenant.is_elsewhere() {
+            self.prefixes_elsewhere.insert_mut(tenant.prefix.clone().into());
+        } else {
+            self.prefixes_elsewhere.remove_mut(tenant.prefix.as_bytes());
+        }
+        self.tenants.insert_mut(tenant.name.clone(), Arc::new(tenant));
+    }
+
+    /// Whether there is more than one tenant.
+    #[must_use]
+    pub fn has_several_tenants(&self) -> bool {
+        self.tenants.size() > 1
+    }
+
+    /// Whether another cluster serves any tenant.
+    #[must_use]
+    pub fn has_tenants_elsewhere(&self) -> bool {
+        !self.prefixes_elsewhere.is_empty()
+    }
+
+    /// Whether a key belongs to a tenant that another cluster serves.
+    #[must_use]
+    pub fn is_served_elsewhere(&self, key: &[u8]) -> bool {
+        // The prefixes of tenants do not nest.
+        let nearest = self.prefixes_elsewhere.range(..=key.to_vec()).next_back();
+        nearest.is_some_and(|prefix| key.starts_with(prefix))
     }
 
     /// Removes the tenants of a restored store whose users can no longer be confined, and returns their names. An etcd
@@ -531,6 +563,7 @@ impl Auth {
     pub fn delete_tenant(&mut self, out: &mut Batch, name: &str) {
         let Some(tenant) = self.tenants.get(name) else { return };
         tenant.delete(out);
+        self.prefixes_elsewhere.remove_mut(tenant.prefix.as_bytes());
         self.tenants.remove_mut(name);
         self.changed(out);
     }

@@ -53,6 +53,9 @@ pub struct Tenant {
     /// The revisions before and after each of its latest restores. In between, it had a mixture of two states.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restores: Vec<(i64, i64)>,
+    /// The revisions before and after each of its latest resumes from an export. This cluster skipped those in between.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<(i64, i64)>,
 }
 
 impl Tenant {
@@ -91,6 +94,15 @@ impl Tenant {
     #[must_use]
     pub fn is_elsewhere(&self) -> bool {
         matches!(self.phase(), Phase::Arriving | Phase::Ready | Phase::Moved { .. })
+    }
+
+    /// If a client can have seen `revision` only in another cluster: the revision at which it must list again.
+    #[must_use]
+    pub fn end_of_gap(&self, revision: i64) -> Option<i64> {
+        // A watch that starts at the end of a gap names the revision before it.
+        let gap =
+            self.gaps.iter().find(|(before, after)| (before + 1..after - 1).contains(&revision));
+        gap.map(|(_, after)| *after)
     }
 
     /// Whether this cluster may renew its leases. At most one cluster may.

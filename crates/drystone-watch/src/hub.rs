@@ -233,6 +233,24 @@ impl Hub {
         self.compacted = compacted;
     }
 
+    /// Cancels each watcher of a stream for whose start revision `compacted` returns a compaction revision.
+    #[doc(hidden)]
+    pub fn cancel_as_compacted(
+        &mut self,
+        stream: StreamId,
+        compacted: impl Fn(i64) -> Option<i64>,
+    ) {
+        let Some(&stream_slot) = self.stream_slots.get(&stream) else { return };
+        for slot in Vec::from_iter(self.streams[stream_slot].watchers.values().copied()) {
+            let watcher = &self.watchers[slot];
+            if watcher.state != State::Compacted
+                && let Some(revision) = compacted(watcher.wants.start_revision)
+            {
+                self.end_by_compaction(slot, revision);
+            }
+        }
+    }
+
     /// Queues the response to a create request that the caller refuses (a missing permission, an
     /// invalid token), in order with the other responses.
     pub fn refuse(&mut self, stream: StreamId, reason: impl Into<Cow<'static, str>>) {

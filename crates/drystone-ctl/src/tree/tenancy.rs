@@ -97,6 +97,10 @@ pub(super) const TENANT: &[Command] = &[
                  than the old cluster's revision has risen since",
             ),
             Flag::text("folder", "", "import only the keys in this folder, such as /team-a/"),
+            Flag::bool(
+                "all-folders",
+                "import everything, even if the file seems to have several customers",
+            ),
             SAVE,
             YES,
         ],

@@ -173,7 +173,7 @@ impl<'a> Customers<'a> {
             return Ok(());
         }
         Err(Error::Invalid(format!(
-            "{} has the data of several customers, such as {} and {}: select one with --folder, or use --folder='' to import everything",
+            "{} has the data of several customers, such as {} and {}: select one with --folder, or use --all-folders to import everything",
             self.file,
             escape(first),
             escape(&folder)

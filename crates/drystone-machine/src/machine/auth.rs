@@ -1,7 +1,7 @@
 //! Permission checks of entries, and entries that change users and roles.
 
 use super::Machine;
-use crate::call::{Attachments as _, Call};
+use crate::call::{Attachments as _, Call, NoAttachments, needs};
 use crate::command::{AuthCommand, Command, Permission};
 use crate::convert;
 use crate::outcome::{Answer, AuthReply, Output, TokenChange};
@@ -40,13 +40,26 @@ impl Machine {
         match command.permission() {
             Permission::Unchecked => Ok(()),
             Permission::Root => self.auth.decide(caller, &[Need::Root]).map_err(convert::denial),
-            Permission::Call(call) => self.permit_entry(caller, &call),
+            Permission::Call(call) => {
+                self.permit_entry(caller, &call)?;
+                if self.auth.has_tenants_elsewhere() && self.writes_to_stale_copy(&call) {
+                    return Err(EtcdError::TenantElsewhere);
+                }
+                Ok(())
+            }
             Permission::Tenant(id, call) => match tenant_of(&self.auth, caller) {
                 Some(tenant) if tenant.id == id => self.permit(caller, &call),
                 None if self.has_floors() && self.auth.is_open_to(caller) => Ok(()),
                 _ => Err(EtcdError::PermissionDenied),
             },
         }
+    }
+
+    /// Such a write would succeed and never reach the tenant, so not even root may make it.
+    #[cold]
+    fn writes_to_stale_copy(&self, call: &Call<'_>) -> bool {
+        let is_stale = |need: &Need| matches!(need, Need::Write(keys) if self.auth.is_served_elsewhere(&keys.start));
+        needs(call, &NoAttachments).iter().any(is_stale)
     }
 
     /// [`Machine::permit`] for an entry. etcd checks less there than before it proposes, and its own

@@ -15,7 +15,7 @@ use drystone_types::{KeyRange, LeaseId};
 use std::mem::take;
 use std::time::Duration;
 
-/// How many restores a tenant remembers.
+/// How many restores and revision gaps a tenant remembers.
 const RESTORES_MAX: usize = 16;
 
 impl Machine {
@@ -88,7 +88,7 @@ impl Machine {
             }
             Action::Finish(revision) => (self.finish_copy(&tenant, *revision, now), Phase::Done),
             Action::Fence(_) => (tenant.state, Phase::Exported),
-            Action::Reclaim(revision) => (self.reclaim(&tenant, *revision), Phase::Done),
+            Action::Reclaim(revision) => (self.reclaim(&mut tenant, *revision), Phase::Done),
         };
 
         track_copy(&mut tenant, phase, self.store.revision());
@@ -201,11 +201,17 @@ impl Machine {
     }
 
     /// Returns the state of a tenant whose clients return from another cluster to this stale copy.
-    fn reclaim(&mut self, tenant: &Tenant, seen: i64) -> TenantState {
-        self.drop_history_above(tenant, seen);
+    fn reclaim(&mut self, tenant: &mut Tenant, seen: i64) -> TenantState {
         if tenant.is_elsewhere() {
+            self.drop_history_above(tenant, seen);
             // Their holders may have had other keys there.
             self.revoke_leases(tenant, self.lease_owners.of(tenant.id).collect());
+        } else {
+            // The export may have been only a backup. So the history stays, and clients that never left notice nothing.
+            let before = self.store.revision();
+            self.store.raise_revision(&mut self.batch, before.max(seen) + 2);
+            tenant.gaps.push((before, self.store.revision()));
+            tenant.gaps.drain(..tenant.gaps.len().saturating_sub(RESTORES_MAX));
         }
         tenant.state.complete()
     }

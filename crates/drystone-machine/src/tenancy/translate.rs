@@ -57,7 +57,17 @@ macro_rules! with_a_range {
         }
     )*};
 }
-with_a_range!(RangeRequest, DeleteRangeRequest, WatchCreateRequest);
+with_a_range!(DeleteRangeRequest, WatchCreateRequest);
+
+impl ToStore for pb::RangeRequest {
+    fn to_store(&mut self, tenant: &Tenant) -> Result<(), EtcdError> {
+        if tenant.end_of_gap(self.revision).is_some() {
+            return Err(EtcdError::Compacted);
+        }
+        range_to_store(&mut self.key, &mut self.range_end, tenant);
+        Ok(())
+    }
+}
 
 macro_rules! with_a_lease {
     ($($message:ident),*) => {$(

@@ -234,7 +234,11 @@ impl<O> WatchLoop<O> {
             }
             Ok(()) => {
                 let floor = tenant.and_then(|it| driver.history()?.floor_of(it.prefix.as_bytes()));
+                let start = create.start_revision;
                 self.hub.create_above(stream, create, floor);
+                if let Some(tenant) = tenant.filter(|it| end_of_gap(it, start).is_some()) {
+                    self.hub.cancel_as_compacted(stream, |start| end_of_gap(tenant, start));
+                }
                 self.count(stream);
             }
             Err(error) => self.hub.refuse(stream, driver.cancel_reason(error)),
@@ -332,6 +336,7 @@ impl<O> WatchLoop<O> {
             let user = stream.user.as_deref();
             if let Some(tenant) = user.and_then(|user| self.auth.tenant(user)) {
                 self.hub.set_allowance(id, allowance(tenant));
+                self.hub.cancel_as_compacted(id, |start| end_of_gap(tenant, start));
             }
             let error = match user {
                 Some(_) => EtcdError::PermissionDenied,
@@ -390,6 +395,11 @@ fn allowance(tenant: &Tenant) -> Allowance {
     let by_writes = 100_000 * u64::from(tenant.write_rate_max);
     let bytes_per_second = EVENT_RATE_MIN.max(by_reads).max(by_writes);
     Allowance { tenant: tenant.id, bytes_per_second, free_watchers: FREE_WATCHERS }
+}
+
+/// A watcher resumes one revision after the last that it saw.
+fn end_of_gap(tenant: &Tenant, start_revision: i64) -> Option<i64> {
+    tenant.end_of_gap(start_revision.saturating_sub(1))
 }
 
 /// Whether a user may watch a range now. The user was authenticated when the watcher was requested.

@@ -70,10 +70,17 @@ impl Replacement {
         match replaced.await {
             Ok((saved, replaced)) => self.report(context, &import, replaced, source, saved),
             Err(failure) => {
-                self.has_begun &= !import.release(version).await;
+                let is_released = import.release(version).await;
+                self.has_begun &= !is_released;
                 if self.has_begun {
                     context.err(format!(
                         "The tenant {} may have only part of its keys. It then stays offline until you run this command again.",
+                        self.name
+                    ));
+                }
+                if !is_released && import.method == Method::Rewrite && !tenant.frozen {
+                    context.err(format!(
+                        "If the tenant is left frozen, run `drystone ctl tenant resume {}`.",
                         self.name
                     ));
                 }
@@ -99,7 +106,10 @@ impl Replacement {
             return Err(Failure::new(Exit::ERROR, text));
         }
 
-        let folder = context.flags.changed("folder").then(|| context.flags.text("folder"));
+        let flags = &context.flags;
+        let is_selected =
+            flags.changed("folder") || flags.changed("all-folders") && flags.bool("all-folders");
+        let folder = is_selected.then(|| flags.text("folder"));
         let contents =
             waiter.wait(Contents::read(file, folder, &tenant.prefix, inspector.progress())).await?;
         let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());

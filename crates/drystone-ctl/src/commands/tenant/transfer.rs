@@ -101,6 +101,12 @@ pub(crate) async fn import(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [name, file] = exact_args(context, "give the name of a tenant, and a snapshot")?;
     let bump = context.flags.int("bump-revision");
     let folder = context.flags.text("folder");
+    if !folder.is_empty() && context.flags.bool("all-folders") {
+        return Err(Failure::arguments("use either --folder or --all-folders"));
+    }
+    if folder.is_empty() && context.flags.changed("folder") {
+        return Err(Failure::arguments("--folder is empty: name a folder, such as /team-a/"));
+    }
     if !folder.is_empty() && !folder.ends_with('/') {
         return Err(Failure::arguments(format!("--folder must end with a slash: use {folder}/")));
     }

@@ -3,6 +3,8 @@
 use super::{Site, drystone, fails, run, with_tenant};
 use drystone_api::transferpb::transfer_client::TransferClient;
 use drystone_api::transferpb::{DescribeRequest, Empty, Step, step::Action};
+use drystone_inspect::tenancy::{Contents, Import, Method, TenantSite};
+use drystone_inspect::{Inspector, Progress};
 
 const REVISION: &str = "$(ctl get a -w fields | awk '/\"Revision\"/ {print $3}')";
 const GRANT: &str = "$(printf %x 0x$(ada lease grant 600 | cut -d' ' -f2))";
@@ -29,14 +31,17 @@ fn renew(site: &Site, lease: &str) -> String {
     run(site, &script)
 }
 
-/// Takes one step, like a command that dies afterwards.
-async fn abandon(site: &Site, action: Action) {
+fn root_client(site: &Site) -> drystone_client::Client {
     let endpoint = drystone_client::Endpoint::parse(&site.cluster.endpoints()[0]).unwrap();
     let mut config = drystone_client::Config::new(vec![endpoint]);
     config.credentials =
         drystone_client::Credentials::Password { user: "root".into(), password: "pw".into() };
-    let client = drystone_client::Client::new(config).unwrap();
+    drystone_client::Client::new(config).unwrap()
+}
 
+/// Takes one step, like a command that dies afterwards.
+async fn abandon(site: &Site, action: Action) {
+    let client = root_client(site);
     let request = DescribeRequest { name: "ada".into(), scan: false };
     let found = client
         .read_with("test", request, |to, it| async { TransferClient::new(to).describe(it).await });
@@ -132,6 +137,11 @@ async fn a_tenant_moves_there_and_back_with_its_password_limits_and_leases() {
             "had moved",
         );
         run(source, &format!("ctl tenant export ada out.db --snapshot late.db --at {seen}"));
+        for write in ["put /tenants/ada/b 2", "del /tenants/ada/ --prefix"] {
+            fails(source, &format!("ctl {write}"), "another cluster serves");
+        }
+        run(source, "ctl put /tenants/adb 1; ctl put /tenants/ada 1");
+        run(target, "ctl put /tenants/ada/b 1");
         fails(source, "ctl tenant resume ada", "this copy is stale");
         fails(source, "ctl tenant restore ada --to 3 -y", "another cluster serves");
     }
@@ -209,6 +219,8 @@ async fn an_import_checks_whose_data_the_file_has_and_how_far_it_raises_the_revi
         run(&other, &format!("{import}/one.db"));
         fails(&other, &format!("{import}/two.db"), "several customers");
         fails(&other, &format!("{import}/two.db --folder /three/"), "has no keys in /three/");
+        fails(&other, &format!("{import}/two.db --folder="), "--folder is empty");
+        assert!(run(&other, &format!("{import}/two.db --all-folders")).contains("has 2 keys"));
         run(&other, &format!("{import}/two.db --folder /two/"));
         assert_eq!(run(&other, "ada get '' --prefix"), format!("/two/{key}\n2\n"));
     }
@@ -240,4 +252,54 @@ async fn a_restore_overwrites_a_key_that_has_since_lost_its_lease() {
 
     run(&site, "ctl tenant restore ada -y --to all.db");
     assert_eq!(run(&site, "ada get a"), "a\n1\n");
+}
+
+#[tokio::test]
+async fn after_an_export_only_clients_that_ran_elsewhere_must_list_again() {
+    for end_freeze in ["resume ada", "restore ada -y --to 3"] {
+        let site = with_tenant(&[]).await;
+        run(&site, "ada put a 1; ada put a 2; ctl tenant freeze ada; ctl tenant export ada out.db");
+
+        run(&site, &format!(
+            "watch() {{ ETCDCTL_USER=ada:pw timeout 60 drystone ctl watch a --rev $1 > $2 2>&1 & pids=\"${{pids:-}} $!\"; }}
+             see() {{ timeout 30 sh -c \"until grep -q $1 $2; do sleep 0.1; done\"; }}
+             trap 'kill $pids 2> /dev/null || true' EXIT
+             watch 1000000009 early; watch 2 stayed; see PUT stayed
+             ctl tenant {end_freeze}; ada put a last
+             watch 1000000009 late; watch 4 resumed
+             see compacted early; see compacted late; see last stayed; see last resumed"
+        ));
+        assert_eq!(run(&site, "ada get a --rev 2"), "a\n1\n");
+        fails(&site, "ada get a --rev 1000000008", "compacted");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_import_for_members_of_version_0_2_keeps_leases_and_the_order_of_locks() {
+    let site = with_tenant(&[]).await;
+    run(
+        &site,
+        &format!(
+            "a={GRANT}; b={GRANT}; ada put plain 0; ada put lock/$b 1 --lease $b; ada put lock/$a 2 --lease $a"
+        ),
+    );
+    let list = "ada get '' --prefix --sort-by CREATE -w fields | grep -E '\"(Key|Value|Lease)\"'";
+    let exported = run(&site, list);
+    run(&site, "ctl tenant export ada out.db; ada del lock/ --prefix; ada put later 1");
+
+    let progress = Progress::default();
+    let inspector = Inspector::of_cluster(root_client(&site), None, progress.clone());
+    let cluster = inspector.cluster().unwrap();
+    let tenancy = cluster.tenancy().await.unwrap();
+    let tenant = tenancy.tenant("ada").unwrap();
+    let file = site.dir.path().join("out.db");
+    let contents = Contents::read(&file, None, &tenant.prefix, &progress).await.unwrap();
+    let target = TenantSite::new(cluster, &tenancy, tenant, &progress);
+    let mut import = Import::plan(target, &tenancy, contents, 0).await.unwrap();
+    import.method = Method::Rewrite;
+
+    assert!(import.release(import.hold().await.unwrap()).await);
+    run(&site, "ada put later 2");
+    assert_eq!(import.run(import.hold().await.unwrap()).await.unwrap().keys, 3);
+    assert_eq!(run(&site, list), exported);
 }
