@@ -26,13 +26,14 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (4, "backup and import", &["drystone-archive", "drystone-etcd"]),
     (3, "replicated state", &["drystone-machine"]),
     (3, "replication for other programs", &["drystone-raft-wal"]),
+    (3, "storage engine", &["drystone-rocks"]),
     (3, "transfer", &["drystone-peer", "drystone-snapshot", "drystone-transfer"]),
     (
         2,
         "state machines",
         &["drystone-raft", "drystone-mvcc", "drystone-lease", "drystone-auth", "drystone-watch"],
     ),
-    (2, "durable storage", &["drystone-wal", "drystone-rocks"]),
+    (2, "durable storage", &["drystone-wal", "drystone-delta"]),
     (2, "client and settings", &["drystone-client", "drystone-config"]),
     (1, "storage contract", &["drystone-backend"]),
     (

@@ -2,6 +2,7 @@
 
 use drystone_types::Applied;
 use std::fmt::Display;
+use std::sync::{Arc, OnceLock};
 
 /// Why an operation of a store failed.
 ///
@@ -57,5 +58,24 @@ impl BackendError {
     /// Damage at `place`.
     pub fn corrupt(place: impl Display, reason: impl Display) -> Self {
         Self::Corrupt { place: place.to_string(), reason: reason.to_string() }
+    }
+}
+
+/// The first damage that a read has found. Shared by the store and its views.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Damage(Arc<OnceLock<(String, String)>>);
+
+impl Damage {
+    /// Passes on the result of a read.
+    pub fn note<T>(&self, read: Result<T, BackendError>) -> Result<T, BackendError> {
+        if let Err(BackendError::Corrupt { place, reason }) = &read {
+            self.0.get_or_init(|| (place.clone(), reason.clone()));
+        }
+        read
+    }
+
+    pub fn get(&self) -> Option<BackendError> {
+        self.0.get().map(|(place, reason)| BackendError::corrupt(place, reason))
     }
 }

@@ -66,6 +66,8 @@ pub mod testing;
 
 pub use batch::{Batch, Change};
 pub use error::BackendError;
+#[doc(hidden)]
+pub use error::Damage;
 pub use garbage::Garbage;
 pub use marks::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, applied_of, bounds_are_empty};
 pub use mem::{MemBackend, MemConfig};

@@ -58,11 +58,21 @@ pub trait Reclaimer {
     /// [`Backend::purge`] has named, and what a restart has interrupted.
     fn compacted(&self, live_bytes: u64);
 
-    /// Frees nearly all of the space, at full speed. It waits for views that can read the records.
+    /// Erases all deleted records from the files, at full speed. It waits for views that can read the records.
     fn defragment(&self, live_bytes: u64);
 
     /// True until every [`Reclaimer::defragment`] has ended.
     fn is_defragmenting(&self) -> bool;
+
+    /// Why the last [`Reclaimer::defragment`] has failed, if it has.
+    fn defragment_error(&self) -> Option<String> {
+        None
+    }
+
+    /// Whether deletes are cheap and [`Reclaimer::compacted`] alone frees their space, so a purge gains nothing.
+    fn defers_deletes(&self) -> bool {
+        false
+    }
 
     /// Lets the current [`Backend::purge`] run at full speed, because somebody waits for it.
     fn hurry_purge(&self);

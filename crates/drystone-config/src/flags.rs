@@ -670,7 +670,12 @@ const OWN: &[Flag] = &[
         "134217728",
         "size of the cache for current values, in bytes",
     ),
-    used("block-cache-bytes", Kind::Size, "33554432", "size of RocksDB's block cache, in bytes"),
+    used(
+        "block-cache-bytes",
+        Kind::Size,
+        "33554432",
+        "size of the store's caches of blocks and delta bases, in bytes",
+    ),
     used("write-buffer-bytes", Kind::Size, "33554432", "size of RocksDB's write buffers, in bytes"),
 ];
 

@@ -42,8 +42,11 @@ impl FeatureLevel {
     /// Entries can restore and move a tenant with the create revisions and versions of its keys.
     #[doc(hidden)]
     pub const TENANT_TRANSFERS: Self = Self(6);
+    /// Stores may have deltas and deferred deletes (`drystone-delta`). Entries do what they did before.
+    #[doc(hidden)]
+    pub const DELTAS: Self = Self(7);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::TENANT_TRANSFERS;
+    pub const SUPPORTED: Self = Self::DELTAS;
 
     /// The level of a store.
     ///

@@ -3,7 +3,7 @@
 /// Limits of the store's resources. The defaults suit a member on a small server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Memory for blocks of files. Indexes and filters of the open files with revisions come on top.
+    /// Memory for delta bases and blocks of files. Indexes and filters of the open files with revisions come on top.
     pub block_cache_bytes: usize,
     /// Memory for batches that wait to be flushed. A quarter of it in one table, or most of it in
     /// all, starts a flush of all; when one table has used all of it, writers wait for the disk.
@@ -22,6 +22,15 @@ pub struct Config {
 }
 
 impl Config {
+    /// RocksDB's part of the cache. It is small, because revisions are read past it.
+    pub(crate) fn engine_cache_bytes(&self) -> usize {
+        self.block_cache_bytes / 4
+    }
+
+    pub(crate) fn deltas(&self) -> drystone_delta::Config {
+        drystone_delta::Config::within(self.block_cache_bytes - self.engine_cache_bytes())
+    }
+
     /// The defaults under a memory limit. That includes fewer open files: each keeps its index and its
     /// dictionary outside the cache, so memory would otherwise grow with the store.
     #[doc(hidden)]

@@ -8,28 +8,9 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
 
 /// With less free space a file of the engine may not fit.
 const FREE_BYTES_MIN: u64 = 64 << 20;
-
-/// The first damage that a read has found. Shared by the store and its views.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Damage(Arc<OnceLock<(String, String)>>);
-
-impl Damage {
-    /// Passes on the result of a read.
-    pub(crate) fn note<T>(&self, read: Result<T, BackendError>) -> Result<T, BackendError> {
-        if let Err(BackendError::Corrupt { place, reason }) = &read {
-            self.0.get_or_init(|| (place.clone(), reason.clone()));
-        }
-        read
-    }
-
-    pub(crate) fn get(&self) -> Option<BackendError> {
-        self.0.get().map(|(place, reason)| BackendError::corrupt(place, reason))
-    }
-}
 
 /// The backend error for `count` failed flushes or compactions. `cause` is what the engine says, if
 /// it still does. Its own log has the rest, unless the disk is full.

@@ -20,10 +20,12 @@
 //! mark past the memory tables. Closing the store flushes nothing, so it has the effect of a crash:
 //! flush first if the next start should replay little.
 //!
+//! From feature level 7 on, `drystone-delta` encodes the batches first. Readers see no difference.
+//!
 //! # Memory
 //! Bounded by [`Config`]: `write_buffer_bytes` for the data of each table that waits to be flushed
 //! (writers block when the disk cannot keep up; nearly all of it is in table key), and
-//! `block_cache_bytes` for blocks, indexes and filters of files. In addition there is the data that
+//! `block_cache_bytes` for delta bases and for blocks, indexes and filters of files. In addition there is the data that
 //! views keep alive, about 50 KiB per open file, and RocksDB's own few MiB.
 //!
 //! RocksDB could limit writers by the sum over all tables (a write buffer manager with stalls).
@@ -68,10 +70,12 @@
 //! * A directory can be open only once; a second opening fails with
 //!   [`BackendError::InUse`](drystone_backend::BackendError::InUse).
 
+mod backend;
 mod buffered;
 mod config;
 mod engine;
 mod error;
+mod files;
 mod flush;
 mod flushed;
 mod merge;
@@ -81,13 +85,14 @@ mod pace;
 mod parts;
 mod read;
 mod read_only;
+mod reclaim;
 mod rewriter;
 mod store;
 mod view;
 mod waste;
 
+pub use backend::RocksBackend;
 pub use buffered::BufferedBackend;
 pub use config::Config;
 pub use metrics::Metrics;
 pub use read_only::ReadOnlyStore;
-pub use store::RocksBackend;

@@ -9,7 +9,7 @@ pub struct Metrics {
     pub file_bytes: u64,
     /// Bytes that would remain if everything were compacted.
     pub live_bytes: u64,
-    /// Bytes of blocks, indexes and filters in the cache.
+    /// Bytes of blocks, indexes, filters and delta bases in the caches.
     pub block_cache_bytes: u64,
     /// Bytes that compaction still has to rewrite.
     pub compaction_backlog_bytes: u64,

@@ -25,12 +25,23 @@ const BLOCK_BYTES: usize = 4 << 10;
 /// sequence numbers. This makes it wait 15 minutes, by when most revisions are compacted anyway.
 pub(crate) const REWRITE_DELAY: (&str, &str) = ("bottommost_file_compaction_delay", "900");
 
-/// Each file of revisions is compressed with a dictionary of 32 KiB, which is sampled from its first MiB.
+/// Without deltas, each file of revisions is compressed with a dictionary of 32 KiB, which is sampled from its first MiB.
 /// Kubernetes' objects resemble each other, but each is a block of its own. The dictionary is loaded again
 /// for each block that is written, so a larger one costs more time than it saves space. zstd would halve
 /// the files once more, but takes twice as long to read, and earlier releases could not read it.
 pub(crate) const DICTIONARY: (&str, &str) =
     ("compression_opts", "{max_dict_bytes=32768;max_dict_buffer_bytes=1048576}");
+
+/// With deltas, the dictionary only helps small and unique values. It is used when a file is rewritten, so only
+/// records that have survived a compaction pay for it.
+pub(crate) const WITH_DELTAS: [(&str, &str); 3] = [
+    ("compression_opts", "{max_dict_bytes=0}"),
+    ("bottommost_compression", "kLZ4Compression"),
+    (
+        "bottommost_compression_opts",
+        "{enabled=true;max_dict_bytes=8192;max_dict_buffer_bytes=1048576}",
+    ),
+];
 
 /// Options that the binding has no setters for, as an options file in RocksDB's format.
 ///

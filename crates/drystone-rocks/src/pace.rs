@@ -60,6 +60,13 @@ impl CompactionThrottle {
         }
     }
 
+    /// Ends one step of background work.
+    pub(crate) fn pause(&self) {
+        if self.should_pause(Instant::now()) {
+            std::thread::sleep(PAUSE);
+        }
+    }
+
     fn should_pause(&self, now: Instant) -> bool {
         self.last_check()
             .is_some_and(|check| !check.is_behind && now < check.at + 2 * CHECK_INTERVAL)
@@ -106,9 +113,7 @@ impl PacedCompaction {
         if self.is_manual {
             self.pace.queue.lock().count_read(read_bytes);
         }
-        if self.pace.should_pause(Instant::now()) {
-            std::thread::sleep(PAUSE);
-        }
+        self.pace.pause();
     }
 }
 

@@ -1,18 +1,18 @@
-//! The store.
+//! The store as RocksDB has it, with deltas, bases and deferred deletes as ordinary records.
 
 use crate::engine::Engine;
-use crate::error::{Damage, from_background, from_engine, from_opening};
+use crate::error::{from_background, from_engine, from_opening};
+use crate::files::StoreFiles;
 use crate::flush::flush;
 use crate::flushed::FlushedFile;
 use crate::pace::{Backlog, CompactionThrottle};
 use crate::parts::Unfinished;
-use crate::rewriter::Rewriter;
 use crate::view::View;
-use crate::{Config, Metrics, ReadOnlyStore, merge, options, read};
+use crate::{Config, Metrics, merge, options, read};
 use bytes::Bytes;
 use drystone_backend::{
-    APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, Garbage, KeyBounds,
-    Read, Reclaimer, Size, Table, Visit, applied_of,
+    APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, Damage, Garbage,
+    KeyBounds, Read, Size, Table, Visit, applied_of,
 };
 use drystone_types::Applied;
 use rocksdb::checkpoint::Checkpoint;
@@ -41,11 +41,9 @@ const PARTS_WAIT_MAX: Duration = Duration::from_secs(120);
 /// The action in errors of a checkpoint.
 const CHECKPOINT: &str = "write a checkpoint";
 
-/// A [`Backend`] in a directory. See the crate's documentation.
-///
-/// Dropping it closes the directory once the last view is dropped, without a flush.
-pub struct RocksBackend {
-    db: Arc<Engine>,
+/// See the module.
+pub(crate) struct RawStore {
+    pub(crate) db: Arc<Engine>,
     cache: Cache,
     read_options: ReadOptions,
     /// For revisions by key. Their readers have a cache of their own, and adding a block to this one
@@ -60,8 +58,7 @@ pub struct RocksBackend {
     flushed: FlushedFile,
     poisoned: AtomicBool,
     damage: Damage,
-    pace: CompactionThrottle,
-    rewriter: Rewriter,
+    pub(crate) pace: CompactionThrottle,
     flushes: AtomicUsize,
 }
 
@@ -87,39 +84,21 @@ struct Marks {
     durable: Applied,
 }
 
-impl RocksBackend {
-    /// Opens the store in `dir`, or creates one if the directory is missing or empty. All data found is
-    /// durable.
-    ///
-    /// Blocks on the disk, with many files up to seconds.
-    ///
-    /// # Errors
-    /// [`BackendError::InUse`] when the directory is open already, here or in another process;
-    /// [`BackendError::Corrupt`] when files are missing or damaged, as far as that shows without
-    /// reading all of them, and then no byte has changed; [`BackendError::Io`] for everything else.
-    pub fn open(dir: &Path, config: Config) -> Result<Self, BackendError> {
-        Self::open_holding(dir, config, ())
-    }
-
-    /// [`RocksBackend::open`] for a path that is valid only while `path_guard` exists.
-    ///
-    /// # Errors
-    /// Those of [`RocksBackend::open`].
-    #[doc(hidden)]
-    pub fn open_holding(
+impl RawStore {
+    pub(crate) fn open(
         dir: &Path,
         config: Config,
         path_guard: impl Send + Sync + 'static,
     ) -> Result<Self, BackendError> {
         // Check the files read-only first, so that a corrupted store is refused unchanged and is
         // never mistaken for a new one.
-        let is_new = ReadOnlyStore::open(dir)?.is_none();
+        let is_new = StoreFiles::open(dir)?.is_none();
         fs::create_dir_all(dir).map_err(|error| {
             BackendError::io("open", format_args!("{}: {error}", dir.display()))
         })?;
 
         let failed = |error: rocksdb::Error| from_opening(dir, &error);
-        let cache = Cache::new_lru_cache(config.block_cache_bytes);
+        let cache = Cache::new_lru_cache(config.engine_cache_bytes());
         let mut database = options::database(dir, &config, &cache)?;
         database.create_if_missing(is_new);
         database.create_missing_column_families(is_new);
@@ -148,7 +127,6 @@ impl RocksBackend {
         uncached.fill_cache(false);
         let mut store = Self {
             uncached,
-            rewriter: Rewriter::start(db.clone(), pace.queue.clone())?,
             db,
             cache,
             read_options: ReadOptions::default(),
@@ -170,13 +148,10 @@ impl RocksBackend {
         Ok(store)
     }
 
-    /// The engine's statistics. Takes the engine's lock a few dozen times for a short moment;
-    /// calling it once per second is fine.
-    #[must_use]
-    pub fn metrics(&self) -> Metrics {
+    pub(crate) fn metrics(&self) -> Metrics {
         let number = |name| self.db.property_int_value(name).ok().flatten().unwrap_or(0);
         let slowed_by_engine = number(properties::ACTUAL_DELAYED_WRITE_RATE);
-        let is_slowed_here = slowed_by_engine == 0 && self.rewriter.queue.lock().is_behind();
+        let is_slowed_here = slowed_by_engine == 0 && self.pace.queue.lock().is_behind();
         Metrics {
             memory_table_bytes: self.sum(properties::SIZE_ALL_MEM_TABLES),
             file_bytes: self.sum(properties::TOTAL_SST_FILES_SIZE),
@@ -196,14 +171,9 @@ impl RocksBackend {
         }
     }
 
-    /// Rewrites all files without deleted and replaced records. This takes as long as writing the whole
-    /// store, and needs as much space again.
-    ///
-    /// # Errors
-    /// Any error is final: the store is poisoned.
-    pub fn rewrite(&self) -> Result<(), BackendError> {
+    pub(crate) fn rewrite(&self) -> Result<(), BackendError> {
         // The filter cannot tell this compaction from that of a purge.
-        let _hold = self.rewriter.queue.hold();
+        let _hold = self.pace.queue.hold();
         self.flush()?;
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
@@ -211,6 +181,14 @@ impl RocksBackend {
             self.db.compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
         }
         self.check_sound()
+    }
+
+    /// Stops compressing flushed files with a dictionary, which deltas make unnecessary.
+    pub(crate) fn tune_for_deltas(&self) -> Result<(), BackendError> {
+        let tuned = self
+            .db
+            .set_options_cf(read::column_family(&self.db, Table::Key), &options::WITH_DELTAS);
+        tuned.map_err(|error| self.poison("change its options", &error))
     }
 
     /// A property summed over the tables. Unreadable values count as 0.
@@ -299,7 +277,7 @@ impl RocksBackend {
             _ => 0,
         });
         let record_bytes: u64 = record_bytes.sum();
-        let mut jobs = self.rewriter.queue.lock();
+        let mut jobs = self.pace.queue.lock();
         jobs.count_written(record_bytes);
         let is_behind = jobs.is_behind();
         drop(jobs);
@@ -345,12 +323,12 @@ impl RocksBackend {
 
     /// Flushes, all tables at one moment, so that the copy needs no log. Then links the files into `dir`,
     /// syncs it and opens it.
-    fn link_files(&self, dir: &Path) -> Result<ReadOnlyStore, BackendError> {
+    fn link_files(&self, dir: &Path) -> Result<StoreFiles, BackendError> {
         Checkpoint::new(&self.db)
             .and_then(|copy| copy.create_checkpoint(dir))
             .map_err(|error| from_engine(CHECKPOINT, dir, &error))?;
         let is_gone = || BackendError::io(CHECKPOINT, format_args!("{} is gone", dir.display()));
-        ReadOnlyStore::open(dir)?.ok_or_else(is_gone)
+        StoreFiles::open(dir)?.ok_or_else(is_gone)
     }
 
     fn await_whole_batch(&self, deadline: Instant) -> Result<(), BackendError> {
@@ -368,7 +346,7 @@ impl RocksBackend {
     /// on a faulty disk. So only the store's own files can show that the store is damaged.
     fn checkpoint_error(&self, error: BackendError) -> BackendError {
         let is_copy_damaged = matches!(error, BackendError::Corrupt { .. });
-        let read = |files: ReadOnlyStore| if is_copy_damaged { files.read_all() } else { Ok(()) };
+        let read = |files: StoreFiles| if is_copy_damaged { files.read_all() } else { Ok(()) };
         match (self.reopen_files(read), error) {
             (Err(damage @ BackendError::Corrupt { .. }), _) => damage,
             (_, BackendError::Corrupt { place, reason }) => {
@@ -381,13 +359,12 @@ impl RocksBackend {
     /// Opens the store's files anew, since it has parts of them in memory.
     fn reopen_files(
         &self,
-        read: impl FnOnce(ReadOnlyStore) -> Result<(), BackendError>,
+        read: impl FnOnce(StoreFiles) -> Result<(), BackendError>,
     ) -> Result<(), BackendError> {
         let failed = |error| from_engine("check its files", self.db.path(), &error);
         // A file that a compaction has replaced must not look like a missing one.
         self.db.disable_file_deletions().map_err(failed)?;
-        let checked =
-            ReadOnlyStore::open(self.db.path()).and_then(|files| files.map_or(Ok(()), read));
+        let checked = StoreFiles::open(self.db.path()).and_then(|files| files.map_or(Ok(()), read));
         self.db.enable_file_deletions().map_err(failed)?;
         checked
     }
@@ -423,7 +400,7 @@ impl RocksBackend {
     }
 }
 
-impl Read for RocksBackend {
+impl Read for RawStore {
     fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
         self.damage.note(read::scan_summaries(&self.db, ReadOptions::default(), from, visit))
     }
@@ -446,13 +423,13 @@ impl Read for RocksBackend {
     }
 }
 
-impl Backend for RocksBackend {
+impl Backend for RawStore {
     fn keeps_summaries(&self) -> bool {
         true
     }
 
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
-        Ok(Arc::new(View::of(&self.db, self.rewriter.queue.hold(), self.damage.clone())?))
+        Ok(Arc::new(View::of(&self.db, self.pace.queue.hold(), self.damage.clone())?))
     }
 
     fn write(&self, batch: &Batch) -> Result<(), BackendError> {
@@ -502,16 +479,12 @@ impl Backend for RocksBackend {
 
     fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
         self.check_sound()?;
-        self.rewriter.purge(garbage);
+        self.pace.queue.purge(garbage);
         Ok(())
     }
 
     fn is_purging(&self) -> bool {
-        self.rewriter.queue.lock().is_purging()
-    }
-
-    fn reclaimer(&self) -> Option<&dyn Reclaimer> {
-        Some(&self.rewriter)
+        self.pace.queue.lock().is_purging()
     }
 
     fn check_files(&self) -> Result<(), BackendError> {
@@ -553,7 +526,7 @@ impl Backend for RocksBackend {
         flush(&self.db).map_err(|error| self.poison("flush", &error))?;
         self.check_sound()?;
         if self.flushes.fetch_add(1, Ordering::Relaxed).is_multiple_of(merge::FLUSHES_PER_SEARCH) {
-            self.rewriter.merge_small_files();
+            self.pace.queue.merge_small_files();
         }
         Ok(self.durable())
     }
@@ -573,9 +546,9 @@ impl Backend for RocksBackend {
     }
 }
 
-impl fmt::Debug for RocksBackend {
+impl fmt::Debug for RawStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RocksBackend")
+        f.debug_struct("RawStore")
             .field("dir", &self.db.path())
             .field("marks", &self.marks())
             .field("poisoned", &self.poisoned)
@@ -623,7 +596,7 @@ mod tests {
     #[test]
     fn a_checkpoint_that_loses_a_file_is_no_damage_of_the_store() {
         let dir = tempfile::tempdir().unwrap();
-        let store = RocksBackend::open(&dir.path().join("store"), Config::default()).unwrap();
+        let store = RawStore::open(&dir.path().join("store"), Config::default(), ()).unwrap();
         let mut batch = Batch::new();
         batch.put(Table::Key, "a", "1");
         store.write(&batch).unwrap();
@@ -633,7 +606,7 @@ mod tests {
             let mut files = fs::read_dir(&copy).unwrap().map(|entry| entry.unwrap().path());
             let file = files.find(|path| path.to_str().unwrap().contains(lost)).unwrap();
             fs::remove_file(file).unwrap();
-            let of_copy = ReadOnlyStore::open(&copy).unwrap_err();
+            let of_copy = StoreFiles::open(&copy).unwrap_err();
             assert!(matches!(of_copy, BackendError::Corrupt { .. }), "{of_copy}");
             let error = store.checkpoint_error(of_copy);
             assert!(matches!(error, BackendError::Io { .. }), "{error}");

@@ -1,12 +1,11 @@
 //! A frozen state of the store.
 
 use crate::engine::Engine;
-use crate::error::Damage;
 use crate::parts::Unfinished;
 use crate::read;
 use crate::rewriter::Hold;
 use bytes::Bytes;
-use drystone_backend::{BackendError, KeyBounds, Read, Table, Visit};
+use drystone_backend::{BackendError, Damage, KeyBounds, Read, Table, Visit};
 use rocksdb::{DB, ReadOptions, Snapshot};
 use self_cell::self_cell;
 use std::fmt;

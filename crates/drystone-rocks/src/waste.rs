@@ -22,6 +22,7 @@ pub(crate) struct Waste {
 pub(crate) struct Stored {
     /// Of all records of [`Table::Key`], also the deleted ones.
     record_bytes: u64,
+    has_deleted_records: bool,
     deleted_summary_bytes: u64,
 }
 
@@ -35,8 +36,10 @@ impl Stored {
         let summaries = Files::of(db, read::summaries(db));
         let blocks = summaries.entries.saturating_sub(summaries.deletes);
         let block_bytes = summaries.bytes / blocks.max(1);
+        let records = Files::of(db, keys);
         Self {
-            record_bytes: Files::of(db, keys).bytes + in_memory,
+            record_bytes: records.bytes + in_memory,
+            has_deleted_records: records.deletes > 0,
             deleted_summary_bytes: summaries.deletes.min(blocks) * block_bytes,
         }
     }
@@ -51,6 +54,19 @@ impl Stored {
         ];
         found.retain(|waste| waste.bytes >= bytes_min);
         found
+    }
+
+    /// Adds the column families that may have anything of a deleted record. A summary has its key and its checksum.
+    pub(crate) fn add_traces(&self, found: &mut Vec<Waste>, has_deferred_deletes: bool) {
+        let has_summaries =
+            self.has_deleted_records || has_deferred_deletes || self.deleted_summary_bytes > 0;
+        for (family, has_traces) in
+            [(Table::Key.name(), self.has_deleted_records), (read::SUMMARIES, has_summaries)]
+        {
+            if has_traces && found.iter().all(|waste| waste.family != family) {
+                found.push(Waste { family, bytes: 0 });
+            }
+        }
     }
 }
 

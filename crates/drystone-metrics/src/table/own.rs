@@ -171,7 +171,7 @@ pub(super) const FAMILIES: [Family; 73] = of(
         ),
         gauge("drystone_store_memory_table_bytes", NONE, "Bytes that the store has not flushed."),
         gauge("drystone_store_file_bytes", NONE, "Bytes of the store's files."),
-        gauge("drystone_store_block_cache_bytes", NONE, "Bytes of blocks in the store's cache."),
+        gauge("drystone_store_block_cache_bytes", NONE, "Bytes of blocks and delta bases in the store's caches."),
         gauge(
             "drystone_store_compaction_backlog_bytes",
             NONE,

@@ -22,7 +22,7 @@ use dead::Dead;
 use drystone_backend::{Batch, Table};
 use drystone_probe::{mark, mutant};
 use drystone_types::{Revision, prefix_end};
-use records::{Records, is_worth_purging};
+use records::{Records, defers_deletes, is_worth_purging};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
@@ -302,7 +302,8 @@ impl Store {
                     None => {
                         self.sweeper.changed_from = changed_from.max(revision);
                         let new = self.blocks.records_in(previous + 1..=newest);
-                        let purges = is_worth_purging(new, new_dead, budget);
+                        let purges = is_worth_purging(new, new_dead, budget)
+                            && !defers_deletes(&*self.shared.backend);
                         Part::Records(Records::new(previous, newest, dead, purges))
                     }
                 }

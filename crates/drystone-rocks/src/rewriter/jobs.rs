@@ -3,7 +3,9 @@
 use crate::read;
 use crate::waste::Waste;
 use drystone_backend::{Garbage, Table};
+use drystone_delta::Report;
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -48,7 +50,10 @@ pub(crate) struct Jobs {
     views: BTreeSet<u64>,
     /// Set while a part of a purge is rewritten.
     offered: Option<Arc<Garbage>>,
-    /// Whether a filter has taken that garbage.
+    /// The same for records that no view can read.
+    offered_hidden: Option<Arc<Garbage>>,
+    pub(crate) defragment_error: Option<String>,
+    /// Whether a filter has taken a purge's garbage.
     is_dropping: bool,
     /// Bytes since the store was opened: of new records, and of records that jobs have read.
     written_bytes: u64,
@@ -68,7 +73,7 @@ struct Job {
     end: Vec<u8>,
     /// About what it frees, before compression.
     bytes: u64,
-    /// Set by its first task, the flush.
+    /// Set by its first task.
     began: Option<Began>,
     priority: Priority,
 }
@@ -78,6 +83,8 @@ enum Kind {
     Purge { garbage: Arc<Garbage>, patience: Duration, blocked_since: Option<Instant> },
     /// The records are deleted. RocksDB drops them if no older view exists.
     Deleted,
+    /// Their deletes were deferred. The filter drops them if no older view exists.
+    Hidden(Arc<Garbage>),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,11 +109,11 @@ pub(crate) struct Search {
     live_bytes: u64,
     /// [`Jobs::written_bytes`] at that moment.
     written_bytes: u64,
-    is_defragmentation: bool,
+    pub(crate) is_defragmentation: bool,
 }
 
 impl Search {
-    pub(super) fn waste_bytes_min(self) -> u64 {
+    pub(crate) fn waste_bytes_min(self) -> u64 {
         if self.is_defragmentation {
             DEFRAGMENTED_BYTES_MIN.max(self.live_bytes / LIVE_PER_DEFRAGMENTED_MAX)
         } else {
@@ -116,7 +123,7 @@ impl Search {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(crate) enum Next {
     Run(Task),
     Wait,
     WaitAtMost(Duration),
@@ -124,7 +131,7 @@ pub(super) enum Next {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Task {
+pub(crate) enum Task {
     /// Flush for the job with this number, then call [`Jobs::flushed`].
     Flush(u64),
     /// Then call [`Jobs::rewritten`].
@@ -137,11 +144,11 @@ pub(super) enum Task {
 
 /// The rest of a job, of which the first files are to be rewritten.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Part {
-    pub(super) job: u64,
-    pub(super) family: &'static str,
-    pub(super) first: Vec<u8>,
-    pub(super) end: Vec<u8>,
+pub(crate) struct Part {
+    pub(crate) job: u64,
+    pub(crate) family: &'static str,
+    pub(crate) first: Vec<u8>,
+    pub(crate) end: Vec<u8>,
 }
 
 impl Job {
@@ -156,7 +163,7 @@ impl Job {
 
 /// Requests.
 impl Jobs {
-    pub(super) fn add_garbage(&mut self, garbage: Garbage) {
+    pub(crate) fn add_garbage(&mut self, garbage: Garbage) {
         if garbage.bytes() < GARBAGE_BYTES_MIN || garbage.start() >= garbage.end() {
             return;
         }
@@ -202,14 +209,17 @@ impl Jobs {
         Job { number: self.last_number, kind, family, next, end, bytes, began: None, priority }
     }
 
-    pub(super) fn add_search(&mut self, live_bytes: u64) {
+    pub(crate) fn add_search(&mut self, live_bytes: u64) {
         let is_defragmentation = self.search.is_some_and(|search| search.is_defragmentation);
         let written_bytes = self.written_bytes;
         self.search = Some(Search { live_bytes, written_bytes, is_defragmentation });
     }
 
     /// Finishes the jobs that exist, and then searches for what is left.
-    pub(super) fn add_defragmentation(&mut self, live_bytes: u64) {
+    pub(crate) fn add_defragmentation(&mut self, live_bytes: u64) {
+        if !self.is_defragmenting() {
+            self.defragment_error = None;
+        }
         for job in &mut self.jobs {
             job.priority = Priority::Defragmenting;
         }
@@ -217,25 +227,29 @@ impl Jobs {
         self.search = Some(Search { live_bytes, written_bytes, is_defragmentation: true });
     }
 
-    pub(super) fn add_merge(&mut self) {
+    pub(crate) fn add_merge(&mut self) {
         self.is_merge_wanted = true;
     }
 
-    pub(super) fn hurry_purge(&mut self) {
+    pub(crate) fn hurry_purge(&mut self) {
         for job in self.jobs.iter_mut().filter(|job| job.is_purge()) {
             job.priority = job.priority.max(Priority::Hurried);
         }
     }
 
-    pub(super) fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.is_closing = true;
+    }
+
+    pub(crate) fn is_closing(&self) -> bool {
+        self.is_closing
     }
 
     pub(crate) fn is_purging(&self) -> bool {
         self.jobs.iter().any(Job::is_purge)
     }
 
-    pub(super) fn is_defragmenting(&self) -> bool {
+    pub(crate) fn is_defragmenting(&self) -> bool {
         self.is_search_awaited
             || self.search.is_some_and(|search| search.is_defragmentation)
             || self.jobs.iter().any(|job| job.priority == Priority::Defragmenting)
@@ -244,25 +258,29 @@ impl Jobs {
 
 /// Views and compaction filters.
 impl Jobs {
-    pub(super) fn add_view(&mut self) -> u64 {
+    pub(crate) fn add_view(&mut self) -> u64 {
         self.last_number += 1;
         self.views.insert(self.last_number);
         self.last_number
     }
 
-    pub(super) fn drop_view(&mut self, view: u64) {
+    pub(crate) fn drop_view(&mut self, view: u64) {
         self.views.remove(&view);
     }
 
+    pub(crate) fn has_views(&self) -> bool {
+        !self.views.is_empty()
+    }
+
     /// True while a filter removes records. No view may be taken then.
-    pub(super) fn is_dropping(&self) -> bool {
+    pub(crate) fn is_dropping(&self) -> bool {
         self.is_dropping
     }
 
     /// What the filter of a manual compaction that begins now may drop.
     pub(crate) fn take_garbage(&mut self) -> Option<Arc<Garbage>> {
-        if !self.views.is_empty() {
-            return None;
+        if self.offered_hidden.is_some() || self.has_views() {
+            return self.offered_hidden.clone();
         }
         let garbage = self.offered.clone()?;
         self.is_dropping = true;
@@ -278,6 +296,11 @@ impl Jobs {
 
     pub(crate) fn count_read(&mut self, bytes: u64) {
         self.read_bytes += bytes;
+    }
+
+    /// Whether a search that has read so many bytes may pause.
+    pub(crate) fn is_ahead(&self, search: Search, read_bytes: u64) -> bool {
+        read_bytes >= (self.written_bytes - search.written_bytes) * READ_PER_WRITTEN_MIN
     }
 
     /// Whether a job must end soon. Then no compaction may pause, since RocksDB runs them all on one
@@ -313,7 +336,7 @@ impl Jobs {
 
 /// The thread's side.
 impl Jobs {
-    pub(super) fn next(&mut self, now: Instant) -> Next {
+    pub(crate) fn next(&mut self, now: Instant) -> Next {
         let next = self.choose(now);
         self.is_working = matches!(next, Next::Run(_));
         next
@@ -378,13 +401,18 @@ impl Jobs {
     /// The next task of a job, which moves to the back.
     fn take_turn(&mut self, at: usize, now: Instant) -> Task {
         let mut job = self.jobs.remove(at).expect("it was just found");
-        let task = if job.began.is_none() {
-            let Self { written_bytes, read_bytes, .. } = *self;
-            job.began = Some(Began { at: now, written_bytes, read_bytes });
+        // One flush after the collection has covered all its jobs.
+        let needs_flush = job.began.is_none() && !matches!(job.kind, Kind::Hidden(_));
+        let Self { written_bytes, read_bytes, .. } = *self;
+        job.began.get_or_insert(Began { at: now, written_bytes, read_bytes });
+
+        let task = if needs_flush {
             Task::Flush(job.number)
         } else {
-            if let Kind::Purge { garbage, .. } = &job.kind {
-                self.offered = Some(garbage.clone());
+            match &job.kind {
+                Kind::Purge { garbage, .. } => self.offered = Some(garbage.clone()),
+                Kind::Hidden(garbage) => self.offered_hidden = Some(garbage.clone()),
+                Kind::Deleted => {}
             }
             let first = job.next.clone();
             Task::Rewrite(Part { job: job.number, family: job.family, first, end: job.end.clone() })
@@ -394,13 +422,14 @@ impl Jobs {
     }
 
     /// A store that cannot flush is poisoned, and nothing may be removed from it.
-    pub(super) fn flushed(&mut self, number: u64, has_succeeded: bool) {
+    pub(crate) fn flushed(&mut self, number: u64, has_succeeded: bool) {
         self.jobs.retain(|job| has_succeeded || job.number != number);
     }
 
     /// The job's files were rewritten up to and including `last`.
-    pub(super) fn rewritten(&mut self, number: u64, last: &[u8]) {
+    pub(crate) fn rewritten(&mut self, number: u64, last: &[u8]) {
         self.offered = None;
+        self.offered_hidden = None;
         self.is_dropping = false;
         for job in self.jobs.iter_mut().filter(|job| job.number == number) {
             job.next = read::after(last);
@@ -410,27 +439,78 @@ impl Jobs {
 
     /// Bytes of records that a search must not take for waste: the live ones, those that were written
     /// since the request, and those that other jobs will remove.
-    pub(super) fn accounted_bytes(&self, search: Search) -> u64 {
+    pub(crate) fn accounted_bytes(&self, search: Search) -> u64 {
         let known = search.live_bytes + (self.written_bytes - search.written_bytes);
         let others = self.jobs.iter().filter(|job| job.family == Table::Key.name());
         others.fold(known, |sum, job| sum.saturating_add(job.bytes))
     }
 
-    pub(super) fn searched(&mut self, search: Search, found: Vec<Waste>) {
+    /// The records that a defragmentation expects the current part of this job to remove.
+    pub(crate) fn garbage_to_erase(&self, number: u64) -> Option<Arc<Garbage>> {
+        self.jobs
+            .iter()
+            .find(|job| job.number == number && job.priority == Priority::Defragmenting)?;
+        self.offered_hidden.clone()
+    }
+
+    /// A search whose collection has just found so many bytes in the engine. With deltas, the size that readers
+    /// see says nothing about that.
+    pub(crate) fn measured(&self, search: Search, stored_bytes: u64) -> Search {
+        Search { live_bytes: stored_bytes, written_bytes: self.written_bytes, ..search }
+    }
+
+    /// Repeats a search after the jobs that exist.
+    pub(crate) fn postpone(&mut self, search: Search) {
+        if std::mem::take(&mut self.is_search_awaited) {
+            self.add_defragmentation(search.live_bytes);
+        } else {
+            self.add_search(search.live_bytes);
+        }
+    }
+
+    pub(crate) fn search_failed(&mut self, search: Search, error: String) {
         self.is_search_awaited = false;
-        for Waste { family, bytes } in found {
+        if search.is_defragmentation {
+            self.defragment_error = Some(error);
+        }
+    }
+
+    /// The deletes of `report` must be durable.
+    pub(crate) fn searched(
+        &mut self,
+        search: Search,
+        mut found: Vec<Waste>,
+        report: Option<Report>,
+    ) {
+        self.is_search_awaited = false;
+        let everything = || Vec::new()..LAST_KEY.to_vec();
+        let mut add = |kind, family, keys: Range<Vec<u8>>, bytes: u64| {
             // It reads the live records too, so it may take as long as writing these.
-            let bytes = bytes + search.live_bytes;
-            let mut job = self.new_job(Kind::Deleted, family, Vec::new(), LAST_KEY.to_vec(), bytes);
+            let mut job =
+                self.new_job(kind, family, keys.start, keys.end, bytes + search.live_bytes);
             if search.is_defragmentation {
                 job.priority = Priority::Defragmenting;
             }
             self.jobs.push_back(job);
+        };
+
+        if let Some(Report { mut ranges, garbage, .. }) = report {
+            // One rewrite removes both kinds of garbage.
+            if found.extract_if(.., |waste| waste.family == Table::Key.name()).count() > 0 {
+                ranges = vec![everything()];
+            }
+            let garbage = Arc::new(garbage);
+            for keys in ranges {
+                add(Kind::Hidden(garbage.clone()), Table::Key.name(), keys, 0);
+            }
+        }
+        for Waste { family, bytes } in found {
+            add(Kind::Deleted, family, everything(), bytes);
         }
     }
 
     /// There may be more to merge.
-    pub(super) fn merged(&mut self) {
+    pub(crate) fn merged(&mut self) {
         self.is_merge_wanted = true;
         self.has_just_merged = true;
     }

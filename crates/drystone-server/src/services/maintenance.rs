@@ -101,9 +101,9 @@ impl MaintenanceService {
     }
 }
 
-/// Frees the space of deleted revisions, if there is much. The member serves meanwhile, and the work
+/// Erases compacted revisions from the store. The member serves meanwhile, and the work
 /// goes on if the caller gives up. As in etcd, it waits for a snapshot that is being downloaded.
-async fn defragment(proposer: &Proposer, authority: &Authority) -> Result<(), EtcdError> {
+async fn defragment(proposer: &Proposer, authority: &Authority) -> Result<(), Status> {
     let cluster = &proposer.cluster;
     // Not held, because a snapshot of the leader may replace the store.
     let backend = || cluster.view().backend(&Authority::of_this_member()).clone();
@@ -121,6 +121,10 @@ async fn defragment(proposer: &Proposer, authority: &Authority) -> Result<(), Et
     let member = cluster.clone();
     let flushed = tokio::task::spawn_blocking(move || crate::member::threads::flush(&member));
     flushed.await.map_err(|_| EtcdError::Stopped)?;
+    if let Some(error) = backend().reclaimer().and_then(Reclaimer::defragment_error) {
+        return Err(Status::internal(format!("defragmentation failed: {error}")));
+    }
+
     tracing::info!(
         "previous-db-size-bytes" = allocated_bytes,
         "current-db-size-bytes" = cluster.db_bytes().0,

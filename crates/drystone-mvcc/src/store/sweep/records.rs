@@ -4,7 +4,7 @@
 //!
 //! Where a compaction leaves little of the revisions since the previous one, deleting them one by one
 //! is costly. The first pass over them then only hashes. The backend purges what it can, and a second
-//! pass deletes the rest.
+//! pass deletes the rest. A backend that defers deletes needs neither.
 //!
 //! Deletes free no space until the backend rewrites the files, which a few large records never make
 //! it do. So where many bytes were deleted, it is asked to purge that range at the end.
@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::hash::KvHasher;
 use crate::summary::{Block, BlockBuilder, Blocks, Summary, after};
 use bytes::Bytes;
-use drystone_backend::{Backend, Batch, Garbage, Table};
+use drystone_backend::{Backend, Batch, Garbage, Reclaimer, Table};
 use drystone_probe::{mark, mutant};
 use drystone_types::Revision;
 use std::ops::{Bound, ControlFlow};
@@ -113,6 +113,10 @@ pub(super) fn is_worth_purging(new: usize, dead: usize, budget: usize) -> bool {
     are_many && dead >= new.div_ceil(2)
 }
 
+pub(super) fn defers_deletes(backend: &dyn Backend) -> bool {
+    backend.reclaimer().is_some_and(Reclaimer::defers_deletes)
+}
+
 impl Records {
     /// For the compaction at `revision`.
     pub(super) fn new(previous: i64, revision: i64, dead: Dead, purges: bool) -> Self {
@@ -169,7 +173,10 @@ impl Records {
                 self.deleted.later_bytes = 0;
                 backend.purge(self.garbage(bytes))?;
             }
-            (None, _) if self.deleted.is_worth_a_purge() => self.pass = Pass::Free,
+            // The backend must have the last deletes before it looks for garbage.
+            (None, _) if self.deleted.is_worth_a_purge() || defers_deletes(backend) => {
+                self.pass = Pass::Free
+            }
             (None, _) => return Ok(Removed { bytes, is_last: true }),
         }
         Ok(Removed { bytes, is_last: false })

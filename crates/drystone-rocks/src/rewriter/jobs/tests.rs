@@ -20,7 +20,7 @@ fn run(jobs: &mut Jobs, now: Instant) -> Vec<(Vec<u8>, Vec<u8>)> {
                 jobs.rewritten(part.job, &part.end);
                 ranges.push((part.first, part.end));
             }
-            Task::Search(search) => jobs.searched(search, Vec::new()),
+            Task::Search(search) => jobs.searched(search, Vec::new(), None),
             Task::Merge => {}
         }
     }
@@ -148,7 +148,7 @@ fn a_defragmentation_ends_after_the_earlier_jobs_its_search_and_what_that_finds(
     let Next::Run(Task::Search(search)) = jobs.next(now) else { panic!() };
     assert!(jobs.is_defragmenting());
     assert_eq!((search.waste_bytes_min(), jobs.accounted_bytes(search)), (5 * MIB, 111 * MIB));
-    jobs.searched(search, vec![Waste { family: Table::Key.name(), bytes: 6 * MIB }]);
+    jobs.searched(search, vec![Waste { family: Table::Key.name(), bytes: 6 * MIB }], None);
     assert!(jobs.is_defragmenting());
     assert_eq!(run(&mut jobs, now), [(vec![3], vec![4]), (vec![], vec![u8::MAX])]);
     assert!(!jobs.is_defragmenting());
