@@ -1,5 +1,6 @@
 //! The state of a connection, its start and its end.
 
+mod bandwidth;
 mod control;
 mod receive;
 mod send;
@@ -101,6 +102,7 @@ pub struct Connection<H> {
     last_writable: StreamId,
     /// The client has set the size of its header table, which the next block must confirm.
     must_resize_table: bool,
+    bandwidth_pings: bandwidth::BandwidthPings,
     output: Vec<u8>,
 }
 
@@ -127,6 +129,7 @@ impl<H: Clone> Connection<H> {
             writable: BTreeSet::new(),
             last_writable: CONNECTION,
             must_resize_table: false,
+            bandwidth_pings: bandwidth::BandwidthPings::default(),
             output: Vec::new(),
         };
         let mut settings = Vec::new();
@@ -178,6 +181,7 @@ impl<H: Clone> Connection<H> {
     }
 
     fn go_away(&mut self, last: StreamId, error: Error) {
+        self.answer_held_ping();
         let numbers = [last.0, error.code as u32].map(u32::to_be_bytes);
         let payload = [numbers.as_flattened(), error.reason.as_bytes()].concat();
         self.write(frame::GOAWAY, 0, CONNECTION, &payload);

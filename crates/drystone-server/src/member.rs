@@ -14,6 +14,7 @@ pub(crate) mod cluster;
 pub(crate) mod directory;
 pub(crate) mod etcd_checks;
 pub(crate) mod hub;
+pub(crate) mod idle;
 pub(crate) mod ids;
 pub(crate) mod inbox;
 pub(crate) mod inputs;

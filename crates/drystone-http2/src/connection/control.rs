@@ -16,7 +16,7 @@ impl<H: Clone> Connection<H> {
             frame::SETTINGS if frame.has(flag::ACK) => frame.exactly::<0>().map(drop)?,
             frame::SETTINGS => self.on_settings(frame.payload)?,
             frame::PING if frame.has(flag::ACK) => return Ok(self.on_pong(frame.exactly()?)),
-            frame::PING => self.write(frame::PING, flag::ACK, id, &frame.exactly::<8>()?),
+            frame::PING => self.on_ping(frame.exactly()?),
             frame::GOAWAY if frame.payload.len() < 8 => return Err(WRONG_LENGTH),
             frame::WINDOW_UPDATE => return self.on_window_update(id, u31(frame.exactly()?)),
             frame::RST_STREAM => {

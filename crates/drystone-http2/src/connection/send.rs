@@ -29,7 +29,10 @@ impl<H: Clone> Connection<H> {
         if stream.is_blocked && stream.send_window > 0 {
             self.writable.insert(id);
         }
-        let end = end && !stream.is_blocked;
+        let is_blocked = stream.is_blocked;
+        self.count_for_bandwidth(length, is_blocked);
+
+        let end = end && !is_blocked;
         let mut chunks = data[..length].chunks(PAYLOAD_BYTES_MAX);
         let last = if end { chunks.next_back().or(Some(&[])) } else { None };
         for chunk in chunks {

@@ -30,7 +30,7 @@ const LEASE_TICK: Duration = Duration::from_millis(100);
 const IDLE_TICK: Duration = Duration::from_secs(1);
 /// The consensus loop learns at once of an applied batch with so many bytes, because raft limits the
 /// bytes that are not applied. Of a smaller one it learns in its next round.
-const REPORTED_BYTES_MIN: usize = 16 << 10;
+const REPORTED_BYTES_MIN: usize = 128 << 10;
 
 /// Settings of an [`ApplyLoop`].
 #[derive(Clone, Debug)]

@@ -7,6 +7,7 @@ mod backpressure;
 mod body;
 mod buffers;
 mod call;
+mod held_ping;
 mod route;
 mod wake;
 
@@ -20,6 +21,7 @@ use drystone_limits::connection::{CLOSE_MAX, close};
 use drystone_limits::memory::Uploads;
 use drystone_limits::turn;
 use futures::FutureExt as _;
+use held_ping::HeldPing;
 use route::Route;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
@@ -113,6 +115,7 @@ struct Driver<S> {
     collecting: BTreeSet<StreamId>,
     collect_timer: Option<Pin<Box<Sleep>>>,
     keepalive: Option<Keepalive>,
+    held_ping: HeldPing,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
@@ -125,9 +128,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             0 => u32::MAX,
             streams => streams,
         };
+        let mut protocol = Protocol::new(limits);
+        protocol.hold_bandwidth_pings();
+
         Self {
             socket,
-            protocol: Protocol::new(limits),
+            protocol,
             router,
             input: Vec::new(),
             calls: BTreeMap::new(),
@@ -136,6 +142,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             collecting: BTreeSet::new(),
             collect_timer: None,
             keepalive: Keepalive::new(config),
+            held_ping: HeldPing::default(),
         }
     }
 
@@ -150,6 +157,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         if let Some(keepalive) = &mut self.keepalive {
             keepalive.poll(cx, &mut self.protocol)?;
         }
+        self.held_ping.poll(cx, &mut self.protocol);
         if self.poll_close_signal(cx).is_ready() {
             return Poll::Ready(Ok(ControlFlow::Break(())));
         }

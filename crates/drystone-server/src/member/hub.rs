@@ -2,9 +2,11 @@
 //!
 //! The apply thread puts events into a [`Feed`], which never blocks: it does not wait for watchers.
 
+mod inline;
 mod unsent;
 
 use crate::member::cluster::Cluster;
+use crate::member::idle::IdleSlot;
 use crate::member::view::View;
 use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, Sender, TrySendError};
@@ -100,6 +102,8 @@ pub(crate) struct HubHandle {
     has_streams: Arc<AtomicBool>,
     /// Notified when the hub has taken commands, or has stopped.
     has_room: Arc<Notify>,
+    /// The hub, while its thread waits for a command.
+    idle: Arc<IdleSlot<HubThread>>,
 }
 
 impl HubHandle {
@@ -114,20 +118,26 @@ impl HubHandle {
                 is_notified: Arc::default(),
                 has_streams: Arc::default(),
                 has_room: Arc::default(),
+                idle: Arc::default(),
             },
             receiver,
         )
     }
 
-    /// Passes events to the hub without blocking. `revision` and `compacted` are the store's.
-    pub(crate) fn publish(&self, events: Vec<RevisionEvents>, revision: i64, compacted: i64) {
+    /// Queues events for the hub without blocking. `revision` and `compacted` are the store's. Returns whether
+    /// [`Self::dispatch`] must follow.
+    pub(crate) fn publish(
+        &self,
+        events: Vec<RevisionEvents>,
+        revision: i64,
+        compacted: i64,
+    ) -> bool {
         let mut feed = self.feed.lock();
         if !self.has_streams.load(Ordering::Acquire) {
             feed.replaced(revision, compacted);
-        } else if feed.publish(events, revision, compacted) {
-            drop(feed);
-            self.wake();
+            return false;
         }
+        feed.publish(events, revision, compacted)
     }
 
     /// Lets the hub look at the feed and at the permissions.
@@ -184,6 +194,11 @@ pub(crate) struct HubThread {
     origin: Instant,
     /// Callers that wait until the hub is idle.
     idle_waiters: Vec<oneshot::Sender<Stats>>,
+    pause: HubPause,
+    /// When its thread runs the next round without a command.
+    wakes_at: Duration,
+    /// No other thread runs a round before this time.
+    inline_from: Duration,
 }
 
 impl HubThread {
@@ -223,50 +238,72 @@ impl HubThread {
             commands,
             origin,
             idle_waiters: Vec::new(),
+            pause: HubPause::default(),
+            wakes_at: Duration::ZERO,
+            inline_from: Duration::ZERO,
         }
     }
 
     /// Runs until [`Command::Stop`].
-    pub(crate) fn run(mut self) {
+    pub(crate) fn run(self) {
+        let commands = self.commands.clone();
+        let handle = self.driver.handle.clone();
+        let mut hub = Box::new(self);
         let mut is_busy = false;
-        let mut pause = HubPause::default();
         'run: loop {
+            let first;
             if is_busy {
                 // Catching up may take long: let threads with shorter work run first.
                 std::thread::yield_now();
+                first = commands.try_recv().ok();
+            } else {
+                let now = hub.origin.elapsed();
+                let wait = hub.watches.wait(now);
+                hub.wakes_at = now.saturating_add(wait);
+                (hub, first) = handle.idle.lend(hub, || receive(&commands, wait).ok());
             }
-            let wait =
-                if is_busy { Duration::ZERO } else { self.watches.wait(self.origin.elapsed()) };
-            if let Ok(first) = receive(&self.commands, wait) {
+
+            if let Some(first) = first {
                 // Only the commands that are queued now, so that new ones cannot starve events.
-                let rest = Vec::from_iter(self.commands.try_iter().take(self.commands.len()));
-                self.driver.handle.has_room.notify_waiters();
+                let rest = Vec::from_iter(commands.try_iter().take(commands.len()));
+                handle.has_room.notify_waiters();
                 for command in std::iter::once(first).chain(rest) {
                     if matches!(command, Command::Stop) {
                         break 'run;
                     }
-                    self.take(command);
+                    hub.take(command);
                 }
             }
-            let now = self.origin.elapsed();
-            let round = crate::wakeups::batch(|| self.watches.round(&mut self.driver, now));
-            is_busy = round.unwrap_or_else(|error| {
-                tracing::error!(%error, "failed to read old events for watchers that lag");
-                false
-            });
-            let stats = self.watches.hub().stats();
-            self.driver.handle.has_streams.store(stats.streams > 0, Ordering::Release);
-            self.driver.metrics.watches.hub(stats);
-            let responses = std::mem::take(&mut self.driver.responses);
-            if !is_busy {
-                for waiter in self.idle_waiters.drain(..) {
-                    let _ = waiter.send(stats);
-                }
-                std::thread::sleep(pause.after(responses, self.origin.elapsed()));
-            }
+
+            let pause = crate::wakeups::batch(|| hub.round());
+            is_busy = pause.is_none();
+            std::thread::sleep(pause.unwrap_or_default());
         }
-        drop(self.commands);
-        self.driver.handle.has_room.notify_waiters();
+
+        drop((hub, commands));
+        handle.has_room.notify_waiters();
+    }
+
+    /// Returns the pause before the next round, or `None` if watchers are still catching up.
+    fn round(&mut self) -> Option<Duration> {
+        let round = self.watches.round(&mut self.driver, self.origin.elapsed());
+        let is_busy = round.unwrap_or_else(|error| {
+            tracing::error!(%error, "failed to read old events for watchers that lag");
+            false
+        });
+
+        let stats = self.watches.hub().stats();
+        self.driver.handle.has_streams.store(stats.streams > 0, Ordering::Release);
+        self.driver.metrics.watches.hub(stats);
+        let responses = std::mem::take(&mut self.driver.responses);
+        if is_busy {
+            return None;
+        }
+
+        for waiter in self.idle_waiters.drain(..) {
+            let _ = waiter.send(stats);
+        }
+        Some(self.pause.after(responses, self.origin.elapsed()))
     }
 
     fn take(&mut self, command: Command) {

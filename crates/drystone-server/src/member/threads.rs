@@ -9,6 +9,7 @@ mod apply;
 mod handover;
 mod handover_state;
 mod rounds;
+mod shortcut;
 
 pub(crate) use apply::{ApplyLinks, ApplyThread, OnApplied};
 pub(crate) use handover::run_member;
@@ -24,6 +25,7 @@ use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
 use drystone_member::{LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
 use handover_state::Handover;
+use shortcut::{ApplyShortcut, applying_afterwards};
 use std::error::Error;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
@@ -62,6 +64,7 @@ pub(crate) fn run_log(
     log: LogWriter,
     inputs: &Receiver<LogInput>,
     synced: &Sender<()>,
+    apply: Arc<dyn ApplyShortcut>,
 ) {
     let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
     let reader = Arc::new(parking_lot::Mutex::new(log.reader()));
@@ -87,7 +90,7 @@ pub(crate) fn run_log(
         let appends = gathered.unwrap_or_else(|e| stop(e));
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
 
-        drystone_peer::write_directly(|| {
+        let report = || {
             if let Some(number) = number {
                 consensus.cluster.durable.set_persisted(number);
                 let _ = synced.try_send(());
@@ -98,9 +101,12 @@ pub(crate) fn run_log(
             if let (false, Some(transport)) = (send.is_empty(), consensus.cluster.transport.get()) {
                 transport.send(send);
             }
+        };
+        applying_afterwards(&apply, || {
+            drystone_peer::write_directly(report);
+            consensus.cluster.metrics.log.synced(work, appends);
         });
 
-        consensus.cluster.metrics.log.synced(work, appends);
         log.compact().unwrap_or_else(|e| stop(e));
     }
 

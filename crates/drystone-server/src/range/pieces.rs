@@ -18,7 +18,7 @@ pub(crate) const FRAME_HEADER_BYTES: usize = 5;
 /// Approximate size of a piece.
 const PIECE_BYTES: usize = 64 << 10;
 /// Pairs of at least this size are sent without copying them into a piece.
-const SHARE_BYTES: usize = 8 << 10;
+pub(crate) const SHARE_BYTES: usize = 8 << 10;
 /// Bytes of the key and the length of a pair that fits into a piece.
 const FIELD_HEADER_BYTES_MAX: usize = 4;
 /// The key of `RangeResponse.kvs`: field 2, length-delimited.

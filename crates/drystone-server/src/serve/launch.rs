@@ -5,6 +5,7 @@ use crate::backup::Backup;
 use crate::bootstrap::recover::{Parts, open_store};
 use crate::member::cluster::{Cluster, Resumed};
 use crate::member::hub::{HubHandle, HubThread};
+use crate::member::idle::IdleSlot;
 use crate::member::proposer::Proposer;
 use crate::member::threads::{
     ApplyLinks, ApplyThread, OnApplied, Rounds, run_flusher, run_log, run_member,
@@ -97,15 +98,18 @@ pub(super) fn launch(
     let links = apply_links(&services, backup.clone(), flush, synced);
     let apply_thread = ApplyThread::new(proposer.clone(), applier, apply_inputs, links);
     let hub_thread = HubThread::of(&services.cluster, seed, services.hub.clone(), hub_commands);
+    let idle_apply = Arc::new(IdleSlot::<ApplyThread>::default());
+    let for_log = idle_apply.clone();
     let for_member = proposer.clone();
     let for_flusher = proposer.clone();
     let threads = vec![
         spawn("member", move || run_member(&for_member.consensus, Box::new(rounds)))?,
-        spawn("apply", move || apply_thread.run())?,
+        spawn("apply", move || apply_thread.run(&idle_apply))?,
         spawn("watch", move || hub_thread.run())?,
         spawn("flush", move || run_flusher(&for_flusher.consensus, &flushes))?,
     ];
-    let log = spawn("log", move || run_log(&proposer.consensus, log, &log_inputs, &on_sync))?;
+    let log =
+        spawn("log", move || run_log(&proposer.consensus, log, &log_inputs, &on_sync, for_log))?;
     Ok((services, backup, Threads { threads, log }))
 }
 

@@ -1,10 +1,13 @@
 //! The apply thread: applies committed entries to the store, and sends the results to the requests
 //! that wait for them.
 
+mod inline;
+
 use super::{fatal, release, send, store_failed};
 use crate::member::checkpoint;
 use crate::member::cluster::Cluster;
 use crate::member::hub::HubHandle;
+use crate::member::idle::IdleSlot;
 use crate::member::inbox::INBOX_MAX;
 use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Oneshot, ReadToken};
 use crate::member::proposer::Proposer;
@@ -38,6 +41,10 @@ const JOINED_BYTES_MAX: usize = 256 << 10;
 /// Revisions that one step of a compaction looks at: a fifth of a millisecond.
 const SWEEP_STEP_REVISIONS: usize = 100;
 
+/// A batch with at most so many entries or events, and so many bytes, takes less time than waking a thread.
+const SHORT_COUNT_MAX: usize = 8;
+const SHORT_BYTES_MAX: usize = 64 << 10;
+
 /// The apply thread: it runs the apply loop.
 pub(crate) struct ApplyThread {
     cluster: Arc<Cluster>,
@@ -51,6 +58,10 @@ pub(crate) struct ApplyThread {
     next_quota_check: Duration,
     /// The revision of the permissions that the hub was told of, and whether they were enforced.
     auth: (u64, bool),
+    /// Set while published events await their dispatch: whether they are few.
+    undispatched: Option<bool>,
+    /// When this thread wakes without an input.
+    wakes_at: Duration,
 }
 
 /// The other parts of the server that the apply thread uses.
@@ -99,51 +110,79 @@ impl ApplyThread {
             quota: QuotaMonitor::new(cluster.config.quota()),
             next_quota_check: now,
             auth: (0, false),
+            undispatched: None,
+            wakes_at: now,
             cluster,
             proposer,
         }
     }
 
     /// Runs until [`ApplyInput::Stop`].
-    pub(crate) fn run(mut self) {
+    pub(crate) fn run(self, idle: &IdleSlot<Self>) {
+        let inputs = self.inputs.clone();
+        let mut state = Box::new(self);
         let mut next = None;
         loop {
-            let now = self.cluster.now();
-            if now >= self.next_quota_check {
-                self.next_quota_check = now + QUOTA_CHECK_INTERVAL;
-                self.check_quota();
-                self.record_time(self.cluster.revision());
+            let now = state.cluster.now();
+            state.run_timers(now);
+
+            let input;
+            if let Some(next) = next.take() {
+                input = Ok(next);
+            } else {
+                let wait = state.wait(now);
+                state.wakes_at = now + wait;
+                (state, input) = idle.lend(state, || receive(&inputs, wait));
+                // The log's thread may have left entries here, which precede this input.
+                state.apply_or_exit();
             }
-            let commands = self.apply.lease_commands(now).into_iter();
-            let membership = self.apply.machine().membership();
-            for command in commands.filter(|command| command.decision.may_be_proposed(membership)) {
-                // If the inbox is full, the lessor repeats the command after a pause.
-                if self.proposer.consensus.offer(Input::Lead(command), INBOX_MAX).is_err() {
-                    break;
-                }
-            }
-            if self.apply.is_sweep_due(now) {
-                self.sweep()
-                    .unwrap_or_else(|e| store_failed(&self.cluster, "compaction failed", &e));
-            }
-            let is_full = self.apply.machine().alarms().is_set(Alarm::NoSpace);
-            let wait_max = if is_full { QUOTA_CHECK_INTERVAL } else { Duration::MAX };
-            let wait = self.apply.wait(now).min(wait_max);
-            match next.take().map_or_else(|| receive(&self.inputs, wait), Ok) {
+
+            match input {
                 Ok(ApplyInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-                Ok(ApplyInput::Work(work)) => next = self.take_work(work),
+                Ok(ApplyInput::Work(work)) => next = state.take_work(work),
                 Ok(input) => {
-                    if let Some(answer) = self.apply.take(input, self.cluster.now()) {
-                        self.reply(answer);
+                    if let Some(answer) = state.apply.take(input, state.cluster.now()) {
+                        state.reply(answer);
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {}
             }
-            self.apply_all().unwrap_or_else(|e| {
-                store_failed(&self.cluster, "failed to apply committed entries", &e)
-            });
-            self.answer_lease_batches();
+            state.apply_or_exit();
+            state.answer_lease_batches();
         }
+    }
+
+    fn run_timers(&mut self, now: Duration) {
+        if now >= self.next_quota_check {
+            self.next_quota_check = now + QUOTA_CHECK_INTERVAL;
+            self.check_quota();
+            self.record_time(self.cluster.revision());
+        }
+
+        let commands = self.apply.lease_commands(now).into_iter();
+        let membership = self.apply.machine().membership();
+        for command in commands.filter(|command| command.decision.may_be_proposed(membership)) {
+            // If the inbox is full, the lessor repeats the command after a pause.
+            if self.proposer.consensus.offer(Input::Lead(command), INBOX_MAX).is_err() {
+                break;
+            }
+        }
+
+        if self.apply.is_sweep_due(now) {
+            self.sweep().unwrap_or_else(|e| store_failed(&self.cluster, "compaction failed", &e));
+        }
+    }
+
+    fn wait(&self, now: Duration) -> Duration {
+        let is_full = self.apply.machine().alarms().is_set(Alarm::NoSpace);
+        let wait_max = if is_full { QUOTA_CHECK_INTERVAL } else { Duration::MAX };
+        self.apply.wait(now).min(wait_max)
+    }
+
+    fn apply_or_exit(&mut self) {
+        self.apply_all().unwrap_or_else(|e| {
+            store_failed(&self.cluster, "failed to apply committed entries", &e)
+        });
     }
 
     /// Takes `work` and the work that is queued behind it. Returns the input that it has stopped at.
@@ -197,7 +236,13 @@ impl ApplyThread {
                         let old = batch.entries.partition_point(|it| it.index <= batch.before);
                         on_applied(&batch.entries[old..], self.apply.machine());
                     }
-                    crate::wakeups::batch(|| batch.carry_out(self));
+                    crate::wakeups::batch(|| {
+                        batch.carry_out(self);
+                        // After the responses, so that their connections are woken first.
+                        if let Some(are_few) = self.undispatched.take() {
+                            self.links.hub.dispatch(are_few);
+                        }
+                    });
                 }
                 // The store must not be replaced before the log has recorded the snapshot: after a
                 // crash the log would not match the store.
@@ -367,10 +412,18 @@ impl ApplyThread {
     }
 }
 
+/// Takes the sizes of a batch's entries or events. A batch without events may stand for a huge delete.
+fn is_short(mut sizes: impl Iterator<Item = usize>) -> bool {
+    let bytes: usize = sizes.by_ref().take(SHORT_COUNT_MAX).sum();
+    (1..=SHORT_BYTES_MAX).contains(&bytes) && sizes.next().is_none()
+}
+
 impl ApplyDriver<Oneshot> for ApplyThread {
     fn publish(&mut self, events: Vec<RevisionEvents>, revision: i64, compacted: i64) {
         self.record_time(revision);
-        self.links.hub.publish(events, revision, compacted);
+
+        let are_few = is_short(events.iter().flat_map(|it| &it.events).map(|event| event.kv.len()));
+        self.undispatched = self.links.hub.publish(events, revision, compacted).then_some(are_few);
     }
 
     fn store_replaced(&mut self, revision: i64, compacted: i64) {

@@ -1,6 +1,6 @@
 //! Rounds of the consensus loop, and their effects. `handover.rs` decides which thread runs them.
 
-use super::{Handover, fatal, release, send};
+use super::{Handover, fatal, release, send, shortcut};
 use crate::member::cluster::Cluster;
 use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
 use crate::member::waiters::Waiters;
@@ -277,12 +277,18 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
         let _ = self.log.send(input);
     }
 
-    fn apply(&mut self, input: ApplyInput) {
+    fn apply(&mut self, mut input: ApplyInput) {
         // Before the entries are applied, so that no peer compares their effects and misses a fork.
         if let ApplyInput::Work(work) = &input {
             let mut terms = self.consensus.cluster.histories.terms.write();
             work.iter().for_each(|work| terms.add_work(work));
         }
+        if let ApplyInput::Work(work) = &mut input
+            && shortcut::offer(work)
+        {
+            return;
+        }
+
         // This fails only during a stop. The next start applies the entries from the log.
         let _ = self.consensus.apply.send(input);
     }

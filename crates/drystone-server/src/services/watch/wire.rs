@@ -7,7 +7,7 @@
 
 use super::{Responses, WatchService};
 use crate::range::pieces::{
-    EVENTS_KEY, FRAME_HEADER_BYTES, Pieces, begin_field, frame, ok_trailers,
+    EVENTS_KEY, FRAME_HEADER_BYTES, Pieces, SHARE_BYTES, begin_field, frame, ok_trailers,
 };
 use crate::range::streamed::framed_bytes;
 use bytes::Bytes;
@@ -132,7 +132,8 @@ impl WatchBody {
             Some(place) => place.len(),
             None => response.events.iter().map(|event| framed_bytes(event.len())).sum(),
         };
-        if bytes >= TOGETHER_BYTES {
+        // Pieces refer to large events, which all watchers share, instead of copying them.
+        if bytes >= TOGETHER_BYTES.min(SHARE_BYTES * response.events.len().max(1)) {
             self.long = Some(Pieces::of_events(response)?);
             return Ok(());
         }
