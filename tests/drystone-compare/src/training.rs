@@ -1,6 +1,6 @@
 //! The load from which the compiler learns what is hot in the packaged binary.
 //!
-//! It differs from the benchmark in its sizes, counts and objects, so that the binary is not tuned to
+//! It differs from the benchmark in its sizes and counts, so that the binary is not tuned to
 //! that. Code that it never runs is optimised for size, so it also covers what operators wait for.
 
 use super::driver::{Driver, Measure, RUN_MAX, output};
@@ -19,7 +19,9 @@ use tokio::task::JoinSet;
 
 const SMALL: &str = "--prefix small/ --keys 30000 --key-size 56 --val-size 700";
 const LARGE: &str = "--prefix large/ --keys 4000 --key-size 72 --val-size 6000";
-const LOADS: [(&str, &str); 12] = [
+/// Only similar values reach the delta codec.
+const PODS: &str = "--prefix pods/ --keys 5000";
+const LOADS: [(&str, &str); 15] = [
     ("put --clients 200 --total 50000", SMALL),
     ("put --rate 400 --total 2000", SMALL),
     ("txn --clients 40 --total 12000", LARGE),
@@ -32,12 +34,16 @@ const LOADS: [(&str, &str); 12] = [
     ("page --clients 3 --page-size 300 --total 1000", SMALL),
     ("count --clients 3 --total 2000", SMALL),
     ("list --clients 1 --total 12", LARGE),
+    ("pods fill", PODS),
+    ("pods update --total 4000 --watchers 2 --no-leases", PODS),
+    ("pods list --clients 1 --total 4", PODS),
 ];
 /// They run in a temporary folder.
-const COMMANDS: [&str; 8] = [
+const COMMANDS: [&str; 9] = [
     "ctl get large/ --prefix --stream",
     "ctl get small/ --prefix --stream --keys-only",
     "ctl endpoint hashkv",
+    "ctl defrag --cluster",
     "ctl user add reader:password",
     "ctl snapshot save snapshot.db",
     "utl snapshot status snapshot.db",

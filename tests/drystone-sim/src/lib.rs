@@ -6,6 +6,8 @@ mod attempt;
 mod backup;
 mod checkers;
 mod clock;
+#[cfg(feature = "full")]
+mod deltas;
 pub mod faults;
 mod generate;
 mod host;

@@ -29,6 +29,7 @@ pub(crate) enum Purpose {
     Audit,
     Tenants,
     Transfers,
+    Deltas,
 }
 
 /// The stream of one purpose.

@@ -268,6 +268,12 @@ impl World {
         {
             self.checkers.add_violation("tenants", rule, text);
         }
+        #[cfg(feature = "full")]
+        if let Err((rule, text)) =
+            crate::deltas::run(self.seed, |line| self.trace.record(self.now, line))
+        {
+            self.checkers.add_violation("deltas", rule, text);
+        }
         self.report()
     }
 

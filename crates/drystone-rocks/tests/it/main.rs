@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod damage;
 #[cfg(test)]
+mod deltas;
+#[cfg(test)]
 mod files;
 #[cfg(test)]
 mod full;

@@ -54,7 +54,7 @@ fn numbers(store: &dyn Read) -> Vec<u64> {
     found
 }
 
-fn wait_while(store: &RocksBackend, what: &str, is_running: impl Fn() -> bool) {
+pub(crate) fn wait_while(store: &RocksBackend, what: &str, is_running: impl Fn() -> bool) {
     let began = std::time::Instant::now();
     while is_running() {
         assert!(began.elapsed() < PATIENCE, "{what} does not end: {:?}", store.metrics());
@@ -167,10 +167,11 @@ fn await_space(store: &RocksBackend) {
     wait_while(store, "freeing the space", || store.size().allocated_bytes > 10 << 20);
 }
 
-fn defragment(store: &RocksBackend, live_bytes: u64) {
+pub(crate) fn defragment(store: &RocksBackend, live_bytes: u64) {
     let reclaimer = store.reclaimer().unwrap();
     reclaimer.defragment(live_bytes);
     wait_while(store, "the defragmentation", || reclaimer.is_defragmenting());
+    assert_eq!(reclaimer.defragment_error(), None);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod conversion;
+mod deltas;
 mod docs;
 mod flags;
 mod inspect;

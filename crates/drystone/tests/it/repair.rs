@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     drystone_process::awaited(|| is_so().then_some(()).ok_or_else(|| what.to_owned()));
 }
 
@@ -17,7 +17,7 @@ fn metrics_at(address: &str) -> String {
     String::from_utf8_lossy(&page).into_owned()
 }
 
-fn has_metric(member: &Member, start: &str) -> bool {
+pub(crate) fn has_metric(member: &Member, start: &str) -> bool {
     metrics_at(member.client_address()).lines().any(|line| line.starts_with(start))
 }
 
@@ -208,4 +208,34 @@ async fn a_start_does_not_wait_for_the_hash_of_a_silent_member() {
     let [passed, timeouts] = count(&cluster.members()[1]);
     cluster.member_mut(1).restart(Stop::Kill).await.unwrap();
     assert_eq!(count(&cluster.members()[1]), [passed + 1, timeouts]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_corrupted_base_is_found_while_it_is_cached_and_is_repaired() {
+    const MARKER: &str = "ZQXJKVWYHGFMPBTNRLSD";
+    let mut cluster = start(3).await;
+    let member = cluster.member_mut(0);
+    // The second value becomes the base, and then only that has the marker.
+    let pod = crate::deltas::template(0) + MARKER;
+    for (key, value) in [("a", &pod[..16_000]), ("b", &pod), ("c", &pod)] {
+        member.client().kv().put(key, value).await.unwrap();
+    }
+    member.restart(Stop::Terminate).await.unwrap();
+    assert!(member.client().kv().get("c").await.unwrap().unwrap().value == pod);
+
+    let mut copies = 0;
+    for path in files(&member.data_dir().join("member/store")) {
+        let bytes = fs::read(&path).unwrap_or_default();
+        for (at, _) in
+            (0..).zip(bytes.windows(MARKER.len())).filter(|(_, it)| *it == MARKER.as_bytes())
+        {
+            fs::File::options().write(true).open(&path).unwrap().write_all_at(b"X", at).unwrap();
+            copies += 1;
+        }
+    }
+    assert_eq!(copies, 1);
+
+    until("a repair", || logged(member, "repairing this member") == 1);
+    check_repaired(member).await;
+    assert!(member.client().kv().get("c").await.unwrap().unwrap().value == pod);
 }

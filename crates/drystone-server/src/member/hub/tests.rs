@@ -98,3 +98,27 @@ fn a_tenant_with_hung_streams_shortens_only_its_own_pieces() {
     hung.1.pieces.try_recv().unwrap();
     assert_eq!(driver.unsent_bytes(1), 0);
 }
+
+#[test]
+fn only_a_short_round_of_an_idle_hub_runs_on_the_applying_thread() {
+    for (watchers, are_few, is_inline) in [(3, true, true), (3, false, false), (1_001, true, false)]
+    {
+        let (mut hub, handle) = hub();
+        let (responses, mut receiver) = pieces(None);
+        let stream = hub.watches.open(responses, Duration::ZERO);
+        for _ in 0..watchers {
+            let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
+            hub.watches.create(&mut hub.driver, stream, None, request);
+        }
+        hub.round();
+        while receiver.pieces.try_recv().is_ok() {}
+
+        assert!(handle.publish(vec![put(2)], 2, -1));
+        let (hub, ()) = handle.idle.lend(Box::new(hub), || handle.dispatch(are_few));
+        let delivered = receiver.pieces.try_recv().map_or(0, |piece| piece.responses.len());
+        assert_eq!((delivered, hub.commands.len()), if is_inline { (watchers, 0) } else { (0, 1) });
+
+        handle.dispatch(true);
+        assert_eq!(hub.commands.len(), 1, "a hub that is not idle is woken");
+    }
+}
