@@ -2,6 +2,7 @@
 
 mod bandwidth;
 mod control;
+mod output;
 mod receive;
 mod send;
 mod window;
@@ -103,7 +104,7 @@ pub struct Connection<H> {
     /// The client has set the size of its header table, which the next block must confirm.
     must_resize_table: bool,
     bandwidth_pings: bandwidth::BandwidthPings,
-    output: Vec<u8>,
+    output: output::Output,
 }
 
 impl<H: Clone> Connection<H> {
@@ -130,7 +131,7 @@ impl<H: Clone> Connection<H> {
             last_writable: CONNECTION,
             must_resize_table: false,
             bandwidth_pings: bandwidth::BandwidthPings::default(),
-            output: Vec::new(),
+            output: output::Output::default(),
         };
         let mut settings = Vec::new();
         for (id, value) in [

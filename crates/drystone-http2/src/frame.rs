@@ -100,8 +100,18 @@ pub(crate) fn u31(bytes: [u8; 4]) -> u32 {
 
 /// Appends a frame.
 pub(crate) fn write(out: &mut Vec<u8>, kind: u8, flags: u8, stream: StreamId, payload: &[u8]) {
-    let [.., a, b, c] = payload.len().to_be_bytes();
+    write_header(out, kind, flags, stream, payload.len());
+    out.extend_from_slice(payload);
+}
+
+pub(crate) fn write_header(
+    out: &mut Vec<u8>,
+    kind: u8,
+    flags: u8,
+    stream: StreamId,
+    length: usize,
+) {
+    let [.., a, b, c] = length.to_be_bytes();
     let [d, e, f, g] = stream.0.to_be_bytes();
     out.extend_from_slice(&[a, b, c, kind, flags, d, e, f, g]);
-    out.extend_from_slice(payload);
 }

@@ -4,7 +4,11 @@ use super::Connection;
 use crate::frame::{self, PAYLOAD_BYTES_MAX, flag};
 use crate::hpack::EMPTY_TABLE;
 use crate::{ErrorCode, HeaderBlock, StreamId};
+use bytes::Bytes;
 use std::ops::Bound;
+
+/// Copying a shorter payload costs less than referring to it.
+const SHARED_BYTES_MIN: usize = 8 << 10;
 
 impl<H: Clone> Connection<H> {
     /// Sends the headers of a response, or with `end` its trailers or a response without a body.
@@ -20,6 +24,17 @@ impl<H: Clone> Connection<H> {
     /// Sends as much of `data` as the windows and the output allow, and returns that length. If it is
     /// not all, `end` is ignored, and [`Connection::next_writable`] reports when to send the rest.
     pub fn send_data(&mut self, id: StreamId, data: &[u8], end: bool) -> usize {
+        self.send(id, data, None, end)
+    }
+
+    /// [`Connection::send_data`] without copying long payloads. [`Connection::output`] is then only the first of
+    /// [`Connection::output_slices`].
+    #[doc(hidden)]
+    pub fn send_shared(&mut self, id: StreamId, data: &Bytes, end: bool) -> usize {
+        self.send(id, data, Some(data), end)
+    }
+
+    fn send(&mut self, id: StreamId, data: &[u8], owner: Option<&Bytes>, end: bool) -> usize {
         let room = self.room();
         let Some(stream) = self.streams.get_mut(&id) else { return data.len() };
         let length = data.len().min(room).min(usize::try_from(stream.send_window).unwrap_or(0));
@@ -36,7 +51,13 @@ impl<H: Clone> Connection<H> {
         let mut chunks = data[..length].chunks(PAYLOAD_BYTES_MAX);
         let last = if end { chunks.next_back().or(Some(&[])) } else { None };
         for chunk in chunks {
-            self.write(frame::DATA, 0, id, chunk);
+            frame::write_header(&mut self.output.buffer, frame::DATA, 0, id, chunk.len());
+            match owner {
+                Some(owner) if chunk.len() >= SHARED_BYTES_MIN => {
+                    self.output.push_shared(owner.slice_ref(chunk))
+                }
+                _ => self.output.buffer.extend_from_slice(chunk),
+            }
         }
         if let Some(last) = last {
             self.write(frame::DATA, flag::END_STREAM, id, last);
@@ -79,17 +100,28 @@ impl<H: Clone> Connection<H> {
     /// The bytes to write to the socket.
     #[must_use]
     pub fn output(&self) -> &[u8] {
-        &self.output
+        self.output.first()
+    }
+
+    #[doc(hidden)]
+    pub fn output_slices(&self) -> impl Iterator<Item = &[u8]> {
+        self.output.slices()
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn output_bytes(&self) -> usize {
+        self.output.len()
     }
 
     /// Removes the first bytes of the output, after they were written.
     pub fn consume_output(&mut self, bytes: usize) {
-        self.output.drain(..bytes.min(self.output.len()));
+        self.output.consume(bytes);
     }
 
     /// The buffer of [`Connection::output`]. While it is empty, the caller may free or replace it.
     pub fn output_buffer(&mut self) -> &mut Vec<u8> {
-        &mut self.output
+        &mut self.output.buffer
     }
 
     /// False while the client reads too little. More input would add more answers to the output.
@@ -137,6 +169,6 @@ impl<H: Clone> Connection<H> {
     }
 
     pub(super) fn write(&mut self, kind: u8, flags: u8, id: StreamId, payload: &[u8]) {
-        frame::write(&mut self.output, kind, flags, id, payload);
+        frame::write(&mut self.output.buffer, kind, flags, id, payload);
     }
 }

@@ -156,3 +156,29 @@ fn a_stream_can_wait_for_its_window_without_data() {
     assert_eq!(server.connection.next_writable(), Some(StreamId(1)));
     assert!(!server.connection.wait_for_window(StreamId(1)));
 }
+
+proptest! {
+    /// Each step sends some data, and then the socket takes some of the output.
+    #[test]
+    fn shared_payloads_give_the_same_output_as_copies(steps in vec((0..25_000_usize, 0..30_000_usize), 1..8)) {
+        let data = bytes::Bytes::from_iter((0..=250).cycle().take(25_000));
+        let [mut copying, mut sharing] = [(); 2].map(|()| {
+            let mut server = Server::new(|config| config.output_bytes_max = 40_000);
+            server.open(1, POST).unwrap();
+            server.connection
+        });
+
+        for (length, written) in steps {
+            let sent = sharing.send_shared(StreamId(1), &data.slice(..length), false);
+            prop_assert_eq!(sent, copying.send_data(StreamId(1), &data[..length], false));
+            prop_assert!(sent < 8 << 10 || sharing.output_slices().any(|it| it.as_ptr() == data.as_ptr()));
+
+            copying.consume_output(written);
+            sharing.consume_output(written);
+            let slices = Vec::from_iter(sharing.output_slices());
+            prop_assert!(slices.concat() == copying.output());
+            prop_assert_eq!(sharing.output(), slices.first().copied().unwrap_or_default());
+            prop_assert_eq!(sharing.output_bytes(), copying.output().len());
+        }
+    }
+}

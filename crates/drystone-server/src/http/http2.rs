@@ -312,7 +312,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             {
                 ready_steps += self.poll_call(stream);
             }
-            if self.protocol.output().len() < OUTPUT_BYTES || self.poll_write(cx)?.is_pending() {
+            if self.protocol.output_bytes() < OUTPUT_BYTES || self.poll_write(cx)?.is_pending() {
                 break;
             }
         }
@@ -340,8 +340,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while !self.protocol.output().is_empty() {
-            match ready!(Pin::new(&mut self.socket).poll_write(cx, self.protocol.output()))? {
+        while self.protocol.output_bytes() > 0 {
+            let socket = Pin::new(&mut self.socket);
+            let first = self.protocol.output();
+            let written = if first.len() == self.protocol.output_bytes() {
+                socket.poll_write(cx, first)
+            } else {
+                socket.poll_write_vectored(
+                    cx,
+                    &Vec::from_iter(self.protocol.output_slices().map(io::IoSlice::new)),
+                )
+            };
+            match ready!(written)? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 written => self.protocol.consume_output(written),
             }

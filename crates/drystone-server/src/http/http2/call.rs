@@ -23,6 +23,9 @@ use tonic::body::Body;
 
 static OK_TRAILERS: LazyLock<HeaderBlock> = LazyLock::new(|| HeaderBlock::trailers(&ok_trailers()));
 
+/// The output keeps all of a buffer that it refers to, even after its call has ended. So larger ones are copied.
+const SHARED_BYTES_MAX: usize = 72 << 10;
+
 enum State {
     /// Not started. It has this part of the request's body.
     Collecting(Vec<u8>),
@@ -49,6 +52,7 @@ pub(super) struct Call {
     upload: Upload,
     /// Data of the response that waits for flow control.
     unsent: Bytes,
+    may_share: bool,
     wake: Arc<CallWaker>,
     waker: Waker,
 }
@@ -66,7 +70,19 @@ impl Call {
         let waker = wake.clone().into();
         let upload = Upload::default();
         let unsent = Bytes::new();
-        Self { stream, route, group, timeout, state, request: None, upload, unsent, wake, waker }
+        Self {
+            stream,
+            route,
+            group,
+            timeout,
+            state,
+            request: None,
+            upload,
+            unsent,
+            may_share: false,
+            wake,
+            waker,
+        }
     }
 
     pub(super) fn is_canceled(&self) -> bool {
@@ -131,7 +147,11 @@ impl Call {
         loop {
             if !unsent.is_empty() {
                 let end = matches!(state, State::SendingBody(body) if body.is_end_stream());
-                let sent = protocol.send_data(stream, unsent, end);
+                let sent = if self.may_share {
+                    protocol.send_shared(stream, unsent, end)
+                } else {
+                    protocol.send_data(stream, unsent, end)
+                };
                 if sent < unsent.len() {
                     unsent.advance(sent);
                     return Poll::Pending;
@@ -176,6 +196,7 @@ impl Call {
                         .map(|frame| frame.map(Frame::into_data))
                     {
                         Some(Ok(Ok(data))) => {
+                            self.may_share = data.len() <= SHARED_BYTES_MAX;
                             *unsent = data;
                             continue;
                         }
