@@ -5,12 +5,12 @@
 
 use drystone_types::{splitmix, varint};
 
-/// The base is indexed at every so many bytes.
-const STRIDE: usize = 8;
-/// The bytes that an index entry covers.
+/// The shortest match that continues the last one's alignment.
+const ALIGNED_BYTES_MIN: usize = 8;
+/// The base is indexed in windows of so many bytes.
 const WINDOW: usize = 16;
 /// The search takes longer steps after each so many bytes without a match.
-const SKIP_BYTES: usize = 32;
+const SKIP_BYTES: usize = 64;
 
 /// Computes deltas. It keeps its index's memory from one call to the next.
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ impl Differ {
         while let Some(window) = chunk::<WINDOW>(value, at) {
             // Most changes keep the length of a field, so the same alignment is tried first.
             let mut from = base_copied + (at - copied);
-            if chunk::<STRIDE>(base, from) != window.first_chunk() {
+            if chunk::<ALIGNED_BYTES_MIN>(base, from) != window.first_chunk() {
                 from = self.index[hash(window, bits)] as usize;
                 if chunk(base, from) != Some(window) {
                     // Odd steps eventually hit an indexed offset.
@@ -64,13 +64,11 @@ impl Differ {
 
     /// Returns the number of hash bits.
     fn build_index(&mut self, base: &[u8]) -> u32 {
-        let bits = (base.len() / STRIDE).max(1).ilog2() + 2;
+        let bits = (base.len() / WINDOW).max(1).ilog2() + 2;
         self.index.resize(self.index.len().max(1 << bits), 0);
 
-        let mut offset = 0;
-        while let (Some(window), Ok(entry)) = (chunk(base, offset), u32::try_from(offset)) {
-            self.index[hash(window, bits)] = entry;
-            offset += STRIDE;
+        for (offset, window) in (0..u32::MAX).step_by(WINDOW).zip(base.as_chunks().0) {
+            self.index[hash(window, bits)] = offset;
         }
         bits
     }

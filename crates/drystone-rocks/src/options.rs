@@ -32,15 +32,11 @@ pub(crate) const REWRITE_DELAY: (&str, &str) = ("bottommost_file_compaction_dela
 pub(crate) const DICTIONARY: (&str, &str) =
     ("compression_opts", "{max_dict_bytes=32768;max_dict_buffer_bytes=1048576}");
 
-/// With deltas, the dictionary only helps small and unique values. It is used when a file is rewritten, so only
-/// records that have survived a compaction pay for it.
-pub(crate) const WITH_DELTAS: [(&str, &str); 3] = [
-    ("compression_opts", "{max_dict_bytes=0}"),
-    ("bottommost_compression", "kLZ4Compression"),
-    (
-        "bottommost_compression_opts",
-        "{enabled=true;max_dict_bytes=8192;max_dict_buffer_bytes=1048576}",
-    ),
+/// With deltas, the dictionary only has to cover small objects such as leases, so a quarter of it is enough. And the
+/// files have next to no deletes, so rewriting them for their sequence numbers would free nothing.
+pub(crate) const WITH_DELTAS: [(&str, &str); 2] = [
+    (DICTIONARY.0, "{max_dict_bytes=8192;max_dict_buffer_bytes=262144}"),
+    (REWRITE_DELAY.0, "31536000"),
 ];
 
 /// Options that the binding has no setters for, as an options file in RocksDB's format.
@@ -167,10 +163,13 @@ fn by_revision(config: &Config, cache: &Cache, pace: CompactionThrottle) -> Opti
 
 fn key_column_family(config: &Config, cache: &Cache, pace: &CompactionThrottle) -> Options {
     let mut options = by_revision(config, cache, pace.clone());
-    // Reads by key do not fill the cache, so indexes and filters stay with the open files. They
+    // Readers of revisions have their own cache, and adding a block to RocksDB's costs as much as reading it.
+    // So indexes and filters stay with the open files. They
     // take about 20 bytes a block and 10 bits a revision, and `open_files_max` bounds the total.
     let mut format = table_format(cache);
     format.set_cache_index_and_filter_blocks(false);
+    format.set_pin_l0_filter_and_index_blocks_in_cache(false);
+    format.disable_cache();
     options.set_block_based_table_factory(&format);
     // Reads only request keys that exist according to the key index: filters are useful above the
     // last level only, and those of the last level would be nine tenths of their memory.

@@ -46,9 +46,6 @@ pub(crate) struct RawStore {
     pub(crate) db: Arc<Engine>,
     cache: Cache,
     read_options: ReadOptions,
-    /// For revisions by key. Their readers have a cache of their own, and adding a block to this one
-    /// costs as much as reading it.
-    uncached: ReadOptions,
     write_options: WriteOptions,
     /// The same, but a write fails where the engine would make it wait.
     at_once: WriteOptions,
@@ -123,10 +120,7 @@ impl RawStore {
             .map_err(failed)?;
 
         let db = Arc::new(Engine::new(db, path_guard));
-        let mut uncached = ReadOptions::default();
-        uncached.fill_cache(false);
         let mut store = Self {
-            uncached,
             db,
             cache,
             read_options: ReadOptions::default(),
@@ -183,7 +177,6 @@ impl RawStore {
         self.check_sound()
     }
 
-    /// Stops compressing flushed files with a dictionary, which deltas make unnecessary.
     pub(crate) fn tune_for_deltas(&self) -> Result<(), BackendError> {
         let tuned = self
             .db
@@ -206,10 +199,6 @@ impl RawStore {
             flushed_files: read::column_families(&self.db).filter_map(files).max().unwrap_or(0),
             bytes: self.sum(properties::ESTIMATE_PENDING_COMPACTION_BYTES),
         }
-    }
-
-    fn options_for(&self, table: Table) -> &ReadOptions {
-        if table == Table::Key { &self.uncached } else { &self.read_options }
     }
 
     fn marks(&self) -> Marks {
@@ -406,11 +395,11 @@ impl Read for RawStore {
     }
 
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        self.damage.note(read::get(&self.db, self.options_for(table), table, key))
+        self.damage.note(read::get(&self.db, &self.read_options, table, key))
     }
 
     fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        self.damage.note(read::get_many(&self.db, self.options_for(table), table, keys))
+        self.damage.note(read::get_many(&self.db, &self.read_options, table, keys))
     }
 
     fn scan(
