@@ -34,8 +34,13 @@ fn the_commands_of_the_page_on_recovery_work() {
 
 #[test]
 fn the_commands_of_the_pages_on_sizing_inspection_and_users_work() {
-    let pages =
-        ["operate/quick-start.md", "operate/inspect.md", "operate/users.md", "operate/sizing.md"];
+    let pages = [
+        "operate/quick-start.md",
+        "operate/inspect.md",
+        "operate/users.md",
+        "operate/sizing.md",
+        "operate/erase.md",
+    ];
     pages::run(Place::Here, &pages);
 }
 
