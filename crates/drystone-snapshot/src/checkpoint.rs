@@ -10,6 +10,9 @@ use std::path::Path;
 pub const MANIFEST: &str = "drystone-checkpoint.json";
 /// Version of the archive's format.
 pub const FORMAT: u64 = 1;
+/// The same archive of a store with deltas or deferred deletes, which earlier releases would misread.
+#[doc(hidden)]
+pub const FORMAT_WITH_DELTAS: u64 = 2;
 const MANIFEST_BYTES_MAX: u64 = 64 << 10;
 
 /// Whether a file is such an archive, by its first bytes.
@@ -48,8 +51,8 @@ pub fn read(
     let manifest = entries.next().ok_or_else(|| invalid("it is empty"))??;
     let manifest = serde_json::from_reader(manifest.take(MANIFEST_BYTES_MAX));
     let manifest: serde_json::Value = manifest.map_err(|_| invalid("its manifest is damaged"))?;
-    if manifest["format"] != FORMAT {
-        let format = &manifest["format"];
+    let format = &manifest["format"];
+    if *format != FORMAT && *format != FORMAT_WITH_DELTAS {
         return Err(invalid(&format!("its format is {format}; use a newer version of Drystone")));
     }
     let mut has_current = false;
@@ -115,7 +118,7 @@ mod tests {
     fn what_is_no_checkpoint_is_refused() {
         let file = |manifest, name| archive(manifest, name, EntryType::Regular);
         for (bytes, reason) in [
-            (file(r#"{"format": 2}"#, "CURRENT"), "its format is 2"),
+            (file(r#"{"format": 3}"#, "CURRENT"), "its format is 3"),
             (file("{", "CURRENT"), "its manifest is damaged"),
             (file(KNOWN, "1.sst"), "it lacks the file CURRENT"),
             (file(KNOWN, "CURRENT")[..1538].to_vec(), "it is cut off in CURRENT"),

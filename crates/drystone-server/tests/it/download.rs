@@ -96,7 +96,7 @@ async fn a_snapshot_is_an_archive_of_a_store_that_opens() {
     let store = RocksBackend::open(unpacked.path(), drystone_rocks::Config::default()).unwrap();
     assert_eq!(keys(&store), 50);
     let manifest: serde_json::Value = serde_json::from_str(&manifest).unwrap();
-    assert_eq!(manifest["format"], 1);
+    assert_eq!(manifest["format"], 2, "version 0.2 must refuse a store with deltas");
     assert_eq!(manifest["applied_index"], store.applied().index.0);
 
     // The files of a cancelled download are removed, and the next download can begin.

@@ -8,7 +8,8 @@ use crate::member::cluster::Cluster;
 use crate::services::snapshot::{Item, MESSAGE_BYTES, Messages, Outcome};
 use anyhow::Context;
 use drystone_access::Authority;
-use drystone_snapshot::checkpoint::{FORMAT, MANIFEST};
+use drystone_backend::Reclaimer;
+use drystone_snapshot::checkpoint::{FORMAT, FORMAT_WITH_DELTAS, MANIFEST};
 use drystone_types::Applied;
 use serde_json::json;
 use std::fs::{self, File};
@@ -69,7 +70,11 @@ impl Checkpoint {
         made.files.sort();
         let membership = cluster.membership();
         made.version = drystone_datadir::version::storage(&membership).unwrap_or_default();
-        made.manifest = manifest(cluster, applied, &made.version);
+
+        // Asked after the checkpoint, because a store never returns to the earlier format.
+        let has_deltas = backend.reclaimer().is_some_and(Reclaimer::defers_deletes);
+        let format = if has_deltas { FORMAT_WITH_DELTAS } else { FORMAT };
+        made.manifest = manifest(cluster, format, applied, &made.version);
         Ok(made)
     }
 
@@ -94,9 +99,9 @@ impl Checkpoint {
     }
 }
 
-fn manifest(cluster: &Cluster, applied: Applied, storage_version: &str) -> Vec<u8> {
+fn manifest(cluster: &Cluster, format: u64, applied: Applied, storage_version: &str) -> Vec<u8> {
     let manifest = json!({
-        "format": FORMAT,
+        "format": format,
         "cluster": cluster.id.to_string(),
         "member": cluster.member.to_string(),
         "applied_index": applied.index.0,
