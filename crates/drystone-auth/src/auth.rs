@@ -525,12 +525,14 @@ impl Auth {
         !self.prefixes_elsewhere.is_empty()
     }
 
-    /// Whether a key belongs to a tenant that another cluster serves.
+    /// Whether any of these keys belongs to a tenant that another cluster serves.
     #[must_use]
-    pub fn is_served_elsewhere(&self, key: &[u8]) -> bool {
+    pub fn is_served_elsewhere(&self, keys: &drystone_types::KeyRange) -> bool {
         // The prefixes of tenants do not nest.
-        let nearest = self.prefixes_elsewhere.range(..=key.to_vec()).next_back();
-        nearest.is_some_and(|prefix| key.starts_with(prefix))
+        let before = self.prefixes_elsewhere.range(..=keys.start.to_vec()).next_back();
+        let after = self.prefixes_elsewhere.range(keys.start.to_vec()..).next();
+        before.is_some_and(|prefix| keys.start.starts_with(prefix))
+            || after.is_some_and(|prefix| keys.contains(prefix))
     }
 
     /// Removes the tenants of a restored store whose users can no longer be confined, and returns their names. An etcd

@@ -239,6 +239,8 @@ impl Writer<'_> {
         let began = Instant::now();
         loop {
             match self.plan.cluster.client.txn(txn.clone()).await {
+                // Waiting does not bring a moved tenant back.
+                Err(error) if error.is(EtcdError::TenantElsewhere) => return Err(error),
                 Err(error) if error.is_transient() && began.elapsed() < UNAVAILABLE_MAX => {
                     self.has_lost_response |= error.kind() != ErrorKind::Unavailable;
                     self.plan.target.progress.set("waiting for the cluster", 0);

@@ -58,7 +58,8 @@ impl Machine {
     /// Such a write would succeed and never reach the tenant, so not even root may make it.
     #[cold]
     fn writes_to_stale_copy(&self, call: &Call<'_>) -> bool {
-        let is_stale = |need: &Need| matches!(need, Need::Write(keys) if self.auth.is_served_elsewhere(&keys.start));
+        let is_stale =
+            |need: &Need| matches!(need, Need::Write(keys) if self.auth.is_served_elsewhere(keys));
         needs(call, &NoAttachments).iter().any(is_stale)
     }
 

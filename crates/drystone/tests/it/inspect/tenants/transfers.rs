@@ -137,7 +137,7 @@ async fn a_tenant_moves_there_and_back_with_its_password_limits_and_leases() {
             "had moved",
         );
         run(source, &format!("ctl tenant export ada out.db --snapshot late.db --at {seen}"));
-        for write in ["put /tenants/ada/b 2", "del /tenants/ada/ --prefix"] {
+        for write in ["put /tenants/ada/b 2", "del /tenants/ada/ --prefix", "del /ten --prefix"] {
             fails(source, &format!("ctl {write}"), "another cluster serves");
         }
         run(source, "ctl put /tenants/adb 1; ctl put /tenants/ada 1");
