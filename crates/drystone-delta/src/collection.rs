@@ -65,8 +65,8 @@ struct Segment {
 #[derive(Default)]
 struct Findings {
     deleted: Vec<Bit>,
-    /// Records to encode again, with their stored sizes and whether they are deltas.
-    recode: Vec<(Bytes, usize, bool)>,
+    /// Records to encode again, and whether they are deltas.
+    recode: Vec<(Bytes, bool)>,
     /// Bases that an erasure keeps.
     kept_bases: Vec<Revision>,
 }
@@ -212,11 +212,7 @@ impl<E: Backend> Collection<E> {
             return Ok(bytes);
         }
 
-        findings.recode.push((
-            Bytes::copy_from_slice(key),
-            bytes,
-            matches!(record, Record::Delta(_)),
-        ));
+        findings.recode.push((Bytes::copy_from_slice(key), matches!(record, Record::Delta(_))));
         Ok(bytes + length)
     }
 
@@ -243,24 +239,42 @@ impl<E: Backend> Collection<E> {
             let base = store.shared.base(&store.engine, id)?.unwrap_or_default();
             Subject::new(id, &base).inspect(|base| writer.encoder.add_base(base));
         }
-        if findings.recode.is_empty() {
-            return Ok(());
+
+        // The first of two similar values gets its base only with the second.
+        let similar = self.recode(writer, findings.recode)?;
+        self.recode(writer, similar.iter().map(|it| (it.to_key(false).into(), false)).collect())
+            .map(drop)
+    }
+
+    /// Returns the whole values that resemble the new bases.
+    fn recode(
+        &mut self,
+        writer: &mut Writer,
+        records: Vec<(Bytes, bool)>,
+    ) -> Result<Vec<Revision>, BackendError> {
+        if records.is_empty() {
+            return Ok(Vec::new());
         }
 
         // Read first: an edit that is not committed would leave hints to bases that were never written.
-        let keys = Vec::from_iter(findings.recode.iter().map(|(key, ..)| key.clone()));
+        let store = self.store.clone();
+        let keys = Vec::from_iter(records.iter().map(|(key, _)| key.clone()));
         let values = store.get_many(Table::Key, &keys)?;
+
         let mut edit = store.edit(writer);
-        for ((key, bytes, is_delta), value) in findings.recode.into_iter().zip(values) {
-            let value = value.expect("the writer's lock was held since the scan found the record");
+        for ((key, is_delta), value) in records.into_iter().zip(values) {
+            let Some(value) = value else { continue };
             match (edit.put_delta(&key, &value, is_delta), is_delta) {
                 (true, _) => mark!("delta.record_encoded_again"),
                 (false, true) => edit.put_whole(&key, &value),
                 (false, false) => continue,
             }
-            self.segment(&key).garbage_bytes += bytes as u64;
+            // The earlier version is garbage now. An erasure rewrites its file, whatever the amount.
+            self.segment(&key).garbage_bytes += key.len() as u64;
         }
-        store.commit(edit)
+
+        let similar = std::mem::take(&mut edit.similar);
+        store.commit(edit).map(|()| similar)
     }
 
     /// Deletes unused bases, and forgets the deleted records that the engine no longer has.

@@ -87,20 +87,20 @@ impl Encoder {
         None
     }
 
-    /// Whether a similar value was stored whole. If not, this one is remembered.
-    pub(crate) fn has_seen_similar(&mut self, subject: &Subject<'_>) -> bool {
-        let is_similar = |(revision, sketch): &(Revision, Sketch)| {
-            *revision != subject.revision && sketch.resembles(subject.value)
+    /// A similar value that was stored whole. If there is none, this one is remembered.
+    pub(crate) fn find_similar(&mut self, subject: &Subject<'_>) -> Option<Revision> {
+        let if_similar = |(revision, sketch): &(Revision, Sketch)| {
+            (*revision != subject.revision && sketch.resembles(subject.value)).then_some(*revision)
         };
-        let neighbors = self.nearest(&self.whole, subject.key, is_similar);
-        if let Some((key, _)) = neighbors.iter().find(|(_, is_similar)| *is_similar) {
+        let neighbors = self.nearest(&self.whole, subject.key, if_similar);
+        if let Some((key, similar)) = neighbors.iter().find(|(_, similar)| similar.is_some()) {
             self.whole.remove(key);
-            return true;
+            return *similar;
         }
 
         let hint = (subject.revision, Sketch::of(subject.value));
         self.whole.insert(Bytes::copy_from_slice(subject.key), hint, subject.key.len());
-        false
+        None
     }
 
     /// The record of a value that is its own base. The caller must store that base.

@@ -66,12 +66,21 @@ pub(crate) struct Edit<'a> {
     engine: &'a dyn Read,
     shared: &'a Shared,
     out: Batch,
+    /// The whole values that resemble the new bases.
+    pub(crate) similar: Vec<Revision>,
     changed_pages: BTreeSet<PageId>,
 }
 
 impl<'a> Edit<'a> {
     pub(crate) fn new(writer: &'a mut Writer, engine: &'a dyn Read, shared: &'a Shared) -> Self {
-        Self { writer, engine, shared, out: Batch::new(), changed_pages: BTreeSet::new() }
+        Self {
+            writer,
+            engine,
+            shared,
+            out: Batch::new(),
+            similar: Vec::new(),
+            changed_pages: BTreeSet::new(),
+        }
     }
 
     pub(crate) fn add(&mut self, batch: &Batch) {
@@ -159,7 +168,7 @@ impl<'a> Edit<'a> {
         let base = if let Some((base, record)) = self.writer.encoder.encode(&subject, load) {
             self.out.put(Table::Key, key.clone(), record);
             base
-        } else if (has_similar || self.writer.encoder.has_seen_similar(&subject))
+        } else if (has_similar || self.has_seen_similar(&subject))
             && self.is_unused(&base_key(revision))
             && let Some(record) = self.writer.encoder.encode_as_base(&subject)
         {
@@ -177,6 +186,12 @@ impl<'a> Edit<'a> {
             used.insert(base);
         }
         true
+    }
+
+    fn has_seen_similar(&mut self, subject: &Subject<'_>) -> bool {
+        let similar = self.writer.encoder.find_similar(subject);
+        self.similar.extend(similar);
+        similar.is_some()
     }
 
     /// A base is never replaced, and the engine may be removing a deleted one.

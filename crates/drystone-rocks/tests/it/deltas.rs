@@ -115,10 +115,15 @@ fn a_defragmentation_erases_a_value_whether_it_is_whole_a_base_or_a_delta() {
 
 #[test]
 fn an_earlier_store_shrinks_when_it_is_rewritten() {
+    check_shrinking(40, 10);
+    check_shrinking(2, 70);
+}
+
+fn check_shrinking(replicas: i64, percent_max: u64) {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     let pods = Vec::from_iter((0..20).map(pod));
-    for (main, pod) in (0..800).zip(pods.iter().cycle()) {
+    for (main, pod) in (0..20 * replicas).zip(pods.iter().cycle()) {
         put(&store, [main], pod);
     }
     store.flush().unwrap();
@@ -128,6 +133,6 @@ fn an_earlier_store_shrinks_when_it_is_rewritten() {
     upgrade(&store);
     store.rewrite().unwrap();
     let after = store.metrics().file_bytes;
-    assert!(after < before / 10, "{after} of {before}");
+    assert!(after < before * percent_max / 100, "{after} of {before}");
     assert!(records(&store, Table::Key, b"").unwrap() == contents);
 }
