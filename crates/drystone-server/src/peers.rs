@@ -12,12 +12,14 @@ use crate::services::Services;
 use crate::services::lease::{renew_here, time_to_live_here};
 use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     MemberPromoteRequest,
 };
 use drystone_datadir::{Layout, move_folder};
 use drystone_go::origin::Origin;
+use drystone_machine::Alarm;
 use drystone_mvcc::OpError;
 use drystone_peer::{
     Answers, ApiVersion, CommitProof, DigestMark, EtcdSnapshots, ForwardedClient, HashKv,
@@ -79,6 +81,12 @@ impl Inbox for PeerHandler {
         let Ok(services) = self.services() else { return };
         remove_outgoing(&services.cluster.layout, id);
         services.proposer.consensus.send(Input::SnapshotSent(id, delivered));
+
+        // etcd does not advance its applied index for a snapshot. Until the next entry it believes that it is far
+        // behind and refuses all proposals, including the one that it needs to start serving.
+        if delivered && services.cluster.is_open_to_etcd() {
+            let _ = services.proposer.propose_own_alarm(AlarmAction::Get, Alarm::NoSpace);
+        }
     }
 
     fn is_removed(&self, id: MemberId) -> bool {

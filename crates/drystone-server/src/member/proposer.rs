@@ -404,7 +404,7 @@ impl Proposer {
         self.cluster.view().alarms.raised_by(self.cluster.member, Alarm::NoSpace).is_some()
     }
 
-    /// Proposes a change of this member's own alarm without waiting for the result.
+    /// Proposes an action on this member's own alarm without waiting for the result.
     pub(crate) fn propose_own_alarm(
         &self,
         action: AlarmAction,
