@@ -1,5 +1,7 @@
 //! The Maintenance service: status, hashes, alarms, snapshots and downgrades.
 
+mod defragment;
+
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
@@ -17,7 +19,7 @@ use drystone_api::etcdserverpb::{
     MoveLeaderRequest, MoveLeaderResponse, SnapshotRequest, SnapshotResponse, StatusRequest,
     StatusResponse, alarm_request::AlarmAction, maintenance_server::Maintenance,
 };
-use drystone_backend::{Backend, BackendError, Reclaimer, Table};
+use drystone_backend::{Backend, BackendError, Table};
 use drystone_machine::command::Command;
 use drystone_machine::{Answer, ClusterOrigin};
 use drystone_member::health::Health;
@@ -28,8 +30,6 @@ use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-/// How often `Defragment` looks whether it has ended.
-const DEFRAGMENT_POLL: Duration = Duration::from_millis(20);
 /// For how long `Status` says nothing about data that cannot be compared with a majority.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(300);
 /// Keys of the table `meta` that differ between members and are not hashed.
@@ -99,38 +99,6 @@ impl MaintenanceService {
         );
         errors
     }
-}
-
-/// Erases compacted revisions from the store. The member serves meanwhile, and the work
-/// goes on if the caller gives up. As in etcd, it waits for a snapshot that is being downloaded.
-async fn defragment(proposer: &Proposer, authority: &Authority) -> Result<(), Status> {
-    let cluster = &proposer.cluster;
-    // Not held, because a snapshot of the leader may replace the store.
-    let backend = || cluster.view().backend(&Authority::of_this_member()).clone();
-    let (allocated_bytes, _) = cluster.db_bytes();
-    // Scripts compact without `--physical`, and then defragment.
-    proposer.swept(authority).await?;
-    if let Some(reclaimer) = backend().reclaimer() {
-        reclaimer.defragment(cluster.applied.live_bytes());
-    }
-    while backend().reclaimer().is_some_and(Reclaimer::is_defragmenting) {
-        tokio::time::sleep(DEFRAGMENT_POLL).await;
-    }
-    // If rewriting the files has failed, as on a full disk, the store takes no more writes. This flush
-    // then ends the member with the cause.
-    let member = cluster.clone();
-    let flushed = tokio::task::spawn_blocking(move || crate::member::threads::flush(&member));
-    flushed.await.map_err(|_| EtcdError::Stopped)?;
-    if let Some(error) = backend().reclaimer().and_then(Reclaimer::defragment_error) {
-        return Err(Status::internal(format!("defragmentation failed: {error}")));
-    }
-
-    tracing::info!(
-        "previous-db-size-bytes" = allocated_bytes,
-        "current-db-size-bytes" = cluster.db_bytes().0,
-        "finished defragmenting directory"
-    );
-    Ok(())
 }
 
 /// CRC-32C over the name of every table and the keys and values in it, as etcd's
@@ -256,7 +224,7 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<DefragmentResponse>, Status> {
         let (caller, request) = split(request);
         let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
-        defragment(&self.proposer, &authority).await?;
+        defragment::run(&self.proposer, &authority).await?;
         Ok(Response::new(DefragmentResponse::default()))
     }
 

@@ -1,12 +1,13 @@
 //! A member that stores deltas gives etcd's responses and hashes.
 
-use crate::repair::{has_metric, until};
+use crate::repair::{files, has_metric, start, until};
 use drystone_api::etcdserverpb::{
     CompactionRequest, DefragmentRequest, DeleteRangeRequest, HashKvRequest, PutRequest,
     RangeRequest,
 };
 use drystone_api::mvccpb::KeyValue;
-use drystone_cluster::{Cluster, Launch, Program, Stop};
+use drystone_cluster::{Cluster, Launch, Member, Place, Program, Stop};
+use drystone_process::Signal;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
 use std::process::Command;
@@ -85,4 +86,74 @@ async fn a_random_history_with_kills_and_collections_matches_etcd() {
         let hashed = crate::stdout_of(Command::new(tools.join("etcdutl")).args(["hashkv", &file]));
         assert!(hashed.starts_with(&format!("{},", expected.1)), "round {round}: {hashed}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lagging_member_erases_what_the_others_have_compacted() {
+    const SECRET: &str = "ZQXJKVWYHGFMPBTNRLSD";
+    let mut cluster = start(3).await;
+    let at =
+        cluster.members().iter().position(|it| has_metric(it, "etcd_server_is_leader 0")).unwrap();
+    let lagging = &cluster.members()[at];
+    let client = cluster.members()[(at + 1) % 3].client();
+    let has_secret = || {
+        let mut contents =
+            files(&lagging.data_dir().join("member/store")).into_iter().flat_map(std::fs::read);
+        contents.any(|bytes| String::from_utf8_lossy(&bytes).contains(SECRET))
+    };
+    client.kv().put("key", SECRET).await.unwrap();
+    lagging.client().defragment(DefragmentRequest {}).await.unwrap();
+    assert!(has_secret());
+
+    lagging.signal(Signal::STOP).unwrap();
+    let request =
+        PutRequest { key: "key".into(), value: vec![1; 1 << 20].into(), ..PutRequest::default() };
+    let mut revision = 0;
+    for _ in 0..8 {
+        revision = client.put(request.clone()).await.unwrap().header.unwrap().revision;
+    }
+    client.compact(CompactionRequest { revision, physical: false }).await.unwrap();
+    lagging.signal(Signal::CONT).unwrap();
+    lagging.client().defragment(DefragmentRequest {}).await.unwrap();
+    assert!(!has_secret());
+
+    // As in etcd, a defragmentation needs no quorum.
+    for other in [at + 1, at + 2] {
+        cluster.member_mut(other % 3).stop(Stop::Kill).await.unwrap();
+    }
+    cluster.members()[at].client().defragment(DefragmentRequest {}).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn etcd_joins_an_idle_cluster_with_deltas_and_a_long_history() {
+    let Some(tools) = std::env::var_os("DRYSTONE_ETCD_BIN") else {
+        return drystone_process::skip("etcd");
+    };
+    let cluster = Cluster::start(&crate::program(), &Launch::of(1)).await.unwrap();
+    let run = |args: &str| {
+        let args = format!("{args} --endpoints {}", cluster.endpoints()[0]);
+        crate::run(&Vec::from_iter(args.split(' '))).unwrap()
+    };
+    // etcd refuses proposals when it seems to be 5,000 entries behind.
+    run("bench put --keys 1 --total 5100");
+    for step in 0..60 {
+        change(&cluster, step).await;
+    }
+    let (_, hash) = compact(&cluster).await;
+    run("ctl migrate reopen --to 3.7");
+
+    let dir = tempfile::tempdir().unwrap();
+    let program = Program::at("etcd", Path::new(&tools).join("etcd")).unwrap();
+    let mut etcd = Member::new(&program, 1, Place::local(dir.path()).unwrap(), &Launch::of(2));
+    run(&format!("ctl member add {} --learner --peer-urls {}", etcd.name(), etcd.peer_url()));
+    etcd.expect_cluster(&format!("{},{}", cluster.members()[0].entry(), etcd.entry()));
+    etcd.set_flags(&["--initial-cluster-state=existing"]);
+    etcd.spawn().unwrap();
+    until("etcd publishes its name", || !run("ctl member list").contains("unstarted"));
+
+    let members = run("ctl member list");
+    let learner = members.lines().find(|line| line.ends_with("true")).unwrap();
+    run(&format!("ctl member promote {}", learner.split(',').next().unwrap()));
+    etcd.ready().await.unwrap();
+    assert_eq!(etcd.client().hash_kv(HashKvRequest::default()).await.unwrap().hash, hash);
 }

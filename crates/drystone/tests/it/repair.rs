@@ -25,7 +25,7 @@ fn logged(member: &Member, text: &str) -> usize {
     fs::read_to_string(member.log_path()).unwrap().matches(text).count()
 }
 
-async fn start(members: usize) -> Cluster {
+pub(crate) async fn start(members: usize) -> Cluster {
     let launch =
         Launch { flags: vec!["--damage-scan-interval=300ms".into()], ..Launch::of(members) };
     let cluster = Cluster::start(&crate::program(), &launch).await.unwrap();
@@ -38,7 +38,7 @@ async fn start(members: usize) -> Cluster {
     cluster
 }
 
-fn files(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let in_use = paths.filter(|path| !path.ends_with("damaged"));
     in_use.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
