@@ -48,7 +48,7 @@ impl RocksBackend {
         let store =
             Arc::new(DeltaStore::open(RawStore::open(dir, config, path_guard)?, config.deltas())?);
         if store.is_enabled() {
-            store.engine().tune_for_deltas()?;
+            store.engine().tune_for_deltas();
         }
         Ok(Self { rewriter: Rewriter::start(store.clone())?, store })
     }
@@ -101,7 +101,7 @@ impl Backend for RocksBackend {
         let was_enabled = self.store.is_enabled();
         self.store.write(batch)?;
         if !was_enabled && self.store.is_enabled() {
-            self.store.engine().tune_for_deltas()?;
+            self.store.engine().tune_for_deltas();
         }
         Ok(())
     }

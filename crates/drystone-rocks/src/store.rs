@@ -177,11 +177,11 @@ impl RawStore {
         self.check_sound()
     }
 
-    pub(crate) fn tune_for_deltas(&self) -> Result<(), BackendError> {
-        let tuned = self
+    /// These options only save time, so a failure to save them must not stop the store.
+    pub(crate) fn tune_for_deltas(&self) {
+        let _ = self
             .db
             .set_options_cf(read::column_family(&self.db, Table::Key), &options::WITH_DELTAS);
-        tuned.map_err(|error| self.poison("change its options", &error))
     }
 
     /// A property summed over the tables. Unreadable values count as 0.

@@ -305,7 +305,7 @@ fn a_commit_index_reaches_the_log_with_the_next_entry_the_next_tick_or_the_stop(
 
 #[test]
 fn the_consensus_loop_is_woken_for_a_new_term_and_for_many_bytes() {
-    let (mut apply, mut index) = (apply(5_000), 0);
+    let (mut apply, mut index) = (apply(12_000), 0);
     let mut wakes = |entries, is_empty: bool| {
         let entry = |_| {
             index += 1;
@@ -313,7 +313,7 @@ fn the_consensus_loop_is_woken_for_a_new_term_and_for_many_bytes() {
         };
         applied(&mut apply, (0..entries).map(entry).collect()).calls.contains(&"wake")
     };
-    assert_eq!([wakes(1, true), wakes(10, false), wakes(5_000, false)], [true, false, true]);
+    assert_eq!([wakes(1, true), wakes(10, false), wakes(12_000, false)], [true, false, true]);
 }
 
 /// Applies entries, and returns what was reported.

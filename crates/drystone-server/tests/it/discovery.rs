@@ -201,7 +201,8 @@ async fn a_registry_with_tls_and_a_password_is_used() {
     let begin = "failed to join discovery cluster (discovery: the registry refused: etcdserver: ";
     assert!(anonymous.starts_with(begin), "{anonymous}");
     let known = [trusted.as_slice(), &["--discovery-password=secret"]].concat();
-    let servers = start_all(vec![Seeker::new("a").config(&known)]).await;
+    let seeker = Seeker::new("a");
+    let servers = start_all(vec![seeker.config(&known)]).await;
     check_one_cluster(&servers, &["a"]).await;
     stop_all(servers).await;
     registry.stop().await;
