@@ -153,7 +153,11 @@ async fn etcd_joins_an_idle_cluster_with_deltas_and_a_long_history() {
 
     let members = run("ctl member list");
     let learner = members.lines().find(|line| line.ends_with("true")).unwrap();
-    run(&format!("ctl member promote {}", learner.split(',').next().unwrap()));
+    let id = learner.split(',').next().unwrap();
+    until("the learner is in sync", || {
+        crate::run(&["ctl", "--endpoints", &cluster.endpoints()[0], "member", "promote", id])
+            .is_ok()
+    });
     etcd.ready().await.unwrap();
     assert_eq!(etcd.client().hash_kv(HashKvRequest::default()).await.unwrap().hash, hash);
 }
