@@ -76,7 +76,16 @@ async fn a_snapshot_is_an_archive_of_a_store_that_opens() {
     while client.status(StatusRequest {}).await.unwrap().into_inner().storage_version.is_empty() {
         tokio::task::yield_now().await;
     }
-    let archive = take(&mut client).await;
+    // The feature level, and with it the format, rises independently of that version.
+    let upgraded = tokio::time::timeout(super::READY_MAX, async {
+        loop {
+            let archive = take(&mut client).await;
+            if !String::from_utf8_lossy(&archive[..1024]).contains(r#""format": 1"#) {
+                break archive;
+            }
+        }
+    });
+    let archive = upgraded.await.expect("the store reaches the format with deltas");
     // Later writes are not in the snapshot.
     kv.put(put("late", "1")).await.unwrap();
 
