@@ -40,8 +40,9 @@ const RAW_RESPONSES: [&str; 6] = [
 
 /// Messages with a password, a hash of one or a token in them: `drystone_api` implements
 /// `Debug` for them, without the secrets.
-const SECRET_MESSAGES: [&str; 7] = [
+const SECRET_MESSAGES: [&str; 8] = [
     ".authpb.User",
+    ".adminpb.Record",
     ".transferpb.Account",
     ".etcdserverpb.InternalAuthenticateRequest",
     ".etcdserverpb.AuthenticateRequest",
@@ -193,9 +194,9 @@ fn with_raw_services_only(mut descriptors: FileDescriptorSet) -> FileDescriptorS
 
 /// Comments serve the generator; the stored descriptors only describe etcd's wire format.
 fn without_source(mut descriptors: FileDescriptorSet) -> FileDescriptorSet {
-    descriptors
-        .file
-        .retain(|file| !matches!(file.package(), "drystonepb" | "activitypb" | "transferpb"));
+    descriptors.file.retain(|file| {
+        !matches!(file.package(), "drystonepb" | "activitypb" | "transferpb" | "adminpb")
+    });
     for file in &mut descriptors.file {
         file.source_code_info = None;
     }

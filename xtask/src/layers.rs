@@ -21,6 +21,7 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (5, "console", &["drystone-console"]),
     (5, "parts of the server", &["drystone-discovery", "drystone-limits", "drystone-logging"]),
     (4, "client programs", &["drystone-inspect", "drystone-proxy", "drystone-bench"]),
+    (4, "operator tasks", &["drystone-admin", "drystone-init"]),
     (4, "member", &["drystone-member"]),
     (4, "audit trail", &["drystone-audit"]),
     (4, "backup and import", &["drystone-archive", "drystone-etcd"]),

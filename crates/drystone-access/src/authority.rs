@@ -76,6 +76,15 @@ impl Authority {
         }
     }
 
+    /// [`Authority::of_this_member`] whose entries are refused once `user` has been deleted.
+    #[must_use]
+    pub fn of_this_member_as(user: &str) -> Self {
+        Self {
+            who: Some(Identity { user: user.to_owned(), ..Identity::server() }),
+            ..Self::of_this_member()
+        }
+    }
+
     /// For the entry that records a caller's login as `user`.
     pub fn of_login(caller: &Caller, user: &str, kind: AuthorKind) -> Self {
         let on_behalf = Some(Box::new(OnBehalf { user: user.to_owned(), kind, origin: None }));
@@ -342,7 +351,10 @@ pub fn check(
             in_store = request.in_store(tenant)?;
         }
         let access = in_store.as_ref().unwrap_or(request).access();
-        let needs = access.needs(tenant.map(|tenant| &**tenant), &NoAttachments)?;
+        let needs = match request.privilege().and_then(|it| it.role_of(auth, &who.as_ref()?.user)) {
+            Some(role) => vec![Need::RoleOrRoot(role.clone())],
+            None => access.needs(tenant.map(|tenant| &**tenant), &NoAttachments)?,
+        };
         auth.decide(who.as_ref(), &needs).map_err(convert::denial)?;
         // In etcd a certificate needs no user for leases and the status. A purged tenant still has its
         // certificate, and would have neither limits nor a confined view.

@@ -1,8 +1,10 @@
 //! The messages of clients, as the permission check takes them.
 
+use drystone_api::adminpb;
 use drystone_api::errors::EtcdError;
 use drystone_api::{activitypb, drystonepb, etcdserverpb as pb, transferpb};
 use drystone_auth::Need;
+use drystone_auth::Privilege;
 use drystone_machine::tenancy::{Tenant, ToStore as _, needs_of};
 use drystone_machine::{Attachments, Call};
 
@@ -37,6 +39,16 @@ impl Access<'_> {
 pub trait ClientRequest: Sized {
     /// The request as the permission check takes it.
     fn access(&self) -> Access<'_>;
+
+    /// The privilege that allows it without the role `root`.
+    fn privilege(&self) -> Option<Privilege> {
+        match self.access() {
+            Access::Etcd(Call::Snapshot(_)) => Some(Privilege::Snapshot),
+            Access::Etcd(Call::Compact(_) | Call::Defragment(_)) => Some(Privilege::Maintenance),
+            Access::Etcd(Call::HashKv(_)) => Some(Privilege::Monitor),
+            _ => None,
+        }
+    }
 
     /// What a tenant means by it in the store. `None` if it names no key and no lease.
     fn in_store(&self, _: &Tenant) -> Result<Option<Self>, EtcdError> {
@@ -124,6 +136,16 @@ impl ClientRequest for Need {
     }
 }
 
+impl ClientRequest for Privilege {
+    fn access(&self) -> Access<'_> {
+        Access::Drystone(Need::Root)
+    }
+
+    fn privilege(&self) -> Option<Privilege> {
+        Some(*self)
+    }
+}
+
 macro_rules! drystone_requests {
     ($($need:ident: $package:ident::{$($message:ident),*};)*) => {
         $($(impl ClientRequest for $package::$message {
@@ -141,6 +163,7 @@ drystone_requests! {
     Root: drystonepb::{SetPriorityRequest};
     User: drystonepb::{PrioritiesRequest};
     Root: transferpb::{StatusesRequest, DescribeRequest, ChangesRequest, Step};
+    Root: adminpb::{ReplaceRequest, DescribeRestoresRequest, RestoreStep};
     Root: activitypb::{RecentRequest, AuthorsRequest};
     User: activitypb::{IdentifyRequest};
 }

@@ -130,6 +130,12 @@ generated!(
     transferpb,
     "transferpb.rs"
 );
+generated!(
+    /// Cluster status, member replacement and online restores. Only Drystone's own programs use it.
+    #[doc(hidden)]
+    adminpb,
+    "adminpb.rs"
+);
 
 mod accessors;
 pub mod errors;

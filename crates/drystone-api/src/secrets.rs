@@ -2,7 +2,7 @@
 //!
 //! Debug output may end in a log, and more people can read logs than the store.
 
-use crate::{authpb, etcdserverpb as pb, transferpb};
+use crate::{adminpb, authpb, etcdserverpb as pb, transferpb};
 use std::fmt::{Debug, Formatter, Result};
 
 /// Implements `Debug`. Every field must be named, so that a new one is not shown by accident.
@@ -19,6 +19,7 @@ macro_rules! debug {
 }
 
 debug!(authpb::User: name, password as Hidden, roles, options);
+debug!(adminpb::Record: table, key, value as Hidden);
 debug!(transferpb::Account: tenant, quota_bytes, password_hash as Hidden);
 debug!(pb::InternalAuthenticateRequest: name, password as Hidden, simple_token as Hidden);
 debug!(pb::AuthenticateRequest: name, password as Hidden);

@@ -295,7 +295,7 @@ fn effect(entry: &Entry) -> Effect {
         | Command::Compact(_) => Effect::Writes,
         Command::Publish(_, it) => it.iter().map(of_cluster).max().unwrap_or(Effect::None),
         // Even steps without a revision count, so that a restore does not stop with the tenant offline.
-        Command::Transfer(_) => Effect::Jumps,
+        Command::Transfer(_) | Command::Restore(_) => Effect::Jumps,
         Command::Tenancy(change) => match change {
             Change::AddTenant(_)
             | Change::BeginImport(_)

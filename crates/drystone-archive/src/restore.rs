@@ -88,7 +88,7 @@ impl Archive {
         // The plan was made from object names alone. Verify where the entries really led.
         let reached = reached(&replay);
         if matches!(target, Target::Revision(revision) if revision < reached.revision) {
-            let cause = "the cluster never had that revision: the import of a tenant raised the revision past it";
+            let cause = "the cluster never had that revision: a restore or the import of a tenant raised the revision past it";
             return Err(refused(cause.to_owned(), reached));
         }
         if !is_target(reached) {

@@ -3,6 +3,8 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use drystone_api::activitypb::Authorship;
+use drystone_api::adminpb::RestoreStep;
+use drystone_api::adminpb::restore_step::Action as RestoreAction;
 use drystone_api::authpb::permission::Type;
 use drystone_api::drystonepb::{TenantSettings, tenancy_change};
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
@@ -58,6 +60,7 @@ impl Operation {
             Command::LoginAttempt => plain("login_failed"),
             Command::Tenancy(change) => of_tenancy(change, applied),
             Command::Transfer(step) => of_transfer(step),
+            Command::Restore(step) => of_restore(step),
             Command::Membership(change, _) => of_change(change),
             Command::Publish(_, changes) if !changes.is_empty() => of_cluster(&changes[0]),
             Command::Publish(request, _) => {
@@ -166,6 +169,28 @@ fn of_tenancy(change: &tenancy_change::Change, applied: &AppliedEntry<'_>) -> Op
         Change::CompactTenant(compaction) => {
             with("tenant_compact", json!({"compact_revision": compaction.revision}))
         }
+    }
+}
+
+fn of_restore(step: &RestoreStep) -> Option<Operation> {
+    let id = hex(step.id);
+    match step.action.as_ref()? {
+        RestoreAction::Begin(begin) => {
+            let source = begin.source.as_ref()?;
+            with(
+                "cluster_restore_begin",
+                json!({"restore": id, "source": text(&source.name), "source_revision": source.revision}),
+            )
+        }
+        RestoreAction::Switch(switch) => match switch.kept_revision {
+            0 => with("cluster_restore", json!({"restore": id, "keep_users": switch.keeps_users})),
+            state => {
+                with("cluster_rollback", json!({"state": state, "keep_users": switch.keeps_users}))
+            }
+        },
+        RestoreAction::Cancel(_) => with("cluster_restore_cancel", json!({"restore": id})),
+        RestoreAction::Drop(state) => with("cluster_drop", json!({"state": state})),
+        RestoreAction::Write(_) | RestoreAction::Acknowledge(_) => None,
     }
 }
 

@@ -496,6 +496,28 @@ impl Auth {
             && roles.iter().all(|role| self.roles.get(role) == other.roles.get(role))
     }
 
+    /// Takes the place of `old` after an online restore. Returns the users whose logins end: all others keep theirs.
+    pub fn succeed(&mut self, out: &mut Batch, old: &Self) -> Vec<String> {
+        self.revision = self.revision.max(old.revision);
+        self.changed(out);
+
+        let login = |auth: &Self, name: &str| {
+            (
+                auth.user(name).map(|user| user.password.clone()),
+                auth.tenant(name).map(|tenant| tenant.id),
+            )
+        };
+        let is_unchanged = |name: &str| login(self, name) == login(old, name);
+        let since = |name| old.password_revision(name).filter(|_| is_unchanged(name));
+
+        let ended = old.users().filter(|name| !is_unchanged(name)).map(str::to_owned).collect();
+        self.password_revisions = self
+            .users()
+            .map(|name| (name.to_owned(), since(name).unwrap_or(self.revision)))
+            .collect();
+        ended
+    }
+
     /// Adds or replaces a tenant.
     pub fn set_tenant(&mut self, out: &mut Batch, tenant: Tenant) {
         let tenant = Tenant { version: self.revision(), ..tenant };

@@ -65,6 +65,7 @@ mod jwt;
 pub mod name;
 mod order;
 mod password;
+mod privilege;
 mod record;
 mod simple;
 mod spans;
@@ -92,5 +93,7 @@ pub use tenant::{Origin, Phase, Tenant, TenantState, Transfer, lease_owners, sto
 pub use bytes;
 pub use drystone_backend as backend;
 pub use drystone_types as types;
+#[doc(hidden)]
+pub use privilege::Privilege;
 #[cfg(feature = "testing")]
 pub use rand;

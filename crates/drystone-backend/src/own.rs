@@ -59,6 +59,11 @@ own_records! {
     FirstRequest = "FirstRequest", Drop;
     RestoredState = "RestoredState", Drop;
     RestoredByEtcd = "RestoredByEtcd", Drop;
+    FormerMembers = "FormerMembers", Drop;
+    /// These three belong to online restores. A snapshot has only the state that clients see.
+    Restores = "Restores", Drop;
+    LiveRevisions = "LiveRevisions", Drop;
+    Standby = "Standby/", Drop;
 }
 
 /// The prefix of every own record.
@@ -90,4 +95,14 @@ pub fn records(
         ControlFlow::Continue(())
     })?;
     Ok(records)
+}
+
+/// The prefix under which the standby state `id` has the records of `table`.
+pub fn standby_prefix(id: i64, table: Table) -> Vec<u8> {
+    [OwnRecord::Standby.key(), &id.to_be_bytes(), table.name().as_bytes(), b"/"].concat()
+}
+
+/// The key that a record of a standby state will have in [`Table::Meta`].
+pub fn standby_meta_key(key: &[u8]) -> Option<&[u8]> {
+    key.strip_prefix(OwnRecord::Standby.key())?.get(size_of::<i64>()..)?.strip_prefix(b"meta/")
 }

@@ -60,6 +60,10 @@ pub struct ProcessConfig {
     pub leader_priority: drystone_types::LeaderPriority,
     /// The value of `--unsafe-no-fsync`.
     pub unsafe_no_fsync: bool,
+    /// `None` without `--join`.
+    pub join: Option<crate::join::JoinConfig>,
+    /// The value of `--initial-auth-file`.
+    pub initial_auth_file: Option<String>,
 }
 
 /// All settings of a server.

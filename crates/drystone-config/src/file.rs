@@ -109,6 +109,7 @@ const IN_CONFIG_JSON: &[&str] = &[
 
 /// Flags that work but cannot be set in a file, as in etcd.
 const NOT_IN_A_FILE: &[&str] = &[
+    "settings-dir",
     "config-file",
     "raft-read-timeout",
     "raft-write-timeout",
@@ -179,7 +180,7 @@ fn take_all(path: &str, text: &str, notes: &mut Vec<Note>) -> Result<Values, Usa
     Ok(values)
 }
 
-fn load(path: &str) -> Result<String, String> {
+pub(super) fn load(path: &str) -> Result<String, String> {
     let failed = |verb: &str, error: &std::io::Error| format!("{verb} {path}: {}", io_error(error));
     let file = File::open(path).map_err(|error| failed("open", &error))?;
     let mut bytes = Vec::new();

@@ -490,6 +490,12 @@ const SECURITY: &[Flag] = &[
     used("tls-min-version", Kind::Text, "TLS1.2", "minimum TLS version: TLS1.2 or TLS1.3"),
     used("tls-max-version", Kind::Text, "", "maximum TLS version; empty is the newest supported"),
     used(
+        "initial-auth-file",
+        Kind::Text,
+        "",
+        "YAML file with the users, roles and tenants to create before the first client is served",
+    ),
+    used(
         "auth-token",
         Kind::Text,
         "simple",
@@ -566,6 +572,12 @@ const FEATURES: &[Flag] = &[
         "",
         "path to a YAML configuration file; other flags and variables are then ignored",
     ),
+    used(
+        "settings-dir",
+        Kind::Text,
+        "",
+        "a member's directory from `drystone init`; flags and variables override its settings",
+    ),
     idle("v2-deprecation", Kind::SomeOf(V2_DEPRECATIONS), "write-only", GONE),
 ];
 
@@ -601,6 +613,22 @@ const OWN: &[Flag] = &[
         Kind::Uint,
         "80",
         "log a warning when the store exceeds this percentage of the quota; 0 disables it",
+    ),
+    used(
+        "join",
+        Kind::Text,
+        "",
+        "client URLs of a running cluster to join; ignored once this member has data",
+    ),
+    used("join-user", Kind::Text, "", "user with the role root for --join"),
+    used("join-password", Kind::Text, "", "password of --join-user"),
+    used("join-cert-file", Kind::Text, "", "client certificate for --join; by default --cert-file"),
+    used("join-key-file", Kind::Text, "", "key of --join-cert-file"),
+    used(
+        "join-trusted-ca-file",
+        Kind::Text,
+        "",
+        "CA of the servers in --join; by default --trusted-ca-file",
     ),
     used(
         "auto-join",

@@ -16,6 +16,12 @@ Usage:
     Start the server with the given configuration file. Other flags and environment variables
     are ignored.
 
+  drystone init NAME=HOST ...
+    Write certificates and settings for a secure cluster. Start each member with --settings-dir.
+
+  drystone --join URL [flags]
+    Start a new member of the running cluster at that client URL.
+
   drystone config check [flags]
     Show the settings and their sources, and report errors, without starting a server.
 
@@ -26,10 +32,12 @@ Usage:
     Show the help information about the server.
 
   drystone ctl ...
-    Run the command line client (compatible with etcdctl).
+    Run the command line client (compatible with etcdctl). `ctl cluster` checks and restores a
+    cluster, and `ctl member replace` replaces a member.
 
   drystone utl ...
-    Work on data directories, snapshots and backups (compatible with etcdutl).
+    Work on data directories, snapshots and backups (compatible with etcdutl). `utl recover`
+    revives a cluster that has lost its quorum.
 
   drystone ui ...
     Serve the web console for a cluster, a snapshot or a backup.

@@ -52,6 +52,9 @@ mod file;
 mod flags;
 mod gates;
 mod help;
+#[doc(hidden)]
+pub mod initial_auth;
+mod join;
 mod kind;
 mod listeners;
 mod log;
@@ -62,6 +65,7 @@ mod numbers;
 mod parse;
 mod report;
 mod secrets;
+mod settings_dir;
 mod spans;
 mod tls;
 mod urls;
@@ -78,6 +82,8 @@ pub use describe::describe;
 pub use environment::variables;
 pub use gates::Feature;
 pub use help::{ETCD_VERSION, arch};
+#[doc(hidden)]
+pub use join::JoinConfig;
 pub use listeners::{ClientTls, Listeners, certificates, is_secure};
 pub use log::{LogFormat, LogOutput, LogRotation};
 pub use members::{MembersError, check_members, check_unique_urls, format_members, own_urls};

@@ -123,6 +123,9 @@ pub fn parse_process(
                 audit,
                 leader_priority: leader_priority(&values)?,
                 unsafe_no_fsync: values.bool("unsafe-no-fsync"),
+                join: crate::join::join(&values)?,
+                initial_auth_file: Some(values.text("initial-auth-file").to_owned())
+                    .filter(|path| !path.is_empty()),
             };
             Ok((Parsed::Run { config: Box::new(config), notes }, process))
         }
@@ -153,6 +156,7 @@ pub(super) fn gather(
     let path = if named.is_empty() { variable } else { named };
     if path.is_empty() {
         environment::merge(&mut values, environment, notes)?;
+        crate::settings_dir::merge(&mut values, notes)?;
         return Ok(Request::Run(values));
     }
     let message = "loaded server configuration, other configuration command line flags and \
@@ -182,8 +186,9 @@ pub(super) fn build(values: &Values, notes: &mut Vec<Note>) -> Result<Config, Us
 }
 
 fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> {
-    // It is not part of a `Config`, but `config check` must refuse it too.
+    // These are not part of a `Config`, but `config check` must refuse them too.
     leader_priority(values)?;
+    crate::join::join(values)?;
     let name = values.text("name").to_owned();
     let gates = checks::gates(values, notes)?;
     checks::check(values, &gates, notes)?;

@@ -4,7 +4,7 @@ use drystone_types::url::without_passwords;
 
 /// Whether the value of this flag is a secret that must not be logged or printed.
 pub fn is_secret(name: &str) -> bool {
-    ["discovery-password", "discovery-token"].contains(&name)
+    ["discovery-password", "discovery-token", "join-password"].contains(&name)
 }
 
 /// The value of a flag, with `...` for what is secret in it.
@@ -12,7 +12,7 @@ pub(crate) fn masked(name: &str, value: &str) -> String {
     match value.split_once(':') {
         _ if is_secret(name) => "...".to_owned(),
         // As for `etcdctl --user`, people write the password behind the name.
-        Some((user, _)) if name == "discovery-user" => format!("{user}:..."),
+        Some((user, _)) if matches!(name, "discovery-user" | "join-user") => format!("{user}:..."),
         _ => without_passwords(value),
     }
 }

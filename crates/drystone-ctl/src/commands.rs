@@ -3,6 +3,7 @@
 mod alarm;
 mod auth;
 mod check;
+mod cluster;
 mod downgrade;
 mod endpoint;
 mod inspect;
@@ -111,6 +112,14 @@ pub(crate) async fn run(action: Action, context: &mut Context<'_>) -> Result<Exi
         Action::RoleList => role::list(context).await,
         Action::RoleGrantPermission => role::grant_permission(context).await,
         Action::RoleRevokePermission => role::revoke_permission(context).await,
+        Action::ClusterStatus => Box::pin(cluster::status(context)).await,
+        Action::ClusterRestore => Box::pin(cluster::restore(context)).await,
+        Action::ClusterRollback => Box::pin(cluster::rollback(context)).await,
+        Action::ClusterDrop => Box::pin(cluster::drop_state(context)).await,
+        Action::MemberReplace => Box::pin(cluster::replace(context)).await,
+        Action::MemberCanStop => Box::pin(cluster::can_stop(context)).await,
+        Action::RoleGrantPrivilege => Box::pin(role::grant_privilege(context)).await,
+        Action::RoleRevokePrivilege => Box::pin(role::revoke_privilege(context)).await,
         Action::Version => {
             let own = env!("CARGO_PKG_VERSION");
             context.out(format!(

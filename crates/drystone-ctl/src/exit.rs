@@ -55,6 +55,13 @@ impl From<drystone_inspect::Error> for Failure {
     }
 }
 
+/// The procedures of `drystone-admin` fail with a text for the operator.
+impl From<String> for Failure {
+    fn from(message: String) -> Self {
+        Self::new(Exit::ERROR, message)
+    }
+}
+
 impl From<drystone_transfer::Error> for Failure {
     fn from(error: drystone_transfer::Error) -> Self {
         Self::new(Exit::ERROR, error.to_string())

@@ -1,5 +1,6 @@
 //! etcdctl's commands and their flags.
 
+mod cluster;
 mod inspect;
 mod tenancy;
 
@@ -174,8 +175,15 @@ const COMMANDS: &[Command] = &[
         Action::Elect,
     ),
     group("lease", "Manage leases", &[], LEASE),
+    group("cluster", "Check or restore the whole cluster", &[], cluster::CLUSTER),
     group("member", "Manage the members of the cluster", &[], MEMBER),
-    leaf("move-leader", "<memberID>", "Transfer leadership to a member", &[], Action::MoveLeader),
+    leaf(
+        "move-leader",
+        "<memberID|name>",
+        "Transfer leadership to a member",
+        &[],
+        Action::MoveLeader,
+    ),
     group("endpoint", "Check single servers", &[CLUSTER], ENDPOINT),
     leaf(
         "defrag",
@@ -399,6 +407,20 @@ const ROLE: &[Command] = &[
         &[PREFIX, FROM_KEY],
         Action::RoleRevokePermission,
     ),
+    leaf(
+        "grant-privilege",
+        "<role name> snapshot|maintenance|monitor",
+        "Let a role take snapshots, compact and defragment, or monitor, without being root",
+        &[],
+        Action::RoleGrantPrivilege,
+    ),
+    leaf(
+        "revoke-privilege",
+        "<role name> snapshot|maintenance|monitor",
+        "Revoke a privilege from a role",
+        &[],
+        Action::RoleRevokePrivilege,
+    ),
 ];
 
 const PEER_URLS: Flag =
@@ -415,10 +437,10 @@ const MEMBER: &[Command] = &[
         ],
         Action::MemberAdd,
     ),
-    leaf("remove", "<memberID>", "Remove a member", &[], Action::MemberRemove),
+    leaf("remove", "<memberID|name>", "Remove a member", &[], Action::MemberRemove),
     leaf(
         "update",
-        "<memberID>",
+        "<memberID|name>",
         "Change a member's peer URLs or leader priority",
         &[
             PEER_URLS,
@@ -430,7 +452,9 @@ const MEMBER: &[Command] = &[
         ],
         Action::MemberUpdate,
     ),
-    leaf("promote", "<memberID>", "Promote a learner to a voter", &[], Action::MemberPromote),
+    leaf("promote", "<memberID|name>", "Promote a learner to a voter", &[], Action::MemberPromote),
+    cluster::REPLACE,
+    cluster::CAN_STOP,
     leaf("list", "", "List the members", &[CONSISTENCY], Action::MemberList),
     leaf(
         "priorities",

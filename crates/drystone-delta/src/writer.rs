@@ -16,6 +16,11 @@ use std::collections::BTreeSet;
 
 const QUOTA_PREFIX: &[u8] = OwnRecord::Quota.key();
 
+/// An online restore writes the keys of its tenants before their quotas take effect.
+fn standby_quota(key: &[u8]) -> Option<&[u8]> {
+    drystone_backend::own::standby_meta_key(key)?.strip_prefix(QUOTA_PREFIX)
+}
+
 /// The state of the one writer.
 pub(crate) struct Writer {
     pub(crate) encoder: Encoder,
@@ -37,8 +42,13 @@ impl Writer {
         pages_max: usize,
     ) -> Result<Self, BackendError> {
         let quotas = meta_records(engine, QUOTA_PREFIX)?.into_iter().map(|(prefix, _)| prefix);
+        let standby =
+            meta_records(engine, OwnRecord::Standby.key())?.into_iter().filter_map(|(rest, _)| {
+                standby_quota(&[OwnRecord::Standby.key(), &rest].concat())
+                    .map(Bytes::copy_from_slice)
+            });
         Ok(Self {
-            encoder: Encoder::new(hint_bytes, quotas.collect()),
+            encoder: Encoder::new(hint_bytes, quotas.chain(standby).collect()),
             deleted: Deleted::load(engine)?,
             pages_max,
             schedule: Schedule::default(),
@@ -118,6 +128,9 @@ impl<'a> Edit<'a> {
         }
         if let (Table::Meta, Some(prefix)) = (table, key.strip_prefix(QUOTA_PREFIX)) {
             self.writer.encoder.set_quota(prefix, value.is_some());
+        }
+        if let (Table::Meta, Some(prefix), Some(_)) = (table, standby_quota(key), value) {
+            self.writer.encoder.set_quota(prefix, true);
         }
 
         match (self.shared.is_enabled(), table, value) {

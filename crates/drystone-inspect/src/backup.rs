@@ -6,6 +6,7 @@ use crate::identity::Identity;
 use crate::point::Point;
 use crate::progress::Progress;
 use crate::temp_table::blocking;
+use drystone_snapshot::SnapshotFile;
 use drystone_snapshot::checkpoint::is_archive;
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -65,6 +66,22 @@ impl Backup {
         command
     }
 
+    /// [`snapshot_records`] for the state that these flags of `utl backup export` choose.
+    ///
+    /// # Errors
+    /// When the backup does not have that state.
+    #[doc(hidden)]
+    pub async fn records(
+        &self,
+        flags: &[String],
+        progress: &Progress,
+    ) -> Result<(SnapshotFile, String)> {
+        let mut command = self.command("export", None, true);
+        command.args(flags);
+        progress.set("reading the backup into a temporary directory", 0);
+        export(command, "the backup".to_owned(), progress.clone(), records).await
+    }
+
     /// A plain revision or time is always of the current history of `cluster`.
     pub(crate) async fn open(
         &self,
@@ -79,7 +96,7 @@ impl Backup {
             _ => None,
         });
         progress.set("restoring the backup into a temporary directory", 0);
-        match export(command, "the backup".to_owned(), progress.clone()).await {
+        match export(command, "the backup".to_owned(), progress.clone(), StoreFile::open).await {
             Ok(mut file) => {
                 file.is_of_backup = !file.name.contains(OTHER_HISTORY);
                 Ok(file)
@@ -95,6 +112,30 @@ impl Backup {
 }
 
 pub(crate) async fn open_snapshot(path: &Path, progress: &Progress) -> Result<StoreFile> {
+    open_snapshot_with(path, progress, StoreFile::open).await
+}
+
+/// Verifies a snapshot of either format, and opens its records without indexing them.
+///
+/// # Errors
+/// When it cannot be read, or is corrupted.
+#[doc(hidden)]
+pub async fn snapshot_records(path: &Path, progress: &Progress) -> Result<(SnapshotFile, String)> {
+    open_snapshot_with(path, progress, records).await
+}
+
+/// Opens a file in etcd's format. The text is its name for people.
+type Opener<T> = fn(&Path, String, &Progress) -> Result<T>;
+
+fn records(path: &Path, name: String, progress: &Progress) -> Result<(SnapshotFile, String)> {
+    Ok((crate::file::open_verified(path, &name, progress)?, name))
+}
+
+async fn open_snapshot_with<T: Send + 'static>(
+    path: &Path,
+    progress: &Progress,
+    open: Opener<T>,
+) -> Result<T> {
     let name = path.display().to_string();
     let path = path.to_owned();
     let progress = progress.clone();
@@ -106,12 +147,12 @@ pub(crate) async fn open_snapshot(path: &Path, progress: &Progress) -> Result<St
         .and_then(is_archive)
         .map_err(|error| unreadable(&name, &error.to_string()))?
     {
-        return blocking(move || StoreFile::open(&path, name, &progress)).await;
+        return blocking(move || open(&path, name, &progress)).await;
     }
     let mut command = utl();
     command.args(["export", "--from-snapshot"]).arg(path);
     progress.set("converting the snapshot", 0);
-    export(command, name, progress).await
+    export(command, name, progress, open).await
 }
 
 fn utl() -> Command {
@@ -149,7 +190,12 @@ pub(crate) fn messages(name: &str, status: ExitStatus, stderr: &[u8]) -> Result<
 }
 
 /// Runs a command that takes the name of a snapshot to write, and opens that.
-async fn export(mut command: Command, mut name: String, progress: Progress) -> Result<StoreFile> {
+async fn export<T: Send + 'static>(
+    mut command: Command,
+    mut name: String,
+    progress: Progress,
+    open: Opener<T>,
+) -> Result<T> {
     let dir = private_directory()?;
     let path = dir.path().join("snapshot.db");
     let output =
@@ -159,5 +205,5 @@ async fn export(mut command: Command, mut name: String, progress: Progress) -> R
     name.extend(
         said.lines().filter_map(|line| Some(format!(" ({})", line.strip_prefix("note: ")?))),
     );
-    blocking(move || StoreFile::open(&path, name, &progress)).await
+    blocking(move || open(&path, name, &progress)).await
 }

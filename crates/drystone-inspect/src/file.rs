@@ -99,7 +99,7 @@ fn compacted_prefixes(
 }
 
 /// Opens a snapshot and verifies its SHA-256. A copy of etcd's database has none, and is accepted.
-fn open_verified(path: &Path, name: &str, progress: &Progress) -> Result<SnapshotFile> {
+pub(crate) fn open_verified(path: &Path, name: &str, progress: &Progress) -> Result<SnapshotFile> {
     let records = SnapshotFile::open(path).map_err(|error| {
         let cause = with_sources(&error);
         unreadable(name, &format!("{cause}; give a file of `snapshot save`, not compressed"))

@@ -60,6 +60,7 @@ pub use view::{Page, View};
 #[doc(hidden)]
 pub use {
     authors::{DiffAuthors, by_whom},
+    backup::snapshot_records,
     deletions::{Deleted, Deletions},
     drystone_api::activitypb::Authorship,
     identity::Identity,

@@ -22,7 +22,8 @@ impl Progress {
         self.set("", 0);
     }
 
-    pub(crate) fn set(&self, step: &'static str, count: u64) {
+    #[doc(hidden)]
+    pub fn set(&self, step: &'static str, count: u64) {
         *self.0.lock() = (step, count);
     }
 }

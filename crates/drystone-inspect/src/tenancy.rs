@@ -128,7 +128,7 @@ fn new_id() -> u64 {
 }
 
 /// Repeats a call while the cluster is unavailable. The call must be safe to repeat.
-async fn persistently<T, E, F>(call: impl Fn() -> F) -> Result<T>
+pub async fn persistently<T, E, F>(call: impl Fn() -> F) -> Result<T>
 where
     E: Into<Error>,
     F: Future<Output = std::result::Result<T, E>>,

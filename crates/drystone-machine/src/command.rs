@@ -18,6 +18,8 @@ use crate::history::HistoryId;
 use crate::level::FeatureLevel;
 use crate::membership::Change;
 use crate::settings::EntrySettings;
+use drystone_api::adminpb::RestoreStep;
+use drystone_api::adminpb::restore_step::Action as RestoreAction;
 use drystone_api::transferpb::{Step, step::Action};
 use drystone_api::{etcdserverpb as pb, membershippb};
 use drystone_auth::Identity;
@@ -60,6 +62,8 @@ pub enum Command {
     Tenancy(TenancyChange),
     /// A step of a tenant's restore, import or move.
     Transfer(Box<Step>),
+    /// A step of an online restore of the whole cluster.
+    Restore(Box<RestoreStep>),
     /// A member's name and client URLs, and any changes to the cluster. The first change names the operation.
     Publish(membershippb::ClusterMemberAttrSetRequest, Vec<ClusterChange>),
     ClusterVersion(membershippb::ClusterVersionSetRequest),
@@ -138,7 +142,8 @@ impl Command {
                 | TenancyChange::BeginImport(_)
                 | TenancyChange::ImportKeys(_),
             )
-            | Self::Transfer(_) => return Permission::Root,
+            | Self::Transfer(_)
+            | Self::Restore(_) => return Permission::Root,
             // A deep transaction is checked as a `Txn` once it is decoded.
             Self::DeepTxn { .. }
             | Self::NewLeader
@@ -197,6 +202,15 @@ impl Command {
                 Some(Action::Finish(_)) => "TenantImportFinish",
                 Some(Action::Fence(_)) => "TenantFence",
                 Some(Action::Reclaim(_)) => "TenantReclaim",
+            },
+            Self::Restore(step) => match &step.action {
+                None => "Unknown",
+                Some(RestoreAction::Begin(_)) => "RestoreBegin",
+                Some(RestoreAction::Write(_)) => "RestoreWrite",
+                Some(RestoreAction::Switch(_)) => "RestoreSwitch",
+                Some(RestoreAction::Acknowledge(_)) => "RestoreAcknowledge",
+                Some(RestoreAction::Cancel(_)) => "RestoreCancel",
+                Some(RestoreAction::Drop(_)) => "RestoreDrop",
             },
             Self::Publish(_, changes) => match changes.first() {
                 None => "ClusterMemberAttrSet",

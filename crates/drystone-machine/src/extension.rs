@@ -3,6 +3,7 @@
 //! They are appended to the encoded request. etcd and earlier releases skip fields that they do not
 //! know, but stop at a request in which they know nothing, so these never stand alone.
 
+use drystone_api::adminpb::RestoreStep;
 use drystone_api::drystonepb::TenancyChange;
 use drystone_api::transferpb::Step;
 
@@ -42,6 +43,9 @@ pub(crate) struct Extension {
     /// With `auth_status`: a step of a tenant's restore, import or move.
     #[prost(message, optional, boxed, tag = "60012")]
     pub(crate) transfer: Option<Box<Step>>,
+    /// With `auth_status`: a step of an online restore.
+    #[prost(message, optional, boxed, tag = "60013")]
+    pub(crate) restore: Option<Box<RestoreStep>>,
 }
 
 /// Sets the leader priority of a member.

@@ -45,8 +45,11 @@ impl FeatureLevel {
     /// Stores may have deltas and deferred deletes (`drystone-delta`). Entries do what they did before.
     #[doc(hidden)]
     pub const DELTAS: Self = Self(7);
+    /// Entries can restore the whole cluster while it runs.
+    #[doc(hidden)]
+    pub const ONLINE_RESTORE: Self = Self(8);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::DELTAS;
+    pub const SUPPORTED: Self = Self::ONLINE_RESTORE;
 
     /// The level of a store.
     ///

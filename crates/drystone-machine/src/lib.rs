@@ -78,6 +78,8 @@ mod origin;
 mod outcome;
 mod priority;
 pub mod quota;
+#[doc(hidden)]
+pub mod restore;
 mod settings;
 #[doc(hidden)]
 pub mod tenancy;

@@ -5,7 +5,9 @@ mod compaction;
 mod describe;
 mod dispatch;
 mod etcd_txn;
+mod former;
 mod operations;
+mod restore;
 mod rules;
 mod tenancy;
 mod transfer;
@@ -136,6 +138,8 @@ pub struct Machine {
     alarms: Alarms,
     auth: Auth,
     auth_reader: AuthReader,
+    standby: restore::Standby,
+    former_members: drystone_api::adminpb::Members,
     applied: Applied,
     batch: Batch,
     auditor: Option<Arc<dyn Auditor>>,
@@ -185,11 +189,13 @@ impl Machine {
             false => Auth::open(backend.as_ref())?,
         };
         let mut lease_owners = LeaseOwners::load(backend.as_ref())?;
-        auth.tenants().for_each(|tenant| lease_owners.follow(tenant, &mut lessor));
+        lease_owners.follow_all(&auth, &mut lessor);
 
         Ok(Self {
             membership,
             alarms: Alarms::load(backend.as_ref())?,
+            standby: restore::Standby::load(backend.as_ref(), &mut store)?,
+            former_members: load_message(backend.as_ref(), OwnRecord::FormerMembers)?,
             lease_owners,
             auth_reader: AuthReader::new(auth.clone()),
             auth,
@@ -300,8 +306,12 @@ impl Machine {
             }
             self.apply_entry(entry, now, &mut output)?;
         }
-        self.write()?;
+        self.write_and_publish(&mut output)?;
+        Ok(output)
+    }
 
+    fn write_and_publish(&mut self, output: &mut Output) -> Result<(), MachineError> {
+        self.write()?;
         if output.auth_changed {
             // Before the keys: see [`AuthReader`].
             self.auth_reader.publish(&self.auth);
@@ -312,8 +322,12 @@ impl Machine {
             (self.auth.is_enabled(), self.auth.revision()),
             "readers see new permissions before new keys"
         );
-        output.events = self.store.publish();
-        Ok(output)
+        if output.events.is_empty() {
+            output.events = self.store.publish();
+        } else {
+            output.events.extend(self.store.publish());
+        }
+        Ok(())
     }
 
     fn apply_entry(
@@ -326,6 +340,14 @@ impl Machine {
         let label = proposal.command.label();
 
         let revision = self.store.revision();
+
+        // A step of a restore gets its own batch. It reads the backend, and its records must not end up in the
+        // parts of a large delete, which have to be above all others.
+        let is_restore = matches!(proposal.command, crate::command::Command::Restore(_));
+        if is_restore {
+            self.write_and_publish(output)?;
+        }
+
         let outcome = self.apply_proposal(entry, &mut proposal, now, output)?;
         if let Some(auditor) = &self.auditor {
             auditor.applied(&AppliedEntry {
@@ -342,7 +364,7 @@ impl Machine {
             output.outcomes.push(outcome);
         }
         self.applied = Applied { index: entry.index, term: entry.term };
-        Ok(())
+        if is_restore { self.write_and_publish(output) } else { Ok(()) }
     }
 
     /// The metric label for each outcome of the last [`Machine::apply`].
@@ -397,14 +419,14 @@ impl Machine {
                 self.backend.write(&batch)?;
                 Ok(true)
             }
-            None => Ok(false),
+            None => self.sweep_orphans(revisions_max),
         }
     }
 
     /// True when there are compacted records for [`Machine::sweep`] to remove.
     #[must_use]
     pub fn is_sweeping(&self) -> bool {
-        self.store.is_sweeping()
+        self.store.is_sweeping() || self.standby.has_orphans()
     }
 
     /// What decides how fast [`Machine::sweep`] must go.
@@ -515,4 +537,14 @@ fn refuse_unsupported(level: FeatureLevel) -> Result<(), MachineError> {
 
 fn unknown(index: LogIndex, reason: &str) -> MachineError {
     MachineError::Unknown { index, reason: reason.to_owned() }
+}
+
+/// The protobuf message in an own record; empty if there is none.
+fn load_message<M: prost::Message + Default>(
+    store: &dyn Backend,
+    kind: OwnRecord,
+) -> Result<M, BackendError> {
+    let record = store.get(Table::Meta, kind.key())?.unwrap_or_default();
+    M::decode(record)
+        .map_err(|_| crate::corrupt::corrupt(Table::Meta, kind.key(), "not a valid message"))
 }

@@ -488,6 +488,13 @@ impl<R> Node<R> {
         self.committed
     }
 
+    /// The last entry of the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn log_end(&self) -> drystone_types::Applied {
+        drystone_types::Applied { index: self.replica.last_index(), term: self.replica.last_term() }
+    }
+
     /// The end of the log, if this member has done its part for all entries: a leader has committed
     /// them, a follower has synced them. Its next proposals then travel with that news.
     #[must_use]

@@ -59,6 +59,12 @@ impl DigestHistory {
         Self(Mutex::new(Marks { sparse: VecDeque::new(), dense }))
     }
 
+    /// Replaces all marks with those of `other`.
+    pub(crate) fn copy_from(&self, other: &Self) {
+        let Marks { sparse, dense } = &*other.0.lock();
+        *self.0.lock() = Marks { sparse: sparse.clone(), dense: dense.clone() };
+    }
+
     /// Adds the marks of new revisions, ascending.
     pub(crate) fn extend(&self, marks: impl Iterator<Item = DigestMark>) {
         let mut digest_history = self.0.lock();

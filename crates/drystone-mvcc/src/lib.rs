@@ -77,6 +77,8 @@ mod outcome;
 mod prefixes;
 mod quota;
 mod request;
+#[doc(hidden)]
+pub mod scope;
 mod snapshot;
 mod state;
 mod store;

@@ -12,6 +12,7 @@ use crate::store::{self, Store};
 use crate::summary::{self, Summary};
 use crate::view::View;
 use bytes::Bytes;
+use drystone_backend::Backend as _;
 use drystone_backend::Read;
 use drystone_types::{KeyRange, Revision};
 use std::ops::ControlFlow;

@@ -9,6 +9,7 @@ use crate::hash::HashRing;
 use crate::index::Tree;
 use crate::prefixes::CompactedPrefixes;
 use crate::quota::Quotas;
+use crate::scope::Scoped;
 use crate::values::Values;
 use crate::view::View;
 use arc_swap::ArcSwap;
@@ -37,7 +38,7 @@ pub(crate) struct Pin;
 
 #[derive(Debug)]
 pub(crate) struct Shared {
-    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) backend: Arc<Scoped<Arc<dyn Backend>>>,
     pub(crate) published: ArcSwap<State>,
     pub(crate) cache: Cache,
     pub(crate) deltas: DeltaLog,
@@ -51,7 +52,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(
-        backend: Arc<dyn Backend>,
+        backend: Arc<Scoped<Arc<dyn Backend>>>,
         state: State,
         cache: Cache,
         quotas: Quotas,

@@ -11,6 +11,7 @@ use crate::index::Tree;
 use crate::outcome::{DeleteOutcome, PutOutcome};
 use crate::prefixes::CompactedPrefixes;
 use crate::request::{DeleteRange, Put};
+use crate::scope::Scoped;
 use crate::state::{Pin, Shared, State};
 use crate::store::sweep::Sweeper;
 use crate::summary::{BlockBuilder, Blocks};
@@ -27,6 +28,7 @@ mod copy;
 mod open;
 mod prefixes;
 mod room;
+mod standby;
 pub(crate) mod sweep;
 mod txn;
 mod write;
@@ -77,6 +79,8 @@ pub struct Store {
     pub(crate) blocks: Blocks,
     pub(crate) newest_block: BlockBuilder,
     pub(crate) live_bytes: u64,
+    /// The size of the other states in the backend, which are not garbage either.
+    pub(crate) standby_bytes: u64,
     /// The sum of the digests of all revisions since the store was opened.
     pub(crate) digest: u64,
     /// Since the store was opened.
@@ -115,7 +119,7 @@ impl Store {
     /// # Errors
     /// When the backend fails or holds an invalid record.
     pub fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Self, Error> {
-        open::open(backend, config)
+        open::open(Arc::new(Scoped::live(backend)?), config)
     }
 
     /// The revision of the working state: 1 for an empty store.

@@ -329,6 +329,13 @@ impl Fetch {
             .map_err(|_| CallError::Malformed("the proof of a commit"))
     }
 
+    /// `GET /drystone/report`: an encoded `adminpb.Report`. `None` from etcd and Drystone 0.2.
+    #[doc(hidden)]
+    pub async fn report(&self, url: &PeerUrl) -> Result<Option<Bytes>, CallError> {
+        let (answer, body) = self.send(url, OutgoingRequest::get("/drystone/report")).await?;
+        (answer.status != StatusCode::NOT_FOUND).then(|| accept(&answer, &body)).transpose()
+    }
+
     /// The same with another timeout, and connections of its own.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {

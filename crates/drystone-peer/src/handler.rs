@@ -232,6 +232,12 @@ pub trait Answers: Send + Sync + 'static {
         None
     }
 
+    /// This member's state, as an encoded `adminpb.Report`.
+    #[doc(hidden)]
+    fn report(&self) -> BoxFuture<'static, Option<Vec<u8>>> {
+        Box::pin(std::future::ready(None))
+    }
+
     /// Proposes an entry and waits until this member has synced and applied it, for a member that is
     /// about to give up its data. The error says why this member cannot be counted on.
     #[doc(hidden)]

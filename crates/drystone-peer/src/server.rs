@@ -43,6 +43,7 @@ pub(crate) async fn answer(
         "/members/hashkv" => route.only("GET", cluster::hash_kv(transport, request)).await,
         "/drystone/digest" => route.only("GET", cluster::digest(transport, request)).await,
         "/drystone/commit" => route.only("POST", cluster::commit(transport, request)).await,
+        "/drystone/report" => route.only("GET", cluster::report(transport, request)).await,
         "/version" => cluster::version(transport, &request),
         "/downgrade/enabled" => route.only("GET", cluster::downgrade_enabled(transport)).await,
         "/drystone/members/replace" => Ok(route.mark(rejoin::replace(transport, request).await)),

@@ -190,6 +190,13 @@ impl Replica {
         LogIndex(self.raw.raft.raft_log.last_index())
     }
 
+    /// The term of the last entry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_term(&self) -> Term {
+        Term(self.raw.raft.raft_log.last_term())
+    }
+
     /// The newest entry that is durable here.
     #[must_use]
     pub fn persisted(&self) -> LogIndex {

@@ -112,6 +112,8 @@ pub(crate) async fn archive(
 }
 
 fn publish(cluster: &Cluster, report: &Report) {
+    *cluster.backup_lag.lock() = (report.lag, cluster.now());
+
     let registry = &cluster.metrics.registry;
     for (name, time) in [
         (metric!("drystone_backup_lag_seconds"), report.lag),
@@ -183,7 +185,7 @@ impl Source for Backup {
         let name = BaseName { index: applied.index, revision, time_ms, term: applied.term };
         let export = move |writer: ImageWriter| {
             let view = PacedView::new(&*view, &cluster);
-            let export = drystone_snapshot::Export::plan(&view, version.as_deref())?;
+            let export = drystone_snapshot::Export::plan_image(&view, version.as_deref())?;
             writer
                 .write(export.database_bytes() + TRAILER_BYTES, |out| Ok(export.write(&view, out)?))
         };

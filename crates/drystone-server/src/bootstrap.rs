@@ -2,6 +2,7 @@
 
 mod archived;
 pub(crate) mod create;
+pub(crate) mod enroll;
 pub(crate) mod error;
 pub(crate) mod founding;
 pub(crate) mod join;
@@ -11,3 +12,4 @@ pub(crate) mod memory_lock;
 pub(crate) mod open;
 pub(crate) mod recover;
 pub(crate) mod rejoin;
+pub(crate) mod successor;

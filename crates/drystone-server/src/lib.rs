@@ -40,6 +40,7 @@ mod bootstrap;
 mod check_files;
 mod deprecated;
 mod http;
+mod initial_auth;
 mod integrity;
 mod member;
 mod membership;
@@ -53,6 +54,7 @@ mod range;
 mod repair;
 mod serve;
 mod services;
+mod survey;
 mod tls;
 mod wakeups;
 
@@ -74,6 +76,8 @@ pub use drystone_limits::connection::{Accept, Connection, PeerIdentity};
 pub use drystone_logging::{OpenError, flush as flush_log, start as start_logging};
 /// A connection between members.
 pub use drystone_peer::Stream as PeerStream;
+#[doc(hidden)]
+pub use initial_auth::load as load_initial_auth;
 pub use member::shrink::set_allocator_release;
 pub use observe::{Load, Observer};
 pub use process::run;

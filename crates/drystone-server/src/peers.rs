@@ -222,6 +222,13 @@ impl Answers for PeerHandler {
         })
     }
 
+    fn report(&self) -> BoxFuture<'static, Option<Vec<u8>>> {
+        let services = self.services();
+        Box::pin(async move {
+            Some(prost::Message::encode_to_vec(&services.ok()?.surveyor.report().await))
+        })
+    }
+
     fn history(&self) -> Option<String> {
         Some(self.services().ok()?.cluster.history_text())
     }

@@ -30,6 +30,10 @@ enum StopReason {
     Superseded,
     /// Its data is damaged, and the next start repairs it.
     Repair,
+    /// An operator has replaced it, and the next start joins as its successor.
+    Replaced,
+    /// An operator has chosen it to continue alone.
+    Recover,
     /// This signal ended it.
     Signal(SignalKind),
 }
@@ -114,10 +118,25 @@ fn runtimes() -> std::io::Result<[Runtime; 2]> {
 /// Runs a server until its end. Does not return when a signal ended it.
 fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) -> ExitCode {
     let [clients, peers] = &runtimes;
-    let ended = clients.block_on(run_until_stopped(config, process, peers.handle().clone()));
+    let mut ended =
+        clients.block_on(run_until_stopped(config.clone(), process, peers.handle().clone()));
     // Opening or hashing a store cannot be interrupted, and nothing is lost when it is aborted.
     for runtime in runtimes {
         runtime.shutdown_timeout(RUNTIME_END_MAX);
+    }
+
+    if matches!(
+        ended,
+        Ok(StopReason::Removed | StopReason::Superseded | StopReason::Replaced) | Err(_)
+    ) {
+        match make_way_for_successor(&config) {
+            Ok(true) => ended = Ok(StopReason::Replaced),
+            Ok(false) => {}
+            Err(error) => tracing::error!(
+                error = format!("{error:#}"),
+                "this member has been replaced, but cannot set its data aside"
+            ),
+        }
     }
     if let Err(error) = &ended {
         tracing::error!(level = "fatal", error = format!("{error:#}"), "failed to start");
@@ -130,12 +149,29 @@ fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) ->
             crate::member::restart::restart();
             ExitCode::FAILURE
         }
+        Ok(reason @ (StopReason::Replaced | StopReason::Recover)) => {
+            crate::member::restart::exec(reason == StopReason::Recover);
+            ExitCode::FAILURE
+        }
+        // The quorum may have returned at the last moment, and then it needs this member.
+        Err(_) if crate::member::restart::is_forced() => {
+            crate::member::restart::exec(false);
+            ExitCode::FAILURE
+        }
         Ok(StopReason::Superseded) | Err(_) => ExitCode::FAILURE,
     }
 }
 
+/// The member's own runtimes have ended by now, and with them everything that used its files.
+fn make_way_for_successor(config: &Config) -> anyhow::Result<bool> {
+    Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(bootstrap::successor::make_way(config))
+}
+
 async fn run_until_stopped(
-    config: Config,
+    mut config: Config,
     process: ProcessConfig,
     peer_runtime: Handle,
 ) -> anyhow::Result<StopReason> {
@@ -146,6 +182,7 @@ async fn run_until_stopped(
     if config.lock_memory {
         bootstrap::memory_lock::lock()?;
     }
+    config.force_new_cluster |= crate::member::restart::is_forced();
     let mut signals = Signals::new()?;
     // A start may wait for other members: a signal ends it at once.
     let server = tokio::select! {
@@ -162,6 +199,8 @@ async fn run_until_stopped(
         }
         () = repair::running::until_wanted(server.cluster(), process.repair, async || server.hand_over().await) => StopReason::Repair,
         () = server.cluster().lifecycle.wait_until_superseded() => StopReason::Superseded,
+        () = bootstrap::successor::until_replaced(server.cluster()) => StopReason::Replaced,
+        () = server.surveyor().serve_locally_until_recovery() => StopReason::Recover,
         () = server.removed() => {
             tracing::info!("removed from the cluster; shutting down");
             StopReason::Removed
@@ -177,7 +216,7 @@ async fn run_until_stopped(
         () = stop => {}
         signal = signals.next() => {
             tracing::warn!("received a second signal; exiting immediately");
-            if ended == StopReason::Repair {
+            if matches!(ended, StopReason::Repair | StopReason::Replaced | StopReason::Recover) {
                 return Ok(StopReason::Signal(signal));
             }
         }
@@ -192,6 +231,11 @@ async fn start(config: &Config, process: &ProcessConfig, peers: &Handle) -> anyh
     };
     if let Some(audit) = &process.audit {
         crate::audit::open_file(audit)?;
+    }
+    // Later starts do not need the file, so it can be deleted with its passwords.
+    if let Some(path) = process.initial_auth_file.as_ref().filter(|_| !config.store_path().exists())
+    {
+        crate::initial_auth::load(path, config)?;
     }
     repair::start::before_start(config, process.repair).await?;
     match start().await {

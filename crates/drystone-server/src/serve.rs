@@ -221,7 +221,8 @@ impl Server {
         layout.storage = storage;
         let seed: u64 = rand::random();
         let Opened { mut parts, initialized, others } =
-            open::open(&mut config, &layout, &metrics, &mut peers, seed).await?;
+            open::open(&mut config, process.join.as_ref(), &layout, &metrics, &mut peers, seed)
+                .await?;
         if process.unsafe_no_fsync {
             parts.skip_syncs_if_alone();
         }
@@ -282,7 +283,14 @@ impl Server {
         };
 
         let stop = services.cluster.lifecycle.closing.subscribe();
-        let serving = publish_and_serve(services.clone(), clients, admission, recheck, stop);
+        let serving = publish_and_serve(
+            services.clone(),
+            clients,
+            admission,
+            recheck,
+            process.initial_auth_file,
+            stop,
+        );
         server.client_task = Some(tokio::spawn(serving));
         server.start_background_tasks();
         Ok(server)
@@ -307,6 +315,10 @@ impl Server {
         &self.services.proposer
     }
 
+    pub(crate) fn surveyor(&self) -> &crate::survey::Surveyor {
+        &self.services.surveyor
+    }
+
     fn start_background_tasks(&mut self) {
         let Services { cluster, proposer, authorizer, accounts, memory_limit, .. } =
             &*self.services;
@@ -314,7 +326,8 @@ impl Server {
         let followed = cluster.clone();
         let peers = move || followed.transport.get().map(Transport::peers).unwrap_or_default();
         let registry = cluster.metrics.registry.clone();
-        let mut tasks = vec![
+        let tasks = vec![
+            tokio::spawn(regain_vote(cluster.clone(), stop())),
             tokio::spawn(version::keep(proposer.clone(), stop())),
             tokio::spawn(level::raise(proposer.clone(), stop())),
             tokio::spawn(holds::release_abandoned(proposer.clone(), stop())),
@@ -341,9 +354,7 @@ impl Server {
             tokio::spawn(compact_tenants(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
         ];
-        if cluster.config.auto_join {
-            tasks.push(tokio::spawn(regain_vote(cluster.clone(), stop())));
-        }
+
         self.tasks.extend(tasks);
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod accounts;
 pub(crate) mod activity;
+mod admin;
 pub(crate) mod auth;
 pub(crate) mod authorizer;
 pub(crate) mod checks;
@@ -50,6 +51,7 @@ pub(crate) struct Services {
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) reconfigurer: Arc<Reconfigurer>,
     pub(crate) comparer: Arc<Comparer>,
+    pub(crate) surveyor: Arc<crate::survey::Surveyor>,
     pub(crate) hub: HubHandle,
     /// `None` if the audit trail is off.
     pub(crate) audit: Option<Arc<AuditLog>>,
@@ -61,5 +63,5 @@ pub(crate) struct Services {
     /// Access log, traces and metrics of calls.
     pub(crate) observers: Arc<Observers>,
     /// TLS of the listeners; unset if connections do not come from the configured URLs.
-    pub(crate) listeners: OnceLock<Listeners>,
+    pub(crate) listeners: Arc<OnceLock<Listeners>>,
 }

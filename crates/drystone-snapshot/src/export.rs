@@ -6,6 +6,7 @@ use drystone_api::leasepb::Lease;
 use drystone_backend::{Read, Table};
 use drystone_bolt::trailer::Sealed;
 use drystone_bolt::{Layout, WriteError, Writer};
+use drystone_mvcc::scope::Scoped;
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
@@ -25,6 +26,7 @@ pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
 pub struct Export {
     layout: Layout,
     storage_version: Option<String>,
+    has_standby: bool,
 }
 
 impl Export {
@@ -34,8 +36,23 @@ impl Export {
     /// # Errors
     /// Those of the view, and for keys that no bbolt database can have.
     pub fn plan(view: &dyn Read, storage_version: Option<&str>) -> Result<Self, Error> {
-        let layout = write_tables(view, storage_version, io::sink())?;
-        Ok(Self { layout, storage_version: storage_version.map(str::to_owned) })
+        Self::plan_with(view, storage_version, false)
+    }
+
+    /// [`Export::plan`] for the base image of a backup. It also has the standby states, to which later log entries
+    /// may switch.
+    #[doc(hidden)]
+    pub fn plan_image(view: &dyn Read, storage_version: Option<&str>) -> Result<Self, Error> {
+        Self::plan_with(view, storage_version, crate::standby::exists(view)?)
+    }
+
+    fn plan_with(
+        view: &dyn Read,
+        storage_version: Option<&str>,
+        has_standby: bool,
+    ) -> Result<Self, Error> {
+        let layout = write_tables(view, storage_version, has_standby, io::sink())?;
+        Ok(Self { layout, storage_version: storage_version.map(str::to_owned), has_standby })
     }
 
     /// The length of the database. A snapshot also has 32 bytes of SHA-256.
@@ -62,7 +79,7 @@ impl Export {
     /// As [`Export::write`].
     pub fn write_database(&self, view: &dyn Read, mut out: impl Write) -> Result<(), Error> {
         out.write_all(&self.layout.head()).map_err(WriteError::Io)?;
-        let written = write_tables(view, self.storage_version.as_deref(), out)?;
+        let written = write_tables(view, self.storage_version.as_deref(), self.has_standby, out)?;
         if written == self.layout { Ok(()) } else { Err(Error::Changed) }
     }
 }
@@ -70,12 +87,16 @@ impl Export {
 fn write_tables(
     view: &dyn Read,
     storage_version: Option<&str>,
+    has_standby: bool,
     out: impl Write,
 ) -> Result<Layout, Error> {
     let mut writer = Writer::new(PAGE_BYTES, out);
     for table in Table::ALL {
         writer.bucket(table.name().as_bytes())?;
         for_each_record(view, storage_version, table, |key, value| Ok(writer.put(key, value)?))?;
+    }
+    if has_standby {
+        crate::standby::write(view, &mut writer)?;
     }
     Ok(writer.finish()?.0)
 }
@@ -87,6 +108,7 @@ pub(crate) fn for_each_record(
     table: Table,
     mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Error>,
 ) -> Result<(), Error> {
+    let view = &Scoped::live(view)?;
     if table == Table::Meta {
         return meta(view, storage_version)?.iter().try_for_each(|(key, value)| visit(key, value));
     }

@@ -45,6 +45,7 @@ mod error;
 mod export;
 mod file;
 mod restore;
+mod standby;
 mod status;
 #[doc(hidden)]
 pub mod tenant;

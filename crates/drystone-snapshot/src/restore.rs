@@ -5,12 +5,13 @@ use crate::export::{STORAGE_VERSION, without_checkpoint};
 use bytes::Bytes;
 use drystone_backend::own::{OWN_PREFIX, OnRestore, OwnRecord, TENANCY_PREFIX, meta_records};
 use drystone_backend::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, Batch, Read, Table};
+use drystone_mvcc::scope::Scoped;
 use drystone_types::{Applied, Revision};
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
 /// Bytes that are written at a time.
-const BATCH_BYTES: usize = 4 << 20;
+pub(crate) const BATCH_BYTES: usize = 4 << 20;
 /// The mark of the last requested compaction.
 const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 /// The mark of the last completed compaction.
@@ -192,14 +193,18 @@ impl Target<'_> {
         mut is_copied: impl FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), Error> {
         let mut outcome = Ok(());
-        source.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-            if is_copied(key, value) {
-                let restarts = self.restarts_leases && table == Table::Lease;
-                let changed = if restarts { without_checkpoint(value) } else { None };
-                outcome = self.put(table, key, changed.as_deref().unwrap_or(value));
-            }
-            if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
+        Scoped::live(source)?.scan(
+            table,
+            (Bound::Unbounded, Bound::Unbounded),
+            &mut |key, value| {
+                if is_copied(key, value) {
+                    let restarts = self.restarts_leases && table == Table::Lease;
+                    let changed = if restarts { without_checkpoint(value) } else { None };
+                    outcome = self.put(table, key, changed.as_deref().unwrap_or(value));
+                }
+                if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            },
+        )?;
         outcome
     }
 
@@ -233,13 +238,17 @@ impl Target<'_> {
     ) -> Result<(), Error> {
         let mut restored = 0;
         for &table in tables {
-            self.store.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-                if is_compared(table, key) {
-                    restored = add(restored, table, key, value);
-                }
-                progress((key.len() + value.len()) as u64);
-                ControlFlow::Continue(())
-            })?;
+            Scoped::live(self.store)?.scan(
+                table,
+                (Bound::Unbounded, Bound::Unbounded),
+                &mut |key, value| {
+                    if is_compared(table, key) {
+                        restored = add(restored, table, key, value);
+                    }
+                    progress((key.len() + value.len()) as u64);
+                    ControlFlow::Continue(())
+                },
+            )?;
         }
         if restored == self.sum {
             return Ok(());

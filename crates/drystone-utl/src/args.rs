@@ -28,6 +28,9 @@ pub(crate) enum Command {
     /// List, verify, restore and export continuous backups.
     #[command(subcommand)]
     Backup(crate::backup::Backup),
+    /// Revive a cluster that has lost its quorum for good, from a running survivor.
+    #[command(after_help = crate::recover::HELP)]
+    Recover(crate::recover::Recover),
     /// Turn the data directory of a stopped etcd into one of Drystone.
     Import(crate::import::Import),
     /// Write the data directory of a stopped member, or a native snapshot, as a snapshot that etcd restores.

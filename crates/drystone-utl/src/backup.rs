@@ -58,6 +58,12 @@ pub(crate) struct Source {
     /// For `drystone ctl`: they are not left out, and a note says if one is used.
     #[arg(long, hide = true, requires = "history")]
     any_history: bool,
+    /// For `drystone ctl`: among several clusters, this one is meant.
+    #[arg(long, hide = true, value_name = "ID", value_parser = read::id)]
+    prefer_cluster: Option<u64>,
+    /// For `drystone ctl`: among several clusters, this one is not meant.
+    #[arg(long, hide = true, value_name = "ID", value_parser = read::id)]
+    avoid_cluster: Option<u64>,
 }
 
 fn parse_history(text: &str) -> Result<HistoryId, String> {
@@ -140,6 +146,14 @@ impl Source {
         )
     }
 
+    fn narrow(&self, clusters: Vec<ClusterId>) -> Vec<ClusterId> {
+        let is_meant = |id: &ClusterId| {
+            self.prefer_cluster.is_none_or(|it| it == id.0) && self.avoid_cluster != Some(id.0)
+        };
+        let meant = Vec::from_iter(clusters.iter().copied().filter(is_meant));
+        if meant.is_empty() { clusters } else { meant }
+    }
+
     fn open(&self) -> anyhow::Result<Opened> {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
@@ -152,7 +166,7 @@ impl Source {
             Some(id) => ClusterId(
                 read::id(id).ok().with_context(|| format!("--cluster={id} is not an id"))?,
             ),
-            None => match runtime.block_on(archive.clusters())?.as_slice() {
+            None => match self.narrow(runtime.block_on(archive.clusters())?).as_slice() {
                 [cluster] => *cluster,
                 [] => bail!(
                     "there are no backups at {}",

@@ -29,6 +29,7 @@ mod migrate;
 mod new_member;
 mod offline;
 mod print;
+mod recover;
 mod restore;
 mod resume;
 mod run;

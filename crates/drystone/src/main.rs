@@ -56,6 +56,7 @@ fn main() -> ExitCode {
         Some("gateway") => with_text(args.split_off(1), drystone_proxy::run_gateway),
         Some("grpc-proxy") => with_text(args.split_off(1), drystone_proxy::run_grpc_proxy),
         Some("bench") => with_all_open_files(|| drystone_bench::run_process(args)),
+        Some("init") => report(drystone_init::run(args)),
         Some("completion") => report(manual::completion(args)),
         Some("man") => report(manual::man(args)),
         Some("config") => config(args.split_off(1)),
@@ -83,8 +84,14 @@ fn report(outcome: anyhow::Result<()>) -> ExitCode {
 fn config(mut args: Vec<OsString>) -> ExitCode {
     if args.first().is_some_and(|arg| arg == "check") {
         return with_text(args.split_off(1), |args| {
+            let process =
+                drystone_config::parse_process(args.clone(), drystone_config::variables());
+            let auth_file = process.ok().and_then(|(_, process)| process.initial_auth_file);
             drystone_config::check_config_with(args, |config| {
-                drystone_server::check_files(config).map_err(|error| format!("{error:#}"))
+                let auth = auth_file
+                    .map(|path| drystone_server::load_initial_auth(&path, config))
+                    .transpose();
+                auth.and(drystone_server::check_files(config)).map_err(|error| format!("{error:#}"))
             })
         });
     }

@@ -39,6 +39,7 @@ fn describe() -> Command {
         drystone_proxy::describe_gateway(),
         drystone_proxy::describe_grpc_proxy(),
         bench,
+        drystone_init::Init::command(),
         config,
         completion,
         man,

@@ -24,7 +24,7 @@ pub enum Presence {
 /// `package.Service/Method` of each of etcd's methods.
 pub fn names() -> Vec<String> {
     let is_own = |it: &Method| {
-        ["activitypb.", "drystonepb.", "transferpb."]
+        ["activitypb.", "drystonepb.", "transferpb.", "adminpb."]
             .iter()
             .any(|own| it.service().starts_with(own))
     };

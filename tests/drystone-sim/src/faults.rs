@@ -30,6 +30,30 @@ const fn mutant(
 /// Every mutant, by name.
 pub const MUTANTS: &[Mutant] = &[
     mutant(
+        "admin.joins_under_used_id",
+        None,
+        "A member that lost its data joins under its old ID.",
+        "admin: a member starts empty under an ID that has run",
+    ),
+    mutant(
+        "admin.removed_without_room_for_learner",
+        None,
+        "A member is removed although its replacement cannot be added.",
+        "admin: the cluster refuses the replacement",
+    ),
+    mutant(
+        "admin.replace_ignores_health",
+        None,
+        "A running member is replaced while another one is down.",
+        "admin: the cluster loses its quorum",
+    ),
+    mutant(
+        "admin.rerun_restores_twice",
+        None,
+        "A rerun does not notice that the interrupted restore has switched.",
+        "admin: one task switches twice",
+    ),
+    mutant(
         "archive.batch_hides_a_hole",
         None,
         "A batch joins the entries before and after a snapshot that the member installed.",
@@ -237,6 +261,12 @@ pub const MUTANTS: &[Mutant] = &[
         "tenants: the import is not refused",
     ),
     mutant(
+        "machine.incomplete_restore_switched",
+        None,
+        "A restore switches before all of its source has arrived.",
+        "admin: the keys differ from the source",
+    ),
+    mutant(
         "machine.index_after_data",
         None,
         "The applied index is written after the data, in a write of its own: a crash between \
@@ -249,6 +279,12 @@ pub const MUTANTS: &[Mutant] = &[
         "The applied index is written before the data, in a write of its own: a crash between \
          loses the data.",
         "store: revision and pairs after a restart are not the model's",
+    ),
+    mutant(
+        "machine.kept_state_swept",
+        None,
+        "The state before a restore is deleted as garbage.",
+        "admin: a rollback lacks keys",
     ),
     mutant(
         "machine.late_transfer_write_applied",
@@ -310,6 +346,18 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A member may be added under the id of one that was removed.",
         "store: the addition is not answered as the log requires",
+    ),
+    mutant(
+        "machine.restore_revives_locks",
+        None,
+        "A restore brings back the keys of released locks.",
+        "admin: a lock gets another holder",
+    ),
+    mutant(
+        "machine.restore_robs_live_leases",
+        None,
+        "A restore does not carry over the keys of live leases.",
+        "admin: a live lease loses its keys",
     ),
     mutant(
         "machine.revoke_in_many_revisions",
@@ -648,6 +696,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store and witness: the answer is not the model's",
     ),
     mutant(
+        "mvcc.live_revisions_not_stored",
+        None,
+        "A restart forgets which revisions belong to a standby state.",
+        "admin: a restart changes the keys",
+    ),
+    mutant(
         "mvcc.prefix_compaction_takes_all_keys",
         None,
         "The compaction of a prefix compacts all keys.",
@@ -672,10 +726,28 @@ pub const MUTANTS: &[Mutant] = &[
         "tenants: a full tenant cannot renew a key",
     ),
     mutant(
+        "mvcc.restore_keeps_watchers",
+        None,
+        "A restore compacts one revision too little.",
+        "admin: a watcher continues without listing again",
+    ),
+    mutant(
+        "mvcc.restored_history_hashed",
+        None,
+        "The compaction of a rollback takes a hash of partly swept history.",
+        "admin: members have different hashes",
+    ),
+    mutant(
         "mvcc.revision_falls_at_restart",
         Some(17780),
         "A restart takes the revision of the newest pair and passes over tombstones.",
         "store: the revision after a restart is not the model's",
+    ),
+    mutant(
+        "mvcc.standby_records_visible",
+        None,
+        "Scans of the live state include the records of standby states.",
+        "admin: a restart changes the keys",
     ),
     mutant(
         "mvcc.summaries_not_swept",

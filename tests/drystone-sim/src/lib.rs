@@ -1,6 +1,8 @@
 //! A whole cluster in one thread, from one seed: real members under simulated time, disks and
 //! network, and checkers of everything they do.
 
+#[cfg(feature = "full")]
+mod admin;
 mod attempt;
 #[cfg(feature = "full")]
 mod backup;

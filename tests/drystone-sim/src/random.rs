@@ -30,6 +30,8 @@ pub(crate) enum Purpose {
     Tenants,
     Transfers,
     Deltas,
+    Restores,
+    Replacements,
 }
 
 /// The stream of one purpose.

@@ -5,7 +5,7 @@
 //! give the same answers. Revisions that others take are filled in, so even their numbers are equal.
 
 mod calls;
-mod cluster;
+pub(crate) mod cluster;
 mod operator;
 mod private;
 mod requests;
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The rule that is broken, and how.
-type Broken = (&'static str, String);
+pub(crate) type Broken = (&'static str, String);
 
 const STEPS: usize = 150;
 /// The last one begins where the keys of the first one end.
@@ -139,7 +139,7 @@ impl World {
     }
 }
 
-fn equal<T: PartialEq + fmt::Debug>(
+pub(crate) fn equal<T: PartialEq + fmt::Debug>(
     rule: &'static str,
     about: &dyn fmt::Debug,
     found: T,

@@ -274,6 +274,12 @@ impl World {
         {
             self.checkers.add_violation("deltas", rule, text);
         }
+        #[cfg(feature = "full")]
+        if let Err((rule, text)) =
+            crate::admin::run(self.seed, |line| self.trace.record(self.now, line))
+        {
+            self.checkers.add_violation("admin", rule, text);
+        }
         self.report()
     }
 

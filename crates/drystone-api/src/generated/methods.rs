@@ -5,6 +5,12 @@ services! {
         Recent: Unary,
         Authors: Unary,
     }
+    Admin = "adminpb.Admin" {
+        Survey: Unary,
+        Replace: Unary,
+        DescribeRestores: Unary,
+        AdvanceRestore: Unary,
+    }
     Inspection = "drystonepb.Inspection" {
         Load: Unary,
         Times: Unary,

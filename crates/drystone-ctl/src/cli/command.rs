@@ -8,6 +8,7 @@ pub(crate) struct Command {
     pub(crate) name: &'static str,
     /// The arguments after the name, for usage texts.
     pub(crate) arguments: &'static str,
+    /// Lists of commands show only its first line.
     pub(crate) about: &'static str,
     pub(crate) flags: &'static [Flag],
     /// Flags that subcommands have too.
@@ -39,6 +40,14 @@ pub(crate) enum Action {
     MemberUpdate,
     MemberPromote,
     MemberPriorities,
+    ClusterStatus,
+    ClusterRestore,
+    ClusterRollback,
+    ClusterDrop,
+    MemberReplace,
+    MemberCanStop,
+    RoleGrantPrivilege,
+    RoleRevokePrivilege,
     MoveLeader,
     AlarmList,
     AlarmDisarm,

@@ -27,6 +27,8 @@ pub(crate) fn usage(program: &str, path: &[&'static Command]) -> String {
     let shown = if path[0].children.is_empty() { path } else { &path[1..] };
     let shared = shown.iter().flat_map(|command| command.shared);
     let all: Vec<Flag> = command.flags.iter().chain(shared).copied().collect();
-    let children = Vec::from_iter(command.children.iter().map(|child| (child.name, child.about)));
+    let children = Vec::from_iter(
+        command.children.iter().map(|child| (child.name, child.about.lines().next().unwrap_or(""))),
+    );
     format!("Usage:\n  {}\n\n{}", words.join(" "), flags::help(&children, &all))
 }

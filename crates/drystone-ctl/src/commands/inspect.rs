@@ -12,7 +12,7 @@ mod waiter;
 
 pub(crate) use changes::{diff, history};
 pub(crate) use du::du;
-pub(super) use records::{Field, Records};
+pub(super) use records::{Field, Records, columns};
 pub(crate) use revert::revert;
 pub(crate) use top::top;
 #[cfg(feature = "console")]

@@ -49,8 +49,9 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let id = member_id(context)?;
+    let [member] = exact_args(context, "member ID is not provided")?;
     let session = context.session(CHANGES, Limit::Command).await?;
+    let id = member_id(&session.client, &member, bad_member_id).await?;
     let request = pb::MemberRemoveRequest { id };
     let response = session.client.member_remove(request).await?;
     let header = response.header;
@@ -60,11 +61,12 @@ pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let id = member_id(context)?;
+    let [member] = exact_args(context, "member ID is not provided")?;
     let priority = priority::given(context)?;
     let keeps_urls = priority.is_some() && !context.flags.changed("peer-urls");
     let peer_ur_ls = if keeps_urls { Vec::new() } else { peer_urls(context)? };
     let session = context.session(CHANGES, Limit::Command).await?;
+    let id = member_id(&session.client, &member, bad_member_id).await?;
     // First, because a cluster that refuses it must stay unchanged.
     if let Some(priority) = priority {
         priority::set(&session.client, id, priority).await?;
@@ -87,8 +89,9 @@ pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn promote(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let id = member_id(context)?;
+    let [member] = exact_args(context, "member ID is not provided")?;
     let session = context.session(CHANGES, Limit::Command).await?;
+    let id = member_id(&session.client, &member, bad_member_id).await?;
     let request = pb::MemberPromoteRequest { id };
     let response = session.client.member_promote(request).await?;
     let header = response.header;
@@ -100,11 +103,11 @@ pub(crate) async fn promote(context: &mut Context<'_>) -> Result<Exit, Failure> 
 /// Sends the request to the endpoint that leads.
 pub(crate) async fn move_leader(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [target] = exact_args(context, "move-leader command needs 1 argument")?;
-    let to = go::read::id(&target).map_err(Failure::arguments)?;
     let settings = context.settings(CHANGES, Limit::Command, false)?;
     let endpoints = context.endpoints(&settings).await?;
     for endpoint in &endpoints {
         let client = settings.client(std::slice::from_ref(endpoint)).await?;
+        let to = member_id(&client, &target, Failure::arguments).await?;
         let status = client.status(pb::StatusRequest {}).await?;
         if status.header.unwrap_or_default().member_id != status.leader {
             continue;
@@ -118,12 +121,30 @@ pub(crate) async fn move_leader(context: &mut Context<'_>) -> Result<Exit, Failu
     Err(Failure::arguments(format!("no leader endpoint given at [{endpoints}]")))
 }
 
-/// The only argument, as a member's id.
-fn member_id(context: &Context<'_>) -> Result<u64, Failure> {
-    let [id] = exact_args(context, "member ID is not provided")?;
-    go::read::id(&id).map_err(|reason| {
-        Failure::arguments(format!("bad member ID arg ({reason}), expecting ID in Hex"))
-    })
+/// The ID of the member that `text` names. An unknown name gets etcdctl's error for an invalid ID.
+async fn member_id(
+    client: &drystone_client::Client,
+    text: &str,
+    invalid: fn(String) -> Failure,
+) -> Result<u64, Failure> {
+    // Short names such as `db1` are valid hexadecimal numbers too.
+    const ID_DIGITS_MIN: usize = 13;
+    let id = go::read::id(text);
+    if let (Ok(id), ID_DIGITS_MIN..) = (&id, text.len()) {
+        return Ok(*id);
+    }
+
+    let list = client.member_list(pb::MemberListRequest::default()).await?;
+    let members =
+        Vec::from_iter(list.members.into_iter().map(drystone_admin::survey::from_member_list));
+    match drystone_admin::survey::find(&members, text).map_err(Failure::arguments)? {
+        Some(member) => Ok(member.id),
+        None => id.map_err(invalid),
+    }
+}
+
+fn bad_member_id(reason: String) -> Failure {
+    Failure::arguments(format!("bad member ID arg ({reason}), expecting ID in Hex"))
 }
 
 fn peer_urls(context: &Context<'_>) -> Result<Vec<String>, Failure> {

@@ -54,8 +54,37 @@ pub(crate) async fn grant_permission(context: &mut Context<'_>) -> Result<Exit, 
     let role = text(role);
     let kind = kind_named(&text(kind))?;
     let (key, range_end) = keys(context, key, rest)?;
+    grant(context, role, Permission { perm_type: kind.into(), key, range_end }).await
+}
+
+pub(crate) async fn grant_privilege(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let (role, privilege) = role_and_privilege(context)?;
+    grant(context, role, Permission { key: privilege.key().into(), ..Permission::default() }).await
+}
+
+pub(crate) async fn revoke_privilege(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let (role, privilege) = role_and_privilege(context)?;
     let session = context.session(RPC, Limit::None).await?;
-    let perm = Permission { perm_type: kind.into(), key, range_end };
+    let message = format!("Role {role} updated");
+    let request = pb::AuthRoleRevokePermissionRequest {
+        role,
+        key: privilege.key().into(),
+        ..Default::default()
+    };
+    let response = session.client.role_revoke_permission(request).await?;
+    context.finish(&session, Answer::Changed(&response.header, &message))
+}
+
+fn role_and_privilege(
+    context: &Context<'_>,
+) -> Result<(String, drystone_auth::Privilege), Failure> {
+    let [role, privilege] =
+        exact_args(context, "give a role, and one of snapshot, maintenance and monitor")?;
+    Ok((role, privilege.parse::<drystone_auth::Privilege>().map_err(Failure::arguments)?))
+}
+
+async fn grant(context: &mut Context<'_>, role: String, perm: Permission) -> Result<Exit, Failure> {
+    let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthRoleGrantPermissionRequest { name: role.clone(), perm: Some(perm) };
     let response = session.client.role_grant_permission(request).await?;
     let message = format!("Role {role} updated");

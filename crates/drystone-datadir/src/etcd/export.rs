@@ -56,7 +56,9 @@ impl Database {
         let conf = json!({"voters": ids(&conf.voters), "learners": ids(&conf.learners), "auto_leave": false});
         batch.put(Table::Meta, CONF_STATE, conf.to_string());
         small.write(&batch)?;
-        let records = Overlay::new(view, &[], small)?;
+        // The overlay drops the record that says which revisions are live.
+        let live = Arc::new(drystone_mvcc::scope::Scoped::live(view)?);
+        let records = Overlay::new(live, &[], small)?;
         let export = Export::plan(&records, crate::version::storage(&membership).as_deref())?;
         Ok(Self { membership, records, export })
     }

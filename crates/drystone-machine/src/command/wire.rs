@@ -81,7 +81,11 @@ fn take_command(request: &mut InternalRaftRequest, data: &Bytes) -> Result<Comma
         return Ok(Command::Publish(attributes, cluster_changes(extension()?)));
     }
     if request.auth_status.is_some() {
-        let Extension { tenancy, transfer, .. } = extension()?;
+        let Extension { tenancy, transfer, restore, .. } = extension()?;
+        if let Some(step) = restore {
+            step.action.as_ref().ok_or("it has an unknown step of a restore")?;
+            return Ok(Command::Restore(step));
+        }
         if let Some(step) = transfer {
             step.action.as_ref().ok_or("it has an unknown step of a tenant transfer")?;
             return Ok(Command::Transfer(step));
@@ -113,6 +117,7 @@ fn cluster_changes(fields: Extension) -> Vec<ClusterChange> {
         ttl_seconds_min: _,
         tenancy: _,
         transfer: _,
+        restore: _,
     } = fields;
     let fallback =
         EntrySettings::new(learners_max.try_into().unwrap_or(usize::MAX), ttl_seconds_min);
@@ -164,6 +169,10 @@ impl Command {
             Self::Transfer(step) => {
                 request.auth_status = Some(AuthStatusRequest {});
                 return Extension { transfer: Some(step), ..Extension::default() }.encode_to_vec();
+            }
+            Self::Restore(step) => {
+                request.auth_status = Some(AuthStatusRequest {});
+                return Extension { restore: Some(step), ..Extension::default() }.encode_to_vec();
             }
             Self::Publish(attributes, changes) => {
                 request.cluster_member_attr_set = Some(attributes);

@@ -96,6 +96,7 @@ impl Machine {
             }
             Command::Tenancy(change) => return self.change_tenancy(caller, change, now, output),
             Command::Transfer(step) => return self.advance_transfer(step, now, output),
+            Command::Restore(step) => return self.advance_restore(step, now, output),
             Command::Publish(member, changes) => {
                 return self.publish(entry, member, changes, output);
             }
@@ -106,7 +107,9 @@ impl Machine {
                 self.alarm(alarm, if is_own { RaisedBy::Itself } else { RaisedBy::Operator })
             }
             Command::Membership(change, learners_max) => {
+                let before = self.membership.clone();
                 let answer = self.change_membership(change, *learners_max);
+                self.remember_removed(&before);
                 output.cluster_changed |= answer.is_ok();
                 output.membership.push((entry.index, answer.is_ok()));
                 answer
@@ -170,6 +173,8 @@ impl Machine {
                 | TenancyChange::FinishImport(_)
                 | TenancyChange::CompactTenant(_),
             ) => false,
+            // A restore may be the cure for either alarm.
+            Command::Restore(_) => return None,
             // A deep transaction is checked as a `Txn` once it is decoded.
             Command::DeepTxn { .. }
             | Command::NewLeader

@@ -58,7 +58,9 @@ impl Machine {
             }
             // Each tenant has a quota.
             ClusterChange::ReopenMigration { discards_tenancy, .. } => {
-                self.has_etcd_rules() && (*discards_tenancy || !self.store.has_quotas())
+                self.has_etcd_rules()
+                    && !crate::restore::has_standby(self.restores())
+                    && (*discards_tenancy || !self.store.has_quotas())
             }
             ClusterChange::RaiseLevel { level, supported_by } => {
                 *level > current && has_all(supported_by)
@@ -112,6 +114,7 @@ impl Machine {
     /// Removes everything that the store of an etcd would not have.
     fn reopen(&mut self, fallback: EntrySettings) -> Result<(), MachineError> {
         mark!("machine.opened_to_etcd");
+        self.forget_restores();
         let out = &mut self.batch;
         self.membership.set_migration(Migration::Open, out);
         self.membership.set_feature_level(FeatureLevel::ETCD_RULES, out);

@@ -55,6 +55,15 @@ impl LeaseOwners {
         };
     }
 
+    /// [`Self::follow`] for a new set of tenants. The leases of tenants that are gone run out.
+    pub(crate) fn follow_all(&mut self, auth: &crate::Auth, lessor: &mut Lessor) {
+        let present = BTreeSet::from_iter(auth.tenants().map(|tenant| tenant.id));
+        for (lease, _) in self.owners.iter().filter(|(_, owner)| !present.contains(owner)) {
+            lessor.set_paused(*lease, false);
+        }
+        auth.tenants().for_each(|tenant| self.follow(tenant, lessor));
+    }
+
     pub(crate) fn is_fenced(&self, lease: LeaseId) -> bool {
         self.owners.get(&lease).is_some_and(|owner| self.fenced.contains(owner))
     }

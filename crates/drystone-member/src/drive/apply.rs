@@ -126,15 +126,16 @@ pub struct AppliedBatch<C: Replies> {
     pub done: Done<Read<C>>,
     revision: i64,
     compacted: i64,
-    is_snapshot: bool,
+    /// By a snapshot, a restore or a rollback.
+    replaces_store: bool,
 }
 
 impl<C: Replies> AppliedBatch<C> {
     /// Reports the batch to watchers, readers, raft and callers. The order of these steps matters.
     pub fn carry_out(self, driver: &mut impl ApplyDriver<C>) {
         let is_awaited = self.is_awaited();
-        let Self { done, revision, compacted, is_snapshot, .. } = self;
-        if is_snapshot {
+        let Self { done, revision, compacted, replaces_store, .. } = self;
+        if replaces_store {
             // The new store is published first: watchers read the events that they missed from it.
             driver.cluster_changed();
             driver.store_replaced(revision, compacted);
@@ -146,7 +147,7 @@ impl<C: Replies> AppliedBatch<C> {
         // Before the answers: when a login is answered, its token must already be valid.
         driver.tokens_changed(done.tokens);
         driver.applied(done.applied);
-        if done.cluster_changed && !is_snapshot {
+        if done.cluster_changed && !replaces_store {
             driver.cluster_changed();
         }
         // Before the answers: this also passes on the callers of accepted changes, and the
@@ -174,7 +175,7 @@ impl<C: Replies> AppliedBatch<C> {
     /// for the empty entry that begins a term.
     fn is_awaited(&self) -> bool {
         let sizes = || self.entries.iter().map(|entry| entry.data.len());
-        self.is_snapshot
+        self.replaces_store
             || !self.done.membership.is_empty()
             || sizes().any(|bytes| bytes == 0)
             || sizes().sum::<usize>() >= REPORTED_BYTES_MIN
@@ -358,11 +359,16 @@ impl<C: Replies> ApplyLoop<C> {
             None => ApplyStep::Idle,
             Some(Work::Entries(entries)) => {
                 let before = self.machine().applied().index;
+                let restored_at = self.machine().restored_at();
                 let done = self.applier.apply(&entries, now)?;
                 if let Some((index, _)) = done.membership.last() {
                     self.membership_since = *index;
                 }
-                ApplyStep::Applied(self.applied_batch(entries, before, done, now))
+                let replaces_store = self.machine().restored_at() != restored_at;
+                ApplyStep::Applied(AppliedBatch {
+                    replaces_store,
+                    ..self.applied_batch(entries, before, done, now)
+                })
             }
             // The log must begin after the snapshot before the store is replaced. After a crash in
             // between, the store would otherwise be ahead of the log.
@@ -389,7 +395,7 @@ impl<C: Replies> ApplyLoop<C> {
         let snapshot = self.machine().reader().snapshot();
         let revision = snapshot.revision();
         let compacted = snapshot.compacted();
-        AppliedBatch { entries, before, done, revision, compacted, is_snapshot: false }
+        AppliedBatch { entries, before, done, revision, compacted, replaces_store: false }
     }
 
     /// Frees the memory of the old keys before the keys of a snapshot are loaded. Both together may
@@ -415,7 +421,7 @@ impl<C: Replies> ApplyLoop<C> {
         self.membership_since = done.applied.index;
         let before = done.applied.index;
         let batch = self.applied_batch(Vec::new(), before, done, now);
-        Ok(AppliedBatch { is_snapshot: true, ..batch })
+        Ok(AppliedBatch { replaces_store: true, ..batch })
     }
 
     /// How long to wait for an input before something else is due.

@@ -7,6 +7,13 @@ use std::collections::{BTreeSet, BinaryHeap};
 use std::ops::ControlFlow;
 
 impl Snapshot {
+    /// [`Snapshot::keys`] that are live, without the empty key of a raised revision.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn client_keys(&self) -> usize {
+        self.state.tree.count(Span { start: &[0], end: None })
+    }
+
     /// The lowest `count_max` revisions above `after` that hold a live key of `range`, in ascending order.
     /// Every call visits the whole range.
     #[doc(hidden)]

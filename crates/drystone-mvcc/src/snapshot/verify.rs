@@ -5,6 +5,7 @@ use crate::checksum::Checksum;
 use crate::error::Error;
 use crate::summary;
 use bytes::Bytes;
+use drystone_backend::Backend as _;
 use drystone_backend::Table;
 use drystone_types::Revision;
 use std::ops::ControlFlow;

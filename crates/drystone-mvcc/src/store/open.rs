@@ -8,6 +8,7 @@ use crate::floors::Floors;
 use crate::index::{Entry, Tree};
 use crate::prefixes::CompactedPrefixes;
 use crate::quota::Quotas;
+use crate::scope::Scoped;
 use crate::state::{Pin, Shared, State};
 use crate::store::sweep::Sweeper;
 use crate::summary::{self, BlockBuilder, Blocks, Summary};
@@ -22,7 +23,7 @@ const BATCH_BYTES: u64 = 4 << 20;
 /// An interrupted start reads at most so many such batches again.
 const BATCHES_PER_FLUSH: usize = 64;
 
-pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, Error> {
+pub(super) fn open(backend: Arc<Scoped<Arc<dyn Backend>>>, config: Config) -> Result<Store, Error> {
     let finished = compact_mark(&*backend, crate::FINISHED_COMPACT)?.unwrap_or(-1);
     let (prefixes, scheduled) = match CompactedPrefixes::load(&*backend)? {
         (prefixes, Some(scheduled)) => (prefixes, scheduled),
@@ -64,6 +65,7 @@ pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, E
         blocks,
         newest_block,
         live_bytes,
+        standby_bytes: 0,
         digest: 0,
         records_written: 0,
         config,

@@ -19,6 +19,7 @@ use crate::state::Pin;
 use crate::store::Store;
 use bytes::Bytes;
 use dead::Dead;
+use drystone_backend::Backend as _;
 use drystone_backend::{Batch, Table};
 use drystone_probe::{mark, mutant};
 use drystone_types::{Revision, prefix_end};
@@ -154,6 +155,11 @@ impl Sweeper {
             compaction.before.retain(|pin| pin.strong_count() > 0);
         }
         self.waiting.push_back(compaction);
+    }
+
+    /// Notes that members have swept different parts of the history below `revision`, so its hashes would differ.
+    pub(crate) fn has_gaps_below(&mut self, revision: i64) {
+        self.gaps_below = self.gaps_below.max(revision);
     }
 
     /// Notes the compaction of a prefix, which has taken `freed_bytes` out of its quota.
@@ -352,9 +358,7 @@ impl Store {
         if compaction.hashes && (!has_gaps || mutant!("mvcc.history_with_gaps_hashed")) {
             self.shared.hashes.lock().push(hasher.finish());
         }
-        if let Some(reclaimer) = self.shared.backend.reclaimer() {
-            reclaimer.compacted(self.live_bytes);
-        }
+        self.reclaim_space();
     }
 }
 

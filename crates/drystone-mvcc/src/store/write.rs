@@ -13,6 +13,7 @@ use crate::request::{DeleteRange, Put, RangeQuery};
 use crate::summary::Summary;
 use crate::view::{View, fields};
 use bytes::{Bytes, BytesMut};
+use drystone_backend::Backend as _;
 use drystone_backend::{Batch, Table};
 use drystone_probe::{mark, mutant};
 use drystone_types::{Event, EventKind, KeyRange, LeaseId, RangeEnd, Revision, RevisionEvents};

@@ -156,6 +156,13 @@ pub(crate) async fn digest(transport: &Arc<Inner>, request: Request<Incoming>) -
     Ok(reply::body("application/json", to_json(&DigestAnswer { marks, position })))
 }
 
+/// `GET /drystone/report`
+pub(crate) async fn report(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
+    read_in_cluster(transport, request).await?;
+    let report = transport.shared.handler.report().await.ok_or_else(reply::not_found)?;
+    Ok(reply::body("application/protobuf", report))
+}
+
 /// `POST /drystone/commit`
 pub(crate) async fn commit(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
     read_in_cluster(transport, request).await?;

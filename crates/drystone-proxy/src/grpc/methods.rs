@@ -45,6 +45,7 @@ impl Kind {
             // Tools fall back to etcd's API when a method is missing, and that works in a namespace.
             Method::Tenancy(_)
             | Method::Transfer(_)
+            | Method::Admin(_)
             | Method::Leadership(_)
             | Method::Migration(_) => (!has_namespace).then_some(Self::Drystone)?,
             // These describe one member, and each call could reach a different one.
@@ -60,7 +61,7 @@ mod tests {
     #[test]
     fn every_method_of_etcd_is_served() {
         let is_own = |it: &Method| {
-            ["/drystonepb.", "/activitypb.", "/transferpb."]
+            ["/drystonepb.", "/activitypb.", "/transferpb.", "/adminpb."]
                 .iter()
                 .any(|own| it.path().starts_with(own))
         };

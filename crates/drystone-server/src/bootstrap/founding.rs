@@ -57,12 +57,16 @@ pub(crate) async fn start_mode(
 
 async fn start_new(config: &mut Config, layout: &Layout) -> anyhow::Result<StartMode> {
     find_members(config).await?;
+    if let Some(joining) = super::successor::take_over(config, layout).await? {
+        return Ok(StartMode::Joiner(joining));
+    }
     if let Some(joining) = rejoin(config, layout, None).await? {
         return Ok(StartMode::Joiner(joining));
     }
     match config.initial_cluster_state {
         ClusterState::Existing => Ok(StartMode::Joiner(join(config).await?)),
         ClusterState::New => {
+            super::successor::refuse_if_joining(config, layout)?;
             refuse_if_bootstrapped(config).await?;
             Ok(StartMode::Founder)
         }

@@ -105,12 +105,12 @@ async fn await_proofs(fetch: &Fetch, config: &Config, cluster: ClusterId) -> Vec
 }
 
 /// Puts the log and the store of `owner` where the new member does not remove them.
-pub(super) fn keep(layout: &Layout, owner: Identity) -> anyhow::Result<()> {
+pub(super) fn keep(layout: &Layout, owner: Identity, reason: &str) -> anyhow::Result<()> {
     if let Some(kept) = layout.keep_log(owner)? {
         tracing::warn!(
             kept = %kept.display(),
-            "kept the old log of this member, because its history could not be compared with the \
-             cluster's. Remove it if the cluster has your data"
+            "kept the old log of this member, because {reason}. \
+             Remove it if the cluster has your data"
         );
     }
 
@@ -118,8 +118,8 @@ pub(super) fn keep(layout: &Layout, owner: Identity) -> anyhow::Result<()> {
         let kept = layout.keep_stores(owner)?;
         tracing::warn!(
             kept = %kept.display(),
-            "kept the old store of this member, because its history could not be compared with the \
-             cluster's. `drystone utl export --data-dir` reads it. Remove it if the cluster has your data"
+            "kept the old store of this member, because {reason}. \
+             `drystone utl export --data-dir` reads it. Remove it if the cluster has your data"
         );
     }
     Ok(())

@@ -35,6 +35,7 @@ pub(crate) struct Opened {
 /// Why this member must not start, and what to do.
 pub(crate) async fn open(
     config: &mut Config,
+    join: Option<&drystone_config::JoinConfig>,
     layout: &Layout,
     metrics: &Arc<Metrics>,
     peers: &mut [Box<dyn Listen>],
@@ -73,10 +74,15 @@ pub(crate) async fn open(
     let found = found.context("the start was interrupted")?;
     let mode = match found.map_err(|error| advise_on_damage(error, config, layout))? {
         Found::Member(parts) => {
-            warn_of_flags(config, &parts);
+            if join.is_none() {
+                warn_of_flags(config, &parts);
+            }
             return Ok(Opened { parts: *parts, initialized, others: Vec::new() });
         }
-        Found::Nothing => start_mode(config, layout, peers).await?,
+        Found::Nothing => match join {
+            Some(join) => StartMode::Joiner(super::enroll::enroll(config, join, layout).await?),
+            None => start_mode(config, layout, peers).await?,
+        },
         Found::Lost(lost) => {
             let mut joining = None;
             if lost.may_rejoin(config.auto_join && !config.force_new_cluster) {

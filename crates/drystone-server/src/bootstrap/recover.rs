@@ -338,7 +338,7 @@ fn begin(
              --force-new-cluster from now on"
         );
     }
-    layout.set_forced(config.force_new_cluster)?;
+    layout.set_forced(config.force_new_cluster && !crate::member::restart::is_forced())?;
 
     let term = recovered.hard_state.term.max(recovered.last.term);
     let limit = TermLimit::open(&*layout.log_disk(), layout.wal(), identity.owner, term)?;

@@ -138,7 +138,7 @@ pub(crate) async fn rejoin(
     layout.with_pinned(|layout| {
         layout.refuse_replaced(&fingerprint)?;
         if let Some((owner, Leftovers::NotCompared)) = leftovers {
-            leftovers::keep(layout, owner)?;
+            leftovers::keep(layout, owner, "its history could not be compared with the cluster's")?;
         }
         layout.set_rejoining(&Note { stage: Stage::Learning, ..note })
     })?;
@@ -339,7 +339,7 @@ async fn request_replacement(
     )
 }
 
-/// Asks the leader to promote this member until it is a voter, if it rejoined automatically.
+/// Asks the leader to promote this member until it is a voter, if it came by `--join`, `--auto-join` or `member replace`.
 pub(crate) async fn regain_vote(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let note = match cluster.layout.rejoining() {
         Ok(Some(note)) if note.new == cluster.member => note,
@@ -370,6 +370,9 @@ pub(crate) async fn regain_vote(cluster: Arc<Cluster>, mut stop: watch::Receiver
         }
     }
     match cluster.layout.clear_rejoining() {
+        Ok(()) if note.old.is_none() => {
+            tracing::info!(member = %cluster.member, "joined the cluster")
+        }
         Ok(()) => tracing::info!(member = %cluster.member, "rejoined the cluster"),
         Err(error) => tracing::warn!(
             error = format!("{error:#}"),

@@ -26,7 +26,7 @@ const NOT_FOR_TENANTS: &str = "this page is about all tenants: log in as another
 /// Who asks for a page about the whole member.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Visitor {
-    /// May see all keys, and so the names and sizes of prefixes.
+    /// Root or a monitor, who may see the names and sizes of prefixes.
     Operator,
     /// A tenant, or an anonymous client of a cluster with tenants.
     PossibleTenant,
@@ -37,7 +37,7 @@ impl Visitor {
     async fn of(services: &Services, head: &Parts) -> Self {
         let caller = Caller::of(&MetadataMap::from_headers(head.headers.clone()), &head.extensions);
         let authorizer = &services.authorizer;
-        if authorizer.authorize(&caller, Need::Root).await.is_ok() {
+        if authorizer.authorize(&caller, drystone_auth::Privilege::Monitor).await.is_ok() {
             return Self::Operator;
         }
         match authorizer.authorize(&caller, Need::User).await {

@@ -86,6 +86,8 @@ pub(crate) struct Cluster {
     pub(crate) integrity: Integrity,
     pub(crate) histories: Histories,
     pub(crate) lifecycle: Lifecycle,
+    /// The archiver's last report, and when it was made.
+    pub(crate) backup_lag: parking_lot::Mutex<(Duration, Duration)>,
     /// By the names of tenants.
     tenant_rates: DashMap<String, Arc<Rates>>,
 }
@@ -114,6 +116,7 @@ impl Cluster {
             applied: AppliedStatus::of(machine, member),
             durable: DurableStatus::new(machine.applied().index),
             lifecycle: Lifecycle::default(),
+            backup_lag: Default::default(),
             tenant_rates: DashMap::new(),
             view: Arc::new(RwLock::new(View::of(machine))),
             view_changed: Notify::new(),

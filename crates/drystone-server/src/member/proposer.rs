@@ -107,6 +107,8 @@ impl Proposer {
         command: Command,
     ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + 'a {
         let kind = command.label();
+        // The Admin service limits these itself.
+        let is_limited = !matches!(command, Command::Restore(_));
         // A tenant's revokes take turns with the writes of other tenants.
         let class = if authority.tenant().is_some() { Class::Client } else { Class::of(&command) };
         let bulk = authority.tenant().and_then(|tenant| self.bulk_of(tenant, &command));
@@ -117,9 +119,10 @@ impl Proposer {
         let header = Some(header(id, authority.who()));
         let mut request = InternalRaftRequest { header, ..Default::default() };
         let extension = command.put_into(&mut request);
-        let admitted = self
-            .admit(&request)
-            .map(|has_room| Encoded { has_room, ..self.encode(authority, &request, &extension) });
+        let admitted = self.admit(&request).map(|has_room| {
+            let Encoded { data, is_too_large, .. } = self.encode(authority, &request, &extension);
+            Encoded { data, is_too_large: is_too_large && is_limited, has_room }
+        });
 
         let began = std::time::Instant::now();
         async move {

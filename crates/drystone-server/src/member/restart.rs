@@ -1,9 +1,11 @@
-//! Starts this program again, so that the start can repair the member.
+//! Starts this program again, so that the start can repair, replace or recover the member.
 
 use crate::member::cluster::Cluster;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+const FORCED: &str = "DRYSTONE_RECOVERING_PROCESS";
 
 /// Whether this process is one member that repairs itself. A program that embeds a server is not.
 static IS_ALLOWED: AtomicBool = AtomicBool::new(false);
@@ -35,12 +37,26 @@ pub(crate) fn after_damage(cluster: &Cluster, error: &dyn std::error::Error) {
 /// Runs this program again in this process, with the same arguments. Returns only if that fails.
 pub(crate) fn restart() {
     tracing::warn!("restarting to repair this member");
+    exec(false);
+}
+
+/// Whether the previous program in this process has asked for `--force-new-cluster`. Nothing is stored, so it
+/// happens once.
+pub(crate) fn is_forced() -> bool {
+    std::env::var(FORCED).is_ok_and(|id| id == std::process::id().to_string())
+}
+
+/// [`restart`] for any purpose.
+pub(crate) fn exec(forces_new_cluster: bool) {
     drystone_logging::flush();
     // An upgrade may have replaced the file.
     let program = std::env::current_exe().ok().filter(|path| path.exists());
     let mut command = Command::new(program.unwrap_or("/proc/self/exe".into()));
+    command
+        .env_remove(FORCED)
+        .envs(forces_new_cluster.then(|| (FORCED, std::process::id().to_string())));
     let mut args = std::env::args_os();
     let error = command.arg0(args.next().unwrap_or_default()).args(args).exec();
-    tracing::error!(%error, "cannot restart; the member repairs itself at its next start");
+    tracing::error!(%error, "cannot restart; start this member again");
     drystone_logging::flush();
 }

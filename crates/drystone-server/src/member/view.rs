@@ -1,6 +1,7 @@
 //! The applied state, as readers see it.
 
 use drystone_access::Authority;
+use drystone_api::adminpb;
 use drystone_auth::Auth;
 use drystone_backend::Backend;
 use drystone_machine::{Alarms, AuthReader, Machine, Membership};
@@ -15,6 +16,8 @@ pub(crate) struct View {
     auth: AuthReader,
     pub(crate) membership: Arc<Membership>,
     pub(crate) alarms: Arc<Alarms>,
+    pub(crate) restores: adminpb::Restores,
+    pub(crate) former_members: Vec<adminpb::Member>,
     /// Set while a snapshot is installed: there are no keys then, and this was their revision.
     keys_left_at: Option<i64>,
 }
@@ -27,6 +30,8 @@ impl View {
             auth: machine.auth_reader(),
             membership: Arc::new(machine.membership().clone()),
             alarms: Arc::new(machine.alarms().clone()),
+            restores: machine.restores().clone(),
+            former_members: machine.former_members().to_vec(),
             keys_left_at: None,
         }
     }

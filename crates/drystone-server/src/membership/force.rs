@@ -48,7 +48,10 @@ pub(crate) fn refuse_leftover_flag(
     membership: &Membership,
 ) -> anyhow::Result<()> {
     let marker = layout.forced_path();
-    if !marker.exists() || membership.conf_state().voters.iter().all(|id| *id == own) {
+    if !marker.exists()
+        || crate::member::restart::is_forced()
+        || membership.conf_state().voters.iter().all(|id| *id == own)
+    {
         return Ok(());
     }
 

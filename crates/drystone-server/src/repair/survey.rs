@@ -24,7 +24,7 @@ const PROOF_MAX: Duration = Duration::from_secs(10);
 
 /// With `--force-new-cluster`, the restart would remove the other members.
 pub(crate) fn is_allowed(config: &Config, repair: RepairConfig) -> bool {
-    repair.is_automatic && !config.force_new_cluster
+    repair.is_automatic && (!config.force_new_cluster || crate::member::restart::is_forced())
 }
 
 pub(super) fn now_seconds() -> u64 {

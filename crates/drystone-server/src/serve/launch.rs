@@ -120,7 +120,9 @@ fn make_services(
 ) -> anyhow::Result<Services> {
     let cluster = proposer.cluster.clone();
     let reader = proposer.reader.clone();
+    let listeners = Arc::new(OnceLock::new());
     Ok(Services {
+        surveyor: Arc::new(crate::survey::Surveyor::new(reader.clone(), listeners.clone())),
         authorizer: Arc::new(Authorizer::open(reader.clone())?),
         observers: Observers::open(&cluster.config, cluster.metrics.calls.clone())?,
         reconfigurer: Arc::new(Reconfigurer::new(proposer.clone())),
@@ -133,7 +135,7 @@ fn make_services(
         received: Arc::default(),
         memory_limit: MemoryLimitLayer::default(),
         accounts: Arc::default(),
-        listeners: OnceLock::new(),
+        listeners,
     })
 }
 

@@ -28,6 +28,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     mut listeners: Vec<Listener<A>>,
     admission: Arc<Admission>,
     recheck: Option<Recheck>,
+    initial_auth_file: Option<String>,
     mut stop: watch::Receiver<bool>,
 ) {
     let prepared = async {
@@ -40,6 +41,10 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
             recheck.run(&services.reader).await;
         }
         crate::membership::version::decided(&services.proposer).await;
+        if let Some(path) = &initial_auth_file {
+            crate::initial_auth::ensure(&services.proposer, &services.authorizer.passwords, path)
+                .await;
+        }
         crate::membership::superseded::stop_if_superseded(&services.cluster).await
     };
     // A set aborts its tasks when it is dropped: aborting this task aborts them too.

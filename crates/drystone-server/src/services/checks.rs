@@ -24,9 +24,9 @@ const LEADERLESS_CHECKS_MAX: u32 = 3;
 /// state, but no keys.
 fn served_by_learner_and_quarantined(method: Method) -> (bool, bool) {
     match method {
-        Method::Maintenance(Maintenance::Status) | Method::Migration(Migration::Status) => {
-            (true, true)
-        }
+        Method::Maintenance(Maintenance::Status)
+        | Method::Migration(Migration::Status)
+        | Method::Admin(drystone_api::methods::Admin::Survey) => (true, true),
         // The KV service checks that the read is serializable.
         Method::KV(KV::Range) => (true, false),
         // The only Drystone member of a cluster may be a learner.
@@ -43,6 +43,7 @@ fn served_by_learner_and_quarantined(method: Method) -> (bool, bool) {
         | Method::Auth(_)
         | Method::Tenancy(_)
         | Method::Transfer(_)
+        | Method::Admin(_)
         | Method::Leadership(_)
         | Method::Migration(Migration::Finish) => (false, false),
     }

@@ -152,6 +152,12 @@ impl MigrationService {
 
         // Discarding tenants cannot be undone, so it comes after all checks.
         if !membership.is_open_to_etcd() {
+            if drystone_machine::restore::has_standby(&self.cluster.view().restores) {
+                return refuse(
+                    "etcd cannot keep the staged or previous states of a restore: list them with `drystone ctl \
+                     cluster status`, and delete them with `drystone ctl cluster drop`",
+                );
+            }
             if !discard && let Some(loss) = self.loss_of_tenancy(&authority) {
                 return refuse(loss);
             }

@@ -5,6 +5,7 @@
 
 use crate::services::Services;
 use crate::services::activity::ActivityService;
+use crate::services::admin::AdminService;
 use crate::services::auth::AuthService;
 use crate::services::checks::CallChecks;
 use crate::services::cluster::ClusterService;
@@ -23,6 +24,7 @@ use crate::services::shutdown::ShutdownService;
 use crate::services::tenancy::TenancyService;
 use crate::services::watch::{WatchService, Wire as WatchWire};
 use drystone_api::activitypb::activity_server::ActivityServer;
+use drystone_api::adminpb::admin_server::AdminServer;
 use drystone_api::drystonepb::inspection_server::InspectionServer;
 use drystone_api::drystonepb::leadership_server::LeadershipServer;
 use drystone_api::drystonepb::migration_server::MigrationServer;
@@ -81,6 +83,7 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(sized!(TenancyServer::new(TenancyService::new(services))))
         .add_service(sized!(TransferServer::new(TenancyService::new(services))))
         .add_service(sized!(ActivityServer::new(ActivityService::new(services))))
+        .add_service(sized!(AdminServer::new(AdminService::new(services))))
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();
     // Each layer wraps the previous ones, so a call passes the last one first.

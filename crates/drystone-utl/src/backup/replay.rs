@@ -83,7 +83,8 @@ fn load_image(
         download(opened, plan.timeline, plan.base, &path)?
     };
     copying("copying the base image", &base, |progress| {
-        drystone_snapshot::copy(&base, base.applied(), store, progress)
+        drystone_snapshot::copy(&base, base.applied(), store, progress)?;
+        base.copy_standby(store)
     })?;
     fs::remove_file(path)?;
     File::open(dir)?.sync_all()?;

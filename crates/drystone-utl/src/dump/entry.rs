@@ -85,6 +85,7 @@ fn describe(command: &Command, entry: &Entry) -> String {
         }
         Command::Tenancy(change) => describe_tenancy(change),
         Command::Transfer(step) => describe_transfer(step),
+        Command::Restore(step) => format!("{} of restore {:x}", command.label(), step.id),
         Command::Auth(AuthCommand::Login(it)) => format!("login of {}", it.name.escape_default()),
         Command::LoginAttempt => "login attempt".to_owned(),
         // The fields may hold password hashes.

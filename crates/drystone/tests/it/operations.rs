@@ -2,6 +2,7 @@
 
 mod rig;
 
+use drystone_api::adminpb;
 use drystone_api::drystonepb::{self as own, tenancy_change::Change};
 use drystone_api::methods::*;
 use drystone_api::transferpb::{self, Empty, step::Action};
@@ -33,6 +34,7 @@ fn is_mutating(method: Method) -> bool {
         | Method::Auth(RoleAdd | RoleDelete | RoleGrantPermission | RoleRevokePermission)
         | Method::Tenancy(Tenancy::Change | Tenancy::DiscardAndReopen)
         | Method::Transfer(Transfer::Advance)
+        | Method::Admin(Admin::Replace | Admin::AdvanceRestore)
         | Method::Migration(Migration::Finish | Migration::Reopen)
         | Method::Leadership(Leadership::SetPriority) => true,
         Method::KV(Range | RangeStream)
@@ -45,6 +47,7 @@ fn is_mutating(method: Method) -> bool {
         | Method::Health(Health::Check | Health::List | Health::Watch)
         | Method::Tenancy(Tenancy::List | Tenancy::Leases)
         | Method::Transfer(Transfer::Statuses | Transfer::Describe | Transfer::Changes)
+        | Method::Admin(Admin::Survey | Admin::DescribeRestores)
         | Method::Migration(Migration::Status)
         | Method::Leadership(Leadership::Priorities)
         | Method::Inspection(Load | Times | Usage | Versions | NextChange)
@@ -70,7 +73,7 @@ fn every_change_through_the_proxy_is_attributed() {
 fn call_all(route: Route) {
     let mut rig = Rig::start(route);
     // Until `users` enables auth, only the certificate names the caller.
-    for calls in [keys, members, users, tenants, transfers, migration] {
+    for calls in [keys, members, users, tenants, transfers, restores, migration] {
         calls(&mut rig);
     }
 
@@ -120,6 +123,15 @@ fn members(rig: &mut Rig) {
     rig.call("MemberPromote", "member_promote", "", &pb::MemberPromoteRequest { id });
     let update = message!(pb::MemberUpdateRequest, id = id, peer_ur_ls = urls);
     rig.call("MemberUpdate", "member_update", "", &update);
+    rig.call("MemberRemove", "member_remove", "", &pb::MemberRemoveRequest { id });
+
+    let replace = message!(
+        adminpb::ReplaceRequest,
+        member_id = id,
+        peer_urls = [format!("http://127.0.0.1:{}", crate::free_port())]
+    );
+    rig.call("Replace", "member_add", "", &replace);
+    let id = rig.response::<adminpb::ReplaceResponse>().member_id;
     rig.call("MemberRemove", "member_remove", "", &pb::MemberRemoveRequest { id });
 }
 
@@ -191,6 +203,29 @@ fn tenants(rig: &mut Rig) {
         }
         rig.call("Tenancy/Change", operation, label, &own::TenancyChange { change: Some(change) });
     }
+}
+
+fn restores(rig: &mut Rig) {
+    use adminpb::restore_step::Action::{Begin, Cancel, Drop, Switch};
+    let begin = |version| Begin(adminpb::Begin { version, source: Some(Default::default()) });
+    let switch =
+        |kept: i64| Switch(message!(adminpb::Switch, kept_revision = kept, keeps_users = true));
+    let mut step = |id, action, operation, label| {
+        rig.call(
+            "AdvanceRestore",
+            operation,
+            label,
+            &adminpb::RestoreStep { id, action: Some(action) },
+        );
+        rig.response::<adminpb::Restores>().last.unwrap_or_default().kept_revision
+    };
+
+    step(2, begin(0), "cluster_restore_begin", "RestoreBegin");
+    step(2, Cancel(adminpb::Empty {}), "cluster_restore_cancel", "RestoreCancel");
+    step(3, begin(1), "cluster_restore_begin", "RestoreBegin");
+    let kept = step(3, switch(0), "cluster_restore", "RestoreSwitch");
+    let kept = step(4, switch(kept), "cluster_rollback", "RestoreSwitch");
+    step(0, Drop(kept), "cluster_drop", "RestoreDrop");
 }
 
 fn transfers(rig: &mut Rig) {

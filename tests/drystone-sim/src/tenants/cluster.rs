@@ -23,9 +23,9 @@ use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) const MEMBERS: usize = 3;
+pub(crate) const MEMBERS: usize = 3;
 
-pub(super) type Outcome = Result<Answer, EtcdError>;
+pub(crate) type Outcome = Result<Answer, EtcdError>;
 
 struct Member {
     backend: MemBackend,
@@ -34,7 +34,7 @@ struct Member {
     held: Option<Snapshot>,
 }
 
-pub(super) struct Cluster {
+pub(crate) struct Cluster {
     config: MachineConfig,
     /// Each entry with its result on the first member.
     log: Vec<(Entry, Outcome)>,
@@ -44,15 +44,15 @@ pub(super) struct Cluster {
     compaction_hashes: BTreeMap<(i64, i64), HashKv>,
 }
 
-fn failed(error: impl std::fmt::Display) -> Broken {
+pub(crate) fn failed(error: impl std::fmt::Display) -> Broken {
     ("no member fails", error.to_string())
 }
 
-pub(super) fn entry(index: u64, data: Vec<u8>) -> Entry {
+pub(crate) fn entry(index: u64, data: Vec<u8>) -> Entry {
     Entry { index: LogIndex(index), term: Term(1), data: data.into(), ..Entry::default() }
 }
 
-pub(super) fn apply(machine: &mut Machine, entry: &Entry) -> Result<Outcome, Broken> {
+pub(crate) fn apply(machine: &mut Machine, entry: &Entry) -> Result<Outcome, Broken> {
     apply_at(machine, entry, Duration::ZERO)
 }
 
@@ -61,7 +61,7 @@ fn apply_at(machine: &mut Machine, entry: &Entry, now: Duration) -> Result<Outco
     Ok(output.outcomes.remove(0).answer)
 }
 
-pub(super) fn attributes() -> InternalRaftRequest {
+pub(crate) fn attributes() -> InternalRaftRequest {
     let cluster_member_attr_set = Some(ClusterMemberAttrSetRequest::default());
     InternalRaftRequest { cluster_member_attr_set, ..Default::default() }
 }
@@ -79,7 +79,7 @@ impl Member {
 
 impl Cluster {
     /// A cluster with authentication, and the user root.
-    pub(super) fn found(random: &mut StdRng) -> Result<Self, Broken> {
+    pub(crate) fn found(random: &mut StdRng) -> Result<Self, Broken> {
         let store = drystone_mvcc::Config::default()
             .with_summary_block_bytes(random.pick(&[40, 200, 4_000]))
             .with_value_cache_bytes(random.pick(&[0, 1 << 20]));
@@ -110,33 +110,33 @@ impl Cluster {
         Ok(cluster)
     }
 
-    pub(super) fn machine(&self) -> &Machine {
+    pub(crate) fn machine(&self) -> &Machine {
         &self.members[0].machine
     }
 
-    pub(super) fn snapshot(&self, member: usize) -> Snapshot {
+    pub(crate) fn snapshot(&self, member: usize) -> Snapshot {
         self.members[member].machine.reader().snapshot()
     }
 
-    pub(super) fn revision(&self) -> i64 {
+    pub(crate) fn revision(&self) -> i64 {
         self.snapshot(0).revision()
     }
 
-    pub(super) fn tenant(&self, name: &str) -> Arc<Tenant> {
+    pub(crate) fn tenant(&self, name: &str) -> Arc<Tenant> {
         self.machine().auth().tenant(name).expect("the tenant was added").clone()
     }
 
     /// The oldest revision that a tenant can read.
-    pub(super) fn compacted_for(&self, name: &str) -> i64 {
+    pub(crate) fn compacted_for(&self, name: &str) -> i64 {
         let tenant = self.tenant(name);
         self.snapshot(0).for_tenant(tenant.prefix.as_bytes()).compacted_in(&tenant.range())
     }
 
-    pub(super) fn identity(&self, user: &str) -> Identity {
+    pub(crate) fn identity(&self, user: &str) -> Identity {
         Identity { user: user.to_owned(), revision: self.machine().auth().revision() }
     }
 
-    pub(super) fn propose(
+    pub(crate) fn propose(
         &mut self,
         user: &str,
         mut request: InternalRaftRequest,
@@ -150,16 +150,16 @@ impl Cluster {
         Ok(outcome)
     }
 
-    pub(super) fn change(&mut self, user: &str, change: Change) -> Result<Outcome, Broken> {
+    pub(crate) fn change(&mut self, user: &str, change: Change) -> Result<Outcome, Broken> {
         self.command(user, Command::Tenancy(change))
     }
 
-    pub(super) fn leader(&mut self) -> &mut Machine {
+    pub(crate) fn leader(&mut self) -> &mut Machine {
         &mut self.members[0].machine
     }
 
     /// Revokes the leases that have expired by then.
-    pub(super) fn advance_clock(&mut self, now: Duration) -> Result<(), Broken> {
+    pub(crate) fn advance_clock(&mut self, now: Duration) -> Result<(), Broken> {
         self.now = now;
         for lease in self.leader().expired_leases(now, usize::MAX) {
             self.command("root", Command::LeaseRevoke(pb::LeaseRevokeRequest { id: lease.0 }))?
@@ -168,13 +168,13 @@ impl Cluster {
         Ok(())
     }
 
-    pub(super) fn command(&mut self, user: &str, command: Command) -> Result<Outcome, Broken> {
+    pub(crate) fn command(&mut self, user: &str, command: Command) -> Result<Outcome, Broken> {
         let mut request = InternalRaftRequest::default();
         let extension = command.put_into(&mut request);
         self.propose(user, request, &extension)
     }
 
-    pub(super) fn catch_up(&mut self, member: usize) -> Result<(), Broken> {
+    pub(crate) fn catch_up(&mut self, member: usize) -> Result<(), Broken> {
         let machine = &mut self.members[member].machine;
         let applied = machine.applied().index;
         for (entry, outcome) in self.log.iter().filter(|(entry, _)| entry.index > applied) {
@@ -190,7 +190,7 @@ impl Cluster {
         )
     }
 
-    pub(super) fn sweep(&mut self, member: usize, random: &mut StdRng) -> Result<(), Broken> {
+    pub(crate) fn sweep(&mut self, member: usize, random: &mut StdRng) -> Result<(), Broken> {
         let Member { machine, held, .. } = &mut self.members[member];
         *held = if random.percent(10) {
             Some(machine.reader().snapshot())
@@ -214,20 +214,20 @@ impl Cluster {
         Ok(())
     }
 
-    pub(super) fn crash(&mut self, member: usize, random: &mut StdRng) -> Result<(), Broken> {
+    pub(crate) fn crash(&mut self, member: usize, random: &mut StdRng) -> Result<(), Broken> {
         let backend = &self.members[member].backend;
         let kept = backend.unflushed().saturating_sub(random.random_range(0..8));
         self.members[member] = Member::open(backend.crash(kept), &self.config)?;
         self.catch_up(member)
     }
 
-    pub(super) fn install_snapshot(&mut self, member: usize) -> Result<(), Broken> {
+    pub(crate) fn install_snapshot(&mut self, member: usize) -> Result<(), Broken> {
         self.members[member] = Member::open(self.members[0].backend.fork(), &self.config)?;
         self.catch_up(member)
     }
 
     /// Compares each count with the records that a complete sweep leaves. `quotas` is the sum of those of the tenants.
-    pub(super) fn check_counts(&self, quotas: u64) -> Result<(), Broken> {
+    pub(crate) fn check_counts(&self, quotas: u64) -> Result<(), Broken> {
         let Member { backend, machine, .. } = &self.members[0];
         let of_others = sum_of_records(backend, |key| !key.starts_with(b"/t/"))?;
         if machine.live_bytes() > with_reserve(quotas) + of_others {
@@ -265,7 +265,30 @@ impl Cluster {
         Ok(())
     }
 
-    pub(super) fn check_restore(&self) -> Result<(), Broken> {
+    pub(crate) fn backend(&self, member: usize) -> &MemBackend {
+        &self.members[member].backend
+    }
+
+    /// Applies the whole log again, with many entries per batch.
+    pub(crate) fn check_batches(&self, entries: usize) -> Result<(), Broken> {
+        let mut member = Member::open(MemBackend::new(), &self.config)?;
+        for batch in self.log.chunks(entries) {
+            let batch = Vec::from_iter(batch.iter().map(|(entry, _)| entry.clone()));
+            member.machine.apply(&batch, Duration::ZERO).map_err(failed)?;
+        }
+
+        let state = |it: &Member| {
+            Ok((it.hash()?, it.machine.restores().clone(), it.machine.auth().clone()))
+        };
+        equal(
+            "batches do not change the result",
+            &entries,
+            state(&member)?,
+            state(&self.members[0])?,
+        )
+    }
+
+    pub(crate) fn check_restore(&self) -> Result<(), Broken> {
         let first = &self.members[0];
         let backend = MemBackend::new();
         drystone_snapshot::restore(&first.backend, &backend, &Default::default(), |_| {})
@@ -280,7 +303,7 @@ impl Cluster {
         equal(rule, &(), restored.hash()?, first.hash()?)
     }
 
-    pub(super) fn check_reopening(&mut self) -> Result<(), Broken> {
+    pub(crate) fn check_reopening(&mut self) -> Result<(), Broken> {
         let rule = "a cluster opens to etcd only without quotas and tenants";
         let hash = self.members[0].hash()?;
         let fallback = EntrySettings::default();

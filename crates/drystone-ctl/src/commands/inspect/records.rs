@@ -133,7 +133,7 @@ impl Records {
 }
 
 /// Columns without lines. The last has names of any length, and is aligned left.
-fn columns(rows: &[Vec<String>]) -> String {
+pub(crate) fn columns(rows: &[Vec<String>]) -> String {
     let width = |at: usize| rows.iter().map(|row| row[at].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..rows[0].len() - 1).map(width).chain([0]).collect();
     let line = |row: &Vec<String>| {

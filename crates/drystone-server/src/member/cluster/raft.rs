@@ -15,6 +15,8 @@ pub(crate) struct RaftStatus {
     is_leader: AtomicBool,
     leader_changed: Notify,
     committed: AtomicU64,
+    /// The last entry of the log, as of the last tick.
+    pub(crate) log_end: parking_lot::Mutex<drystone_types::Applied>,
     has_lost_entries: AtomicBool,
     needs_arbiter: AtomicBool,
     rounds_with_leader: AtomicU64,

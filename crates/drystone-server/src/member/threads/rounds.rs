@@ -94,6 +94,7 @@ impl Rounds {
             self.core.set_priorities(cluster.applied.priorities());
             self.core.set_unreachable_voters(cluster.unreachable_voters().len());
             cluster.raft.set_needs_arbiter(self.core.node().needs_arbiter());
+            *cluster.raft.log_end.lock() = self.core.node().log_end();
         }
         let is_waiting = |id| consensus.waiters.contains_key(&id);
         let round = self.core.finish_round(now, progress, is_waiting);

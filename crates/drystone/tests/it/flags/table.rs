@@ -300,6 +300,23 @@ pub(crate) const ROWS: &[Row] = &[
     row("backup-key-file", Kind::Text, "/tmp/none"),
     row("quota-warning-percent", UINT, "7")
         .bad("101", "--quota-warning-percent=101 is invalid; use 1 to 100, or 0 for no warning"),
+    row("join", Kind::Text, "http://127.0.0.1:1"),
+    row("join-user", Kind::Text, "a"),
+    row("join-password", Kind::Text, "a"),
+    row("join-cert-file", Kind::Text, "a"),
+    row("join-key-file", Kind::Text, "a"),
+    row("join-trusted-ca-file", Kind::Text, "a"),
+    row(
+        "initial-auth-file",
+        Kind::Text,
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/admin/settings/auth.yaml"),
+    ),
+    row(
+        "settings-dir",
+        Kind::Text,
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/admin/settings"),
+    )
+    .no_key(),
     row("auto-join", Kind::Bool, "true"),
     row("leader-priority", Kind::Text, "1").bad(
         "101",

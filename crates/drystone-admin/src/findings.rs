@@ -1,0 +1,114 @@
+//! What `cluster status` reports as wrong.
+
+use crate::quorum::{failures_tolerated, has_quorum};
+use crate::survey::{details, label, labels, problem, voters};
+use drystone_api::adminpb::{ClusterSurvey, Details, Member};
+use std::collections::{BTreeMap, BTreeSet};
+
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+const CERTIFICATE_DAYS_MIN: i64 = 14;
+const BACKUP_AGE_SECONDS_MAX: u64 = 15 * 60;
+
+/// The number is the exit code, as for monitoring plugins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    Warning = 1,
+    Critical = 2,
+}
+
+pub type Finding = (Severity, String);
+
+/// Everything that needs attention, the most severe first.
+pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
+    let mut found = Vec::new();
+    if !has_quorum(survey) {
+        let text = "the cluster has no quorum. Start the missing members. If they are lost for good, run \
+                    `drystone utl recover --data-dir DIR` on a survivor";
+        found.push((Severity::Critical, text.to_owned()));
+    } else if voters(survey).count() > 1 && failures_tolerated(survey) == 0 {
+        found.push((
+            Severity::Warning,
+            "one more failure can cost the cluster its quorum".to_owned(),
+        ));
+    }
+    for alarm in &survey.alarms {
+        found.push((
+            Severity::Critical,
+            format!("the alarm {alarm} blocks writes: see `drystone ctl alarm list`"),
+        ));
+    }
+
+    for member in &survey.members {
+        if let Some(problem) = problem(member) {
+            let cause =
+                if member.error.is_empty() { String::new() } else { format!(": {}", member.error) };
+            found.push((Severity::Warning, format!("{} is {problem}{cause}", label(member))));
+        }
+        if let Some(details) = details(member) {
+            check_resources(&label(member), details, &mut found);
+        }
+    }
+
+    if let Some(age) = backup_age_seconds(survey).filter(|age| *age > BACKUP_AGE_SECONDS_MAX) {
+        found.push((
+            Severity::Warning,
+            format!("the backup is {} minutes behind: see the leader's log", age / 60),
+        ));
+    }
+    found.extend(mismatched_settings(survey).map(|text| (Severity::Warning, text)));
+
+    found.sort_by_key(|(severity, _)| std::cmp::Reverse(*severity));
+    found
+}
+
+fn check_resources(name: &str, details: &Details, found: &mut Vec<Finding>) {
+    for (purpose, seconds) in &details.certificate_seconds_left {
+        let days = seconds / DAY_SECONDS;
+        if *seconds <= 0 {
+            found.push((
+                Severity::Critical,
+                format!("the {purpose} of {name} has expired: renew it"),
+            ));
+        } else if days < CERTIFICATE_DAYS_MIN {
+            found.push((
+                Severity::Warning,
+                format!("the {purpose} of {name} expires in {days} days: renew it"),
+            ));
+        }
+    }
+
+    if details.quota_bytes > 0 && details.used_bytes > details.quota_bytes / 10 * 9 {
+        found.push((
+            Severity::Warning,
+            format!("{name} uses over 90% of its quota: compact, or raise --quota-backend-bytes"),
+        ));
+    }
+    if details.free_bytes == 0 {
+        found.push((Severity::Warning, format!("the disk of {name} is nearly full")));
+    }
+}
+
+/// The worst that any member reports. `None` without a continuous backup.
+pub fn backup_age_seconds(survey: &ClusterSurvey) -> Option<u64> {
+    survey.members.iter().filter_map(|member| details(member)?.backup_age_seconds).max()
+}
+
+fn mismatched_settings(survey: &ClusterSurvey) -> impl Iterator<Item = String> {
+    let flags = BTreeSet::from_iter(
+        survey.members.iter().filter_map(details).flat_map(|it| it.settings.keys()),
+    );
+    flags.into_iter().filter_map(|flag| {
+        let mut by_value = BTreeMap::<_, Vec<&Member>>::new();
+        for member in &survey.members {
+            if let Some(value) = details(member).and_then(|it| it.settings.get(flag)) {
+                by_value.entry(value).or_default().push(member);
+            }
+        }
+
+        let groups = Vec::from_iter(
+            by_value.into_iter().map(|(value, members)| format!("{value} on {}", labels(members))),
+        );
+        (groups.len() > 1)
+            .then(|| format!("--{flag} differs between members: {}", groups.join("; ")))
+    })
+}

@@ -1,0 +1,41 @@
+//! `utl recover`: which survivor continues alone after a permanent loss of quorum.
+
+use crate::quorum::{has_quorum, majority};
+use crate::survey::{details, labels, voters};
+use drystone_api::adminpb::{ClusterSurvey, Member};
+
+/// The survivor with the most complete log, by Raft's own comparison. The surveyor wins a tie.
+pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
+    if has_quorum(survey) {
+        return Err("the cluster has a quorum, so it needs no recovery. Replace a lost member with `drystone ctl member replace NAME`".to_owned());
+    }
+
+    let running = Vec::from_iter(voters(survey).filter(|voter| voter.report.is_some()));
+    if running.len() >= majority(voters(survey).count()) {
+        return Err(format!(
+            "a majority of the voters is running ({}), so the cluster should elect a leader by itself. If it does not, \
+             their logs say why. To give up some of them, stop those first",
+            labels(running)
+        ));
+    }
+
+    if let Some(older) =
+        survey.members.iter().find(|member| member.report.is_some() && details(member).is_none())
+    {
+        return Err(format!(
+            "{} runs an older release, so its data cannot be compared. Upgrade it, or stop it to give up its data",
+            labels([older])
+        ));
+    }
+
+    let rank = |member: &Member| {
+        let details = details(member).filter(|details| !details.lacks_data)?;
+        Some((details.last_term, details.last_index, member.id == survey.surveyor))
+    };
+    let best = survey
+        .members
+        .iter()
+        .filter(|member| rank(member).is_some())
+        .max_by_key(|member| rank(member));
+    best.ok_or_else(|| "no survivor has intact data. Start an empty cluster, and run `drystone ctl cluster restore`".to_owned())
+}

@@ -1,0 +1,142 @@
+//! `member replace`: removes a member, and adds a learner with its name.
+//!
+//! The learner's ID follows from the old one. So a retry finds its earlier work, and the old member can tell that an
+//! operator wants it to start over.
+
+use crate::quorum::{has_quorum, majority, require_others};
+use crate::survey::{find, has_started, has_urls, label, labels, not_found, voters};
+use drystone_api::adminpb::{ClusterSurvey, Member};
+use drystone_probe::mutant;
+
+/// Adding it again and again visits all even numbers before it repeats one.
+const ID_STEP: u64 = 0x9e37_79b9_7f4a_7c16;
+
+/// The ID of the replacement for `old`. Its lowest bit says whether it becomes a voter, because the member list has no
+/// other place for that.
+pub fn successor(old: u64, votes: bool) -> u64 {
+    (old & !1).wrapping_add(ID_STEP) | u64::from(votes)
+}
+
+pub fn will_vote(replacement: &Member) -> bool {
+    replacement.id & 1 == 1
+}
+
+pub fn succeeds(replacement: &Member, old: u64) -> bool {
+    replacement.id == successor(old, will_vote(replacement))
+}
+
+/// Whether this is a replacement that has not started yet. Other learners get their names when they start.
+pub fn is_awaited(member: &Member) -> bool {
+    member.is_learner && !member.name.is_empty() && !has_started(member)
+}
+
+/// The member that an operator means. One that was recently removed counts too.
+pub fn resolve<'a>(survey: &'a ClusterSurvey, text: &str) -> Result<&'a Member, String> {
+    let former = || {
+        survey
+            .former_members
+            .iter()
+            .rev()
+            .find_map(|it| find(std::slice::from_ref(it), text).ok()?)
+    };
+    let advice = || {
+        format!("{}. To add one, start it with `drystone --join`", not_found(&survey.members, text))
+    };
+    let member = find(&survey.members, text)?.or_else(former).ok_or_else(advice)?;
+
+    // A replacement that is still catching up is the unfinished work of an earlier run.
+    let is_unfinished = member.is_learner && will_vote(member) && member.report.is_some();
+    let predecessor =
+        survey.former_members.iter().find(|old| is_unfinished && succeeds(member, old.id));
+    Ok(predecessor.unwrap_or(member))
+}
+
+/// The next membership change of a replacement.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    Remove,
+    AddLearner(Member),
+    /// Corrects the address of a replacement that has not started.
+    Update(Member),
+    /// The replacement has this ID. It asks for its own promotion.
+    Done(u64),
+}
+
+/// Decides the next step for `old`. Empty `peer_urls` keep the address.
+pub fn next_step(
+    survey: &ClusterSurvey,
+    old: &Member,
+    peer_urls: &[String],
+) -> Result<Step, String> {
+    if survey.is_mixed {
+        return Err("the cluster is in mixed mode. Use `member remove` and `member add`, or `migrate finish` first".to_owned());
+    }
+    if !has_quorum(survey) {
+        return Err("the cluster has no quorum. Start the missing members, or run `drystone utl recover` on a survivor".to_owned());
+    }
+
+    let is_new = |it: &&Member| succeeds(it, old.id) || it.id == old.id && is_awaited(it);
+    let new = survey.members.iter().find(is_new);
+    let peer_urls =
+        if peer_urls.is_empty() { &new.unwrap_or(old).peer_urls } else { peer_urls }.to_vec();
+    let others = || survey.members.iter().filter(|it| it.id != old.id && !is_new(it));
+    if let Some(other) =
+        others().find(|other| other.peer_urls.iter().any(|url| peer_urls.contains(url)))
+    {
+        return Err(format!(
+            "{} already has that peer URL. Give another one with --peer-urls",
+            label(other)
+        ));
+    }
+
+    if let Some(new) = new {
+        return match (has_urls(new, &peer_urls), is_awaited(new)) {
+            (true, _) => Ok(Step::Done(new.id)),
+            (false, true) => Ok(Step::Update(Member { peer_urls, ..new.clone() })),
+            (false, false) => Err(format!(
+                "its replacement already runs at {}. Let it finish first",
+                new.peer_urls.join(",")
+            )),
+        };
+    }
+
+    // Everything that could refuse the addition is checked before the removal.
+    let learners = Vec::from_iter(others().filter(|it| it.is_learner));
+    if learners.len() as u64 >= survey.max_learners
+        && !mutant!("admin.removed_without_room_for_learner")
+    {
+        return Err(format!(
+            "the cluster has no room for another learner (--max-learners is {}). Start, promote or remove {} first",
+            survey.max_learners,
+            labels(learners)
+        ));
+    }
+    if old.name.is_empty() {
+        return Err(
+            "it has never started. Start it, or use `member update` or `member remove`".to_owned()
+        );
+    }
+
+    let Some(present) = survey.members.iter().find(|member| member.id == old.id) else {
+        let was_promised_a_vote =
+            will_vote(old) && survey.former_members.iter().any(|it| succeeds(old, it.id));
+        let id = successor(old.id, !old.is_learner || was_promised_a_vote);
+        if survey.former_members.iter().any(|former| former.id == id) {
+            return Err(format!(
+                "it has already been replaced. Use the name {} for its current successor",
+                label(old)
+            ));
+        }
+        return Ok(Step::AddLearner(Member {
+            id,
+            name: old.name.clone(),
+            peer_urls,
+            is_learner: true,
+            ..Member::default()
+        }));
+    };
+    if !present.is_learner && !mutant!("admin.replace_ignores_health") {
+        require_others(survey, present, majority(voters(survey).count() - 1))?;
+    }
+    Ok(Step::Remove)
+}

@@ -1,0 +1,200 @@
+//! `cluster restore`: checks the members, stages the source, and switches. `drystone_machine::restore` has the
+//! cluster's side.
+#![expect(
+    async_fn_in_trait,
+    reason = "callers know the concrete types, and so whether the futures are `Send`"
+)]
+
+use crate::source::Source;
+use crate::survey::{details, label};
+use drystone_api::adminpb::restore_step::Action;
+use drystone_api::adminpb::{
+    Begin, ClusterSurvey, Empty, RestoreStep, Restores, Staged, Switch, Switched,
+};
+use drystone_machine::FeatureLevel;
+use drystone_machine::restore::{KEPT_MAX, Refusal, check_level};
+
+/// Every client write waits behind at most one chunk.
+const CHUNK_BYTES_MAX: u64 = 256 << 10;
+/// What an entry adds to its chunk.
+const ENTRY_OVERHEAD_BYTES: u64 = 128;
+
+/// 2026-01-01, and a rate of writes that no cluster sustains.
+const REVISION_EPOCH_MS: u64 = 1_767_225_600_000;
+const REVISIONS_PER_MS: u64 = 20;
+const REVISION_MARGIN: i64 = 1_000_000_000;
+
+/// A cluster. Implementations retry while it is unavailable.
+pub trait Target {
+    /// Returns the state after the step.
+    async fn advance(&self, step: RestoreStep) -> Result<Restores, String>;
+
+    async fn survey(&self) -> Result<ClusterSurvey, String>;
+
+    /// Waits a moment before the next survey.
+    async fn pause(&self);
+
+    fn progress(&self, step: &'static str, count: u64);
+}
+
+/// A revision above all that the clients of a lost cluster have seen.
+///
+/// A fixed margin would not do: that cluster may have been restored from the same snapshot, with the same margin. So
+/// the revision follows the clock.
+pub fn revision_after_loss(source_revision: i64, now_ms: u64) -> i64 {
+    let by_clock = (now_ms.saturating_sub(REVISION_EPOCH_MS) * REVISIONS_PER_MS).cast_signed();
+    if by_clock > source_revision.max(REVISION_MARGIN) {
+        by_clock
+    } else {
+        source_revision.saturating_add(REVISION_MARGIN)
+    }
+}
+
+/// One run of the command.
+#[derive(Debug)]
+pub struct Restore<'a> {
+    pub source: &'a Source,
+    /// What the operator's plan was based on.
+    pub state: &'a Restores,
+}
+
+impl Restore<'_> {
+    fn is_same(&self, other: Option<&drystone_api::adminpb::Source>) -> bool {
+        let own = &self.source.description;
+        other.is_some_and(|it| {
+            (it.fingerprint, it.revision, it.keys) == (own.fingerprint, own.revision, own.keys)
+        })
+    }
+
+    /// What an earlier run with this source has staged.
+    pub fn resumed(&self) -> Option<&Staged> {
+        self.state.staged.as_ref().filter(|staged| self.is_same(staged.source.as_ref()))
+    }
+
+    /// The result of an earlier run that died right after its switch. Switching again would undo the writes since.
+    pub fn already_switched(&self) -> Option<&Switched> {
+        let last = self
+            .state
+            .last
+            .as_ref()
+            .filter(|_| !drystone_probe::mutant!("admin.rerun_restores_twice"));
+        last.filter(|last| !last.is_acknowledged && self.is_same(last.source.as_ref()))
+    }
+
+    /// Finds what would stop the restore, before anything changes. Returns the size of its chunks.
+    pub fn check(&self, survey: &ClusterSurvey) -> Result<usize, String> {
+        check_level(FeatureLevel(survey.feature_level), survey.is_mixed)
+            .map_err(|it| it.to_string())?;
+        if self.state.kept.len() >= KEPT_MAX {
+            return Err(Refusal::TooManyKept.to_string());
+        }
+
+        // The data is written to the log and to the store.
+        let source = &self.source.description;
+        let items = (source.records + source.keys).max(1);
+        let disk_bytes =
+            2 * source.bytes.div_ceil(items) * (items - self.resumed().map_or(0, |it| it.items));
+        let request_bytes = self.source.item_bytes_max as u64 + ENTRY_OVERHEAD_BYTES;
+        let megabytes = |bytes: u64| bytes.div_ceil(1_000_000);
+
+        let mut chunk_bytes = CHUNK_BYTES_MAX;
+        for (name, member) in survey.members.iter().filter_map(|it| Some((label(it), details(it)?)))
+        {
+            if member.free_bytes < disk_bytes {
+                return Err(format!(
+                    "the restore needs {} MB of disk space, but {name} has {} MB to spare. Free some space, or enlarge the disk",
+                    megabytes(disk_bytes),
+                    megabytes(member.free_bytes)
+                ));
+            }
+            if (1..source.bytes).contains(&member.quota_bytes) {
+                return Err(format!(
+                    "the source has {} bytes, which exceeds the quota of {name} ({}). Raise --quota-backend-bytes on all members",
+                    source.bytes, member.quota_bytes
+                ));
+            }
+            if member.max_request_bytes + drystone_machine::restore::REQUEST_SLACK_BYTES
+                < request_bytes
+            {
+                return Err(format!(
+                    "the source has a value that is too large for {name}. Raise --max-request-bytes to {request_bytes} on all members"
+                ));
+            }
+            chunk_bytes = chunk_bytes.min(member.max_request_bytes);
+        }
+        Ok(usize::try_from(chunk_bytes).expect("it is small"))
+    }
+
+    /// Copies what is still missing, and waits until the members have verified it. Clients notice nothing. Returns
+    /// the ID of the restore, which is `new_id` unless it is resumed.
+    pub async fn stage(
+        &self,
+        target: &impl Target,
+        new_id: u64,
+        chunk_bytes: usize,
+    ) -> Result<u64, String> {
+        if let (Some(other), None) = (&self.state.staged, self.resumed()) {
+            step(target, other.id, Action::Cancel(Empty {})).await?;
+        }
+
+        let id = self.resumed().map_or(new_id, |staged| staged.id);
+        let description = &self.source.description;
+        let mut next = Some(Action::Begin(Begin {
+            version: self.state.version,
+            source: Some(description.clone()),
+        }));
+        while let Some(action) = next {
+            let state = step(target, id, action).await?;
+            let staged = state
+                .staged
+                .filter(|staged| staged.id == id)
+                .ok_or_else(|| Refusal::Overtaken.to_string())?;
+            target.progress("keys staged", staged.items.saturating_sub(description.records));
+            next = self.source.chunk(staged.items, chunk_bytes)?.map(Action::Write);
+        }
+
+        while !is_verified(&target.survey().await?, id)? {
+            target.progress("waiting for the members to verify their copies", 0);
+            target.pause().await;
+        }
+        Ok(id)
+    }
+}
+
+/// A member that is down or behind does not hold up the restore. It gets the same entries later.
+fn is_verified(survey: &ClusterSurvey, id: u64) -> Result<bool, String> {
+    let is_current = |member: &&drystone_api::adminpb::Member| {
+        member.report.as_ref().is_some_and(|it| it.is_current)
+    };
+    let is_staged =
+        survey.restores.as_ref().and_then(|it| it.staged.as_ref()).is_some_and(|it| it.id == id);
+
+    let mut verdicts = Vec::new();
+    for member in survey.members.iter().filter(is_current) {
+        if member.id == survey.surveyor && !is_staged {
+            return Err(Refusal::Overtaken.to_string());
+        }
+        let verified = details(member).filter(|details| details.verified_restore == id);
+        if let Some(details) = verified.filter(|details| !details.verify_error.is_empty()) {
+            return Err(format!(
+                "the staged copy on {} is invalid: {}. Check the source and that member's disk, run \
+                 `drystone ctl cluster drop staged`, and restore again",
+                label(member),
+                details.verify_error
+            ));
+        }
+        verdicts.push(verified.is_some());
+    }
+    Ok(!verdicts.is_empty() && !verdicts.contains(&false))
+}
+
+/// Switches to the staged restore `id`, or rolls back under a new `id`.
+pub async fn switch(target: &impl Target, id: u64, switch: Switch) -> Result<Switched, String> {
+    target.progress("switching", 0);
+    let state = step(target, id, Action::Switch(switch)).await?;
+    state.last.filter(|last| last.id == id).ok_or_else(|| Refusal::Overtaken.to_string())
+}
+
+pub async fn step(target: &impl Target, id: u64, action: Action) -> Result<Restores, String> {
+    target.advance(RestoreStep { id, action: Some(action) }).await
+}

@@ -1,0 +1,77 @@
+//! Reads the members of a survey.
+
+use drystone_api::adminpb::{ClusterSurvey, Details, Member};
+
+/// A member's name, or its ID until it has one.
+pub fn label(member: &Member) -> String {
+    if member.name.is_empty() {
+        format!("{:x}", member.id)
+    } else {
+        member.name.escape_debug().to_string()
+    }
+}
+
+pub fn labels<'a>(members: impl IntoIterator<Item = &'a Member>) -> String {
+    Vec::from_iter(members.into_iter().map(label)).join(", ")
+}
+
+pub fn details(member: &Member) -> Option<&Details> {
+    member.report.as_ref()?.details.as_ref()
+}
+
+pub fn voters(survey: &ClusterSurvey) -> impl Iterator<Item = &Member> {
+    survey.members.iter().filter(|member| !member.is_learner)
+}
+
+/// A member publishes its client URLs at its first start.
+pub fn has_started(member: &Member) -> bool {
+    !member.client_urls.is_empty()
+}
+
+pub fn has_urls(member: &Member, peer_urls: &[String]) -> bool {
+    member.peer_urls.len() == peer_urls.len()
+        && peer_urls.iter().all(|url| member.peer_urls.contains(url))
+}
+
+/// Why the cluster cannot count on a member. It completes the sentence "m1 is ...".
+pub fn problem(member: &Member) -> Option<&str> {
+    match &member.report {
+        None if has_started(member) => Some("unreachable"),
+        None => Some("not started"),
+        Some(report) if report.leader == 0 => Some("without a leader"),
+        Some(report) if !report.problem.is_empty() => Some(&report.problem),
+        Some(report) => (!report.is_current).then_some("catching up"),
+    }
+}
+
+/// The member with this hexadecimal ID, or else with this name.
+pub fn find<'a>(members: &'a [Member], text: &str) -> Result<Option<&'a Member>, String> {
+    let id = u64::from_str_radix(text, 16).ok();
+    if let Some(member) = members.iter().find(|member| Some(member.id) == id) {
+        return Ok(Some(member));
+    }
+
+    match Vec::from_iter(members.iter().filter(|member| !text.is_empty() && member.name == text))[..]
+    {
+        [] => Ok(None),
+        [member] => Ok(Some(member)),
+        _ => Err(format!(
+            "several members are named {text}: use the ID from `drystone ctl member list`"
+        )),
+    }
+}
+
+pub fn not_found(members: &[Member], text: &str) -> String {
+    format!("there is no member {text:?}. The members are {}", labels(members))
+}
+
+pub fn from_member_list(member: drystone_api::etcdserverpb::Member) -> Member {
+    Member {
+        id: member.id,
+        name: member.name,
+        peer_urls: member.peer_ur_ls,
+        client_urls: member.client_ur_ls,
+        is_learner: member.is_learner,
+        ..Member::default()
+    }
+}

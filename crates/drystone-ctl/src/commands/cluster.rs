@@ -1,0 +1,92 @@
+//! `cluster …`, `member replace` and `member can-stop`: what they share. `drystone-admin` makes the decisions.
+
+mod admin;
+mod members;
+mod plan;
+mod restore;
+mod states;
+mod status;
+
+pub(crate) use members::{can_stop, replace};
+pub(crate) use restore::restore;
+pub(crate) use states::{drop_state, rollback};
+pub(crate) use status::status;
+
+use super::inspect::Waiter;
+use crate::context::{Context, Limit, Settings};
+use crate::exit::{Exit, Failure};
+use crate::print::Format;
+use admin::Admin;
+use drystone_inspect::Progress;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const FORMATS: &[Format] = &[Format::Simple, Format::Table, Format::Json];
+
+/// How often progress is printed without a terminal.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// One run of a command.
+struct Task<'a, 'b> {
+    context: &'a mut Context<'b>,
+    settings: Settings,
+    progress: Progress,
+    waiter: Waiter,
+}
+
+impl<'a, 'b> Task<'a, 'b> {
+    fn new(context: &'a mut Context<'b>) -> Result<Self, Failure> {
+        let settings = context.settings(FORMATS, Limit::Command, false)?;
+        let progress = Progress::default();
+        let waiter = Waiter::new(progress.clone(), context.shows_progress)?;
+        Ok(Self { context, settings, progress, waiter })
+    }
+
+    async fn connect(&mut self) -> Result<Admin, Failure> {
+        let client = self.waiter.wait(self.context.open(&self.settings)).await?.client;
+        Ok(Admin { client, progress: self.progress.clone() })
+    }
+
+    /// Shows the progress of `work`, and ends it at a signal.
+    async fn wait<T, E: Into<Failure>>(
+        &mut self,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, Failure> {
+        let print = async {
+            loop {
+                tokio::time::sleep(PROGRESS_INTERVAL).await;
+                if !self.context.shows_progress && !self.progress.text().is_empty() {
+                    self.context.err(self.progress.text());
+                }
+            }
+        };
+        let outcome = tokio::select! {
+            outcome = self.waiter.wait(Box::pin(work)) => outcome,
+            never = print => never,
+        };
+
+        self.progress.clear();
+        self.waiter.line.set_message("");
+        outcome
+    }
+
+    fn is_json(&self) -> bool {
+        self.settings.printer.format == Format::Json
+    }
+
+    /// Shows the plan, and asks for confirmation. Returns false after a dry run.
+    async fn approve(&mut self, plan: &[String]) -> Result<bool, Failure> {
+        if self.context.flags.bool("dry-run") {
+            let text = format!("{}\nDry run: nothing was changed.", plan.join("\n"));
+            return self.finish(&text, &json!({"dry_run": true, "plan": plan})).map(|_| false);
+        }
+
+        self.context.err(plan.join("\n"));
+        self.waiter.wait(self.context.confirm("Continue?")).await.map(|()| true)
+    }
+
+    fn finish(&mut self, text: &str, json: &Value) -> Result<Exit, Failure> {
+        let output = if self.is_json() { format!("{json}\n") } else { format!("{text}\n") };
+        self.context.out(output).map(|()| Exit::SUCCESS)
+    }
+}

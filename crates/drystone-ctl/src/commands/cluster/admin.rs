@@ -1,0 +1,151 @@
+//! Calls the Admin service.
+
+use drystone_admin::restore::Target;
+use drystone_admin::survey::from_member_list;
+use drystone_api::adminpb::{self as pb, admin_client::AdminClient};
+use drystone_api::etcdserverpb::{MemberListRequest, StatusRequest};
+use drystone_client::{Client, Code, Error, ErrorKind};
+use drystone_inspect::Progress;
+use drystone_inspect::tenancy::persistently;
+use std::time::Duration;
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Ends the errors that may go away by themselves.
+pub(super) const UNAVAILABLE: &str = "Check --endpoints, and that the cluster has a quorum";
+
+pub(super) struct Admin {
+    pub(super) client: Client,
+    pub(super) progress: Progress,
+}
+
+/// Every method can be repeated as safely as a read.
+macro_rules! call {
+    ($client:expr, $method:ident, $request:expr) => {
+        $client.read_with("admin", $request, |to, request| async {
+            AdminClient::new(to).$method(request).await
+        })
+    };
+}
+
+fn explain(error: impl Into<drystone_inspect::Error>) -> String {
+    match error.into() {
+        drystone_inspect::Error::Call(Error::Server {
+            code: Code::FailedPrecondition,
+            message,
+        }) if !message.starts_with("etcdserver") => message,
+        drystone_inspect::Error::Call(error) => {
+            let advice = match (error.code(), error.kind()) {
+                (Code::Unimplemented, _) => {
+                    "This endpoint is etcd, Drystone 0.2 or a proxy with a namespace: use an upgraded member"
+                }
+                (_, ErrorKind::Denied) | (Code::FailedPrecondition, _) => {
+                    "This needs the role root. `cluster status` and `member can-stop` also accept the monitor privilege"
+                }
+                (Code::InvalidArgument, _) => return error.to_string(),
+                _ => UNAVAILABLE,
+            };
+            format!("{error}. {advice}")
+        }
+        other => other.to_string(),
+    }
+}
+
+impl Admin {
+    pub(super) async fn describe(&self) -> Result<pb::RestoresDescription, String> {
+        call!(self.client, describe_restores, pb::DescribeRestoresRequest {}).await.map_err(explain)
+    }
+
+    pub(super) async fn replace(&self, request: pb::ReplaceRequest) -> Result<u64, String> {
+        Ok(persistently(|| call!(self.client, replace, request.clone()))
+            .await
+            .map_err(explain)?
+            .member_id)
+    }
+}
+
+impl Target for Admin {
+    async fn advance(&self, step: pb::RestoreStep) -> Result<pb::Restores, String> {
+        persistently(|| call!(self.client, advance_restore, step.clone())).await.map_err(explain)
+    }
+
+    async fn survey(&self) -> Result<pb::ClusterSurvey, String> {
+        persistently(|| call!(self.client, survey, pb::SurveyRequest {})).await.map_err(explain)
+    }
+
+    async fn pause(&self) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+
+    fn progress(&self, step: &'static str, count: u64) {
+        self.progress.set(step, count);
+    }
+}
+
+/// One attempt, which also works for etcd and Drystone 0.2: an upgrade begins with those.
+pub(super) async fn survey_once(client: &Client) -> Result<pb::ClusterSurvey, String> {
+    match call!(client, survey, pb::SurveyRequest {}).await {
+        Err(error) if error.code() == Code::Unimplemented => {
+            survey_by_etcd_api(client).await.map_err(explain)
+        }
+        outcome => outcome.map_err(explain),
+    }
+}
+
+async fn survey_by_etcd_api(client: &Client) -> Result<pb::ClusterSurvey, Error> {
+    let list = client.member_list(MemberListRequest::default()).await?;
+    let header = list.header.unwrap_or_default();
+    let members = list.members.into_iter().map(from_member_list).map(|mut member| async move {
+        for url in &member.client_urls {
+            match report_by_etcd_api(client, url, member.is_learner).await {
+                Ok(report)
+                    if (report.cluster_id, report.member_id) == (header.cluster_id, member.id) =>
+                {
+                    return pb::Member { report: Some(report), error: String::new(), ..member };
+                }
+                Ok(_) => member.error = format!("the process at {url} is another member"),
+                Err(error) => member.error = error.to_string(),
+            }
+        }
+        member
+    });
+
+    let members = futures::future::join_all(members).await;
+    Ok(pb::ClusterSurvey {
+        surveyor: header.member_id,
+        members,
+        max_learners: 1,
+        ..pb::ClusterSurvey::default()
+    })
+}
+
+async fn report_by_etcd_api(
+    client: &Client,
+    url: &str,
+    is_learner: bool,
+) -> Result<pb::Report, Error> {
+    let client = client.member(url)?;
+    let status = client.status(StatusRequest {}).await?;
+    let header = status.header.unwrap_or_default();
+
+    // A learner serves no linearizable read.
+    let is_current = if is_learner {
+        status.leader != 0
+    } else {
+        client.member_list(MemberListRequest { linearizable: true }).await.is_ok()
+    };
+    let problem = status
+        .errors
+        .first()
+        .map(|error| format!("reporting \"{}\"", error.trim()))
+        .unwrap_or_default();
+    Ok(pb::Report {
+        member_id: header.member_id,
+        cluster_id: header.cluster_id,
+        version: status.version,
+        is_current,
+        problem,
+        leader: status.leader,
+        details: None,
+    })
+}

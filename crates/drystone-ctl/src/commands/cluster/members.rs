@@ -1,0 +1,195 @@
+//! `member can-stop` and `member replace`.
+
+use super::Task;
+use super::admin::{Admin, POLL_INTERVAL, survey_once};
+use crate::commands::exact_args;
+use crate::context::Context;
+use crate::exit::{Exit, Failure};
+use drystone_admin::replace::{Step, next_step, resolve, will_vote};
+use drystone_admin::survey::{find, has_urls, label, not_found, problem};
+use drystone_admin::{local, quorum};
+use drystone_api::adminpb::{ClusterSurvey, Member, ReplaceRequest};
+use serde_json::json;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The outer error is final. The inner one says what is still missing.
+type Attempt<T> = Result<Result<T, String>, Failure>;
+
+/// Repeats `attempt` until `--wait-timeout`, and prints each new reason for waiting.
+async fn repeat<T, F: Future<Output = Attempt<T>>>(
+    task: &mut Task<'_, '_>,
+    waits: bool,
+    attempt: impl Fn() -> F,
+) -> Result<T, Failure> {
+    let limit = Some(task.context.flags.duration("wait-timeout"))
+        .filter(|limit| !limit.is_zero())
+        .unwrap_or(Duration::MAX);
+    let began = Instant::now();
+    let mut printed = String::new();
+
+    loop {
+        match task.wait(attempt()).await? {
+            Ok(result) => return Ok(result),
+            Err(reason) if !waits || began.elapsed() >= limit => return Err(reason.into()),
+            Err(reason) if reason == printed => {}
+            Err(reason) => {
+                task.context.err(format!("Waiting: {reason}"));
+                printed = reason;
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let data_dir = context.flags.text("data-dir").to_owned();
+    let waits = context.flags.bool("wait");
+    let is_local_member = !data_dir.is_empty() && context.args().is_empty();
+    let name = (!is_local_member)
+        .then(|| exact_args::<1>(context, "give the name or ID of one member"))
+        .transpose()?;
+
+    let mut task = Task::new(context)?;
+    let admin = if data_dir.is_empty() { Some(task.connect().await?) } else { None };
+    let check = || async {
+        let survey = match &admin {
+            Some(admin) => match survey_once(&admin.client).await {
+                // A member that has just been restarted may be the only endpoint.
+                Err(reason) if reason.ends_with(super::admin::UNAVAILABLE) => {
+                    return Ok(Err(reason));
+                }
+                outcome => outcome?,
+            },
+            None => local::ask(Path::new(&data_dir), local::Request::Survey).await?,
+        };
+        let [name] = name.clone().unwrap_or_else(|| [format!("{:x}", survey.surveyor)]);
+        let member =
+            find(&survey.members, &name)?.ok_or_else(|| not_found(&survey.members, &name))?;
+
+        match quorum::can_stop(&survey, member)
+            .map_err(|reason| format!("cannot stop {}: {reason}", label(member)))
+        {
+            // No wait can help.
+            Err(reason) if survey.members.len() < 3 => Err(reason.into()),
+            verdict => Ok(verdict.map(|()| label(member))),
+        }
+    };
+
+    let name = repeat(&mut task, waits, check).await?;
+    task.finish(
+        &format!("{name} can stop: the cluster does not need it for a quorum."),
+        &json!({"member": name, "can_stop": true}),
+    )
+}
+
+pub(crate) async fn replace(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let [name] = exact_args(context, "give the name or ID of one member")?;
+    let peer_urls = match context.flags.changed("peer-urls") {
+        true => drystone_config::check_urls(context.flags.list("peer-urls")).map_err(|reason| {
+            Failure::arguments(format!(
+                "invalid --peer-urls: {reason}. Give a URL such as https://10.0.0.9:2380"
+            ))
+        })?,
+        false => Vec::new(),
+    };
+
+    let mut task = Task::new(context)?;
+    let mut admin = task.connect().await?;
+    let survey = task.wait(survey_once(&admin.client)).await?;
+    let old = resolve(&survey, &name)?;
+    let name = label(old);
+    let cannot = |reason| format!("cannot replace {name}: {reason}");
+    let step = next_step(&survey, old, &peer_urls).map_err(cannot)?;
+    if !task.approve(&plan(old, &step, &peer_urls)).await? {
+        return Ok(Exit::SUCCESS);
+    }
+
+    // The old member stops serving halfway through, and it may be the only endpoint.
+    if survey.surveyor == old.id {
+        let mut endpoints = task.context.endpoints(&task.settings).await?;
+        endpoints.extend(
+            survey
+                .members
+                .iter()
+                .filter(|it| problem(it).is_none())
+                .flat_map(|it| it.client_urls.clone()),
+        );
+        endpoints.retain(|url| !old.client_urls.contains(url));
+        admin.client = task.wait(task.settings.clone().client(&endpoints)).await?;
+    }
+    let request = ReplaceRequest { member_id: old.id, peer_urls: peer_urls.clone() };
+    let id = task.wait(async { admin.replace(request).await.map_err(cannot) }).await?;
+
+    let is_running = |member: &Member| [old.id, id].contains(&member.id) && member.report.is_some();
+    let starts_by_itself = survey.members.iter().any(is_running)
+        && (peer_urls.is_empty() || has_urls(old, &peer_urls));
+    let is_complete = starts_by_itself || task.context.flags.bool("wait");
+    let text = if is_complete {
+        repeat(&mut task, true, || has_arrived(&admin, id)).await?;
+        format!("Replaced {name}. Its new ID is {id:x}.")
+    } else {
+        how_to_start(&survey, &name, &peer_urls)
+    };
+    task.finish(&text, &json!({"member": name, "old_id": format!("{:x}", old.id), "id": format!("{id:x}"), "complete": is_complete}))
+}
+
+fn plan(old: &Member, step: &Step, peer_urls: &[String]) -> Vec<String> {
+    let name = label(old);
+    let address = if peer_urls.is_empty() { &old.peer_urls } else { peer_urls }.join(",");
+    let promotion = if old.is_learner { "" } else { " It becomes a voter once it has caught up." };
+    let add = format!("Add a new {name} at {address} as a learner.{promotion}");
+
+    match step {
+        Step::Remove => {
+            let state = problem(old).unwrap_or("healthy");
+            vec![
+                format!(
+                    "Remove {name} ({:x}), which is {state}. The other members keep a quorum.",
+                    old.id
+                ),
+                add,
+            ]
+        }
+        Step::AddLearner(_) => vec![format!("{name} has already been removed."), add],
+        Step::Update(_) => vec![format!(
+            "Change the address of the new {name}, which has not started, to {address}."
+        )],
+        Step::Done(_) => vec![format!("The new {name} has already been added.")],
+    }
+}
+
+fn how_to_start(survey: &ClusterSurvey, name: &str, peer_urls: &[String]) -> String {
+    if peer_urls.is_empty() {
+        return format!(
+            "The cluster is waiting for the new {name}. Start it with its usual settings; any old data is set aside."
+        );
+    }
+
+    let healthy =
+        survey.members.iter().find(|it| it.name != name && !it.is_learner && problem(it).is_none());
+    format!(
+        "The cluster is waiting for the new {name}. Start it with --name {name} --initial-advertise-peer-urls {} --join {}, \
+         or with the settings from `drystone init --join {name}=HOST`.",
+        peer_urls.join(","),
+        healthy.map_or("URL".to_owned(), |member| member.client_urls.join(","))
+    )
+}
+
+async fn has_arrived(admin: &Admin, id: u64) -> Attempt<()> {
+    Ok(survey_once(&admin.client).await.and_then(|survey| {
+        let new = survey
+            .members
+            .iter()
+            .find(|member| member.id == id)
+            .ok_or("the replacement is not in the member list")?;
+        match problem(new) {
+            Some(problem) => Err(format!("the new {} is {problem}", label(new))),
+            None if new.is_learner && will_vote(new) => {
+                Err(format!("the new {} is not a voter yet", label(new)))
+            }
+            None => Ok(()),
+        }
+    }))
+}

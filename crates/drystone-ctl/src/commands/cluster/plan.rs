@@ -1,0 +1,132 @@
+//! What `cluster restore` tells the operator before it changes anything.
+
+use super::states::describe_staged;
+use crate::commands::inspect::keys;
+use drystone_admin::restore::Restore;
+use drystone_admin::survey::{label, problem};
+use drystone_api::adminpb::{ClusterSurvey, RestoresDescription};
+use drystone_auth::{ROOT, password_matches};
+use drystone_client::Credentials;
+use drystone_go::format_bytes;
+
+pub(super) const EFFECT_ON_CLIENTS: &str = "Watchers will have to list again. Live leases keep their keys, so locks keep their holders.\n\
+    The current state is kept for `drystone ctl cluster rollback`.";
+
+/// A costlier hash would take minutes to check.
+const BCRYPT_COST_MAX: u32 = 18;
+
+pub(super) struct Plan<'a> {
+    pub(super) restore: &'a Restore<'a>,
+    pub(super) cluster: &'a RestoresDescription,
+    pub(super) survey: &'a ClusterSurvey,
+    pub(super) credentials: &'a Credentials,
+    pub(super) keeps_users: bool,
+}
+
+impl Plan<'_> {
+    /// Whether clients may have seen revisions that this cluster has not reached.
+    pub(super) fn is_foreign(&self) -> bool {
+        let source = self.restore.source;
+        source.history.0 != self.cluster.history_id
+            || source.description.revision > self.cluster.revision
+    }
+
+    pub(super) fn lines(&self) -> Vec<String> {
+        let Restore { source, state } = self.restore;
+        let description = &source.description;
+        let mut lines = vec![
+            format!("Restore the cluster {:x} from {}.", self.cluster.cluster_id, description.name),
+            format!("  current: {} at revision {}", keys(self.cluster.keys), self.cluster.revision),
+            format!(
+                "  source:  {} at revision {} ({})",
+                keys(description.keys),
+                description.revision,
+                format_bytes(description.bytes)
+            ),
+        ];
+        if self.is_foreign() {
+            lines.push("The source is from another cluster, or from before a recovery or migration of this one.".to_owned());
+        }
+        lines.extend(self.accounts());
+        lines.push(EFFECT_ON_CLIENTS.to_owned());
+
+        for (member, problem) in
+            self.survey.members.iter().filter_map(|it| Some((label(it), problem(it)?)))
+        {
+            lines.push(format!("{member} is {problem}. It will catch up later, and needs as much disk space as the others."));
+        }
+        if let Some(staged) = &state.staged {
+            let verb = if self.restore.resumed().is_some() { "continues" } else { "cancels" };
+            lines.push(format!(
+                "This {verb} the unfinished restore of {}.",
+                describe_staged(staged)
+            ));
+        }
+        if let Some(last) = state.last.as_ref().filter(|last| !last.is_acknowledged) {
+            lines.push(format!(
+                "An interrupted restore or rollback has already taken effect, at revision {}.",
+                last.revision
+            ));
+        }
+        lines
+    }
+
+    fn accounts(&self) -> Vec<String> {
+        let auth = &self.restore.source.auth;
+        if self.keeps_users {
+            return vec!["Users, roles and tenants stay as they are.".to_owned()];
+        }
+
+        let mut lines = Vec::new();
+        if auth.is_enabled() || self.cluster.is_auth_enabled {
+            lines.push(
+                "Users, roles and tenants are restored too; --keep-users prevents that.".to_owned(),
+            );
+        }
+        let present = &self.cluster.tenants;
+        let lost = Vec::from_iter(
+            present.iter().map(String::as_str).filter(|name| auth.tenant(name).is_none()),
+        );
+        let back = Vec::from_iter(
+            auth.tenants().filter(|it| !present.contains(&it.name)).map(|it| it.name.as_str()),
+        );
+        lines.extend(
+            (!lost.is_empty()).then(|| format!("Tenants that disappear: {}.", lost.join(", "))),
+        );
+        lines.extend(
+            (!back.is_empty()).then(|| format!("Tenants that return: {}.", back.join(", "))),
+        );
+        lines
+    }
+
+    /// Why the restore needs `--force`.
+    pub(super) fn objection(&self) -> Option<String> {
+        if self.restore.source.description.keys == 0 {
+            return Some("the source has no keys. Check that it is the right one".to_owned());
+        }
+        let problem = self.auth_problem().filter(|_| !self.keeps_users)?;
+        Some(format!("{problem}. Add --keep-users to keep the current users"))
+    }
+
+    fn auth_problem(&self) -> Option<String> {
+        let auth = &self.restore.source.auth;
+        if !auth.is_enabled() {
+            return self.cluster.is_auth_enabled.then(|| "the source has authentication off, so the cluster would be open to every client".to_owned());
+        }
+
+        let (name, password) = match self.credentials {
+            Credentials::Password { user, password } => (user, Some(password)),
+            _ => (&self.cluster.caller, None),
+        };
+        let reason = match auth.user(name) {
+            _ if name.is_empty() => "it has authentication on, and you gave no --user with a root password from the source".to_owned(),
+            None => format!("it has no user {name}"),
+            Some(user) if !user.has_role(ROOT) => format!("{name} does not have the role root there"),
+            Some(user) if password.is_some_and(|it| !password_matches(it.as_bytes(), user.password_hash(), BCRYPT_COST_MAX)) => {
+                format!("{name} has another password there")
+            }
+            Some(_) => return None,
+        };
+        Some(format!("the source would lock you out: {reason}"))
+    }
+}

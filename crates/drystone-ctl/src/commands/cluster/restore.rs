@@ -1,0 +1,170 @@
+//! `cluster restore`.
+
+use super::Task;
+use super::plan::Plan;
+use super::states::conclude;
+use crate::commands::exact_args;
+use crate::context::Context;
+use crate::exit::{Exit, Failure};
+use drystone_admin::restore::{Restore, Target as _, revision_after_loss, switch};
+use drystone_admin::source::Source;
+use drystone_api::adminpb::{RestoresDescription, Switch};
+use drystone_go::read;
+use drystone_inspect::{Backup, Progress, format_time, now_ms, snapshot_records};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+const BACKUP_FLAGS: [&str; 5] =
+    ["to-time", "to-revision", "backup-key-file", "backup-cluster", "backup-timeline"];
+
+enum Location {
+    Snapshot(PathBuf),
+    /// With the flag that chooses the state.
+    Backup(Backup, Option<String>),
+}
+
+pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let location = locate(context)?;
+    let keeps_users = context.flags.bool("keep-users");
+    let mut task = Task::new(context)?;
+    let admin = task.connect().await?;
+
+    // Reading a backup can take minutes, so the cluster is described again afterwards.
+    let cluster = task.wait(admin.describe()).await?;
+    let source = task.wait(open(&location, &cluster, admin.progress.clone())).await?;
+    let cluster = task.wait(admin.describe()).await?;
+    let restore = Restore { source: &source, state: &cluster.restores.clone().unwrap_or_default() };
+    if let Some(done) = restore.already_switched() {
+        return conclude(&mut task, &admin, "Already restored by an interrupted run", done).await;
+    }
+
+    let survey = task.wait(admin.survey()).await?;
+    let chunk_bytes =
+        restore.check(&survey).map_err(|reason| format!("cannot restore: {reason}"))?;
+    let plan = Plan {
+        restore: &restore,
+        cluster: &cluster,
+        survey: &survey,
+        credentials: &admin.client.config().credentials,
+        keeps_users,
+    };
+    let mut lines = plan.lines();
+    if let Some(objection) = plan.objection() {
+        if !task.context.flags.bool("force") {
+            task.context.err(lines.join("\n"));
+            return Err(format!("{objection}, or accept this with --force").into());
+        }
+        lines.push(format!("Warning: {objection}."));
+    }
+    if !task.approve(&lines).await? {
+        return Ok(Exit::SUCCESS);
+    }
+
+    // A relative time would mean another state by then.
+    let again = match &location {
+        Location::Backup(_, Some(point)) => format!("Run the command again with {point}"),
+        _ => "Run the command again".to_owned(),
+    };
+    let staged =
+        task.wait(restore.stage(&admin, rand::random_range(2..u64::MAX), chunk_bytes)).await;
+    let id = staged.map_err(|failure| Failure {
+        after: format!("This command has not switched the cluster. {again} to continue, or cancel with `drystone ctl cluster drop staged`.\n"),
+        ..failure
+    })?;
+
+    let time_ms = now_ms();
+    let min_revision = if plan.is_foreign() {
+        revision_after_loss(source.description.revision, time_ms)
+    } else {
+        0
+    };
+    let switched = task
+        .wait(switch(&admin, id, Switch { kept_revision: 0, min_revision, keeps_users, time_ms }))
+        .await;
+    let done = switched.map_err(|failure| Failure {
+        after: format!("The cluster may have switched. {again}: it will not switch twice.\n"),
+        ..failure
+    })?;
+    conclude(&mut task, &admin, "Restored", &done).await
+}
+
+fn locate(context: &Context<'_>) -> Result<Location, Failure> {
+    let [source] = exact_args(context, "give one snapshot file, or the servers' --backup-url")?;
+    let flags = &context.flags;
+    let path = PathBuf::from(source.strip_prefix("file://").unwrap_or(&source));
+
+    if path.is_file() || !source.contains("://") && !path.is_dir() {
+        return match BACKUP_FLAGS.into_iter().find(|flag| flags.changed(flag)) {
+            Some(flag) => Err(Failure::arguments(format!(
+                "--{flag} needs a continuous backup, such as file:///dir or s3://bucket/prefix"
+            ))),
+            None => Ok(Location::Snapshot(path)),
+        };
+    }
+    if path.join("member").is_dir() {
+        return Err(Failure::arguments(format!(
+            "{source} is a data directory: make a snapshot of it with `drystone utl export`"
+        )));
+    }
+
+    // An empty variable in a script must not stand for the newest state.
+    let given = |flag| flags.changed(flag).then(|| flags.text(flag).to_owned());
+    let point = match (given("to-time"), given("to-revision")) {
+        (None, None) => None,
+        (Some(time), None) => Some(format!("--to-time={}", format_time(read_time(&time)?))),
+        (None, Some(revision)) => Some(format!("--to-revision={revision}")),
+        (Some(_), Some(_)) => {
+            return Err(Failure::arguments("give either --to-time or --to-revision"));
+        }
+    };
+
+    let mut backup = Backup::default();
+    backup.url = if source.contains("://") {
+        source
+    } else {
+        format!("file://{}", path.canonicalize()?.display())
+    };
+    backup.key_files = flags.list("backup-key-file").to_vec();
+    (backup.cluster, backup.timeline) = (given("backup-cluster"), given("backup-timeline"));
+    Ok(Location::Backup(backup, point))
+}
+
+fn read_time(text: &str) -> Result<u64, Failure> {
+    read::check_local_zone(text)
+        .map_err(|reason| Failure::arguments(format!("--to-time={text} {reason}")))?;
+    read::time(text).ok_or_else(|| {
+        Failure::arguments(format!(
+            "--to-time={text} is not a valid time: give one such as 10m or 2026-01-31T12:00:00Z"
+        ))
+    })
+}
+
+async fn open(
+    location: &Location,
+    cluster: &RestoresDescription,
+    progress: Progress,
+) -> Result<Source, Failure> {
+    let (records, name) = match location {
+        Location::Snapshot(path) => snapshot_records(path, &progress).await?,
+        Location::Backup(backup, point) => {
+            // An archive can have several clusters. This one is meant, unless it has never had a key, as after a total loss.
+            let mut flags = Vec::from_iter(point.clone());
+            if backup.cluster.is_none() {
+                let has_had_keys = cluster.keys > 0
+                    || cluster.revision > 1
+                        && cluster.restores.as_ref().is_none_or(|it| it.staged.is_none());
+                let flag = if has_had_keys { "prefer-cluster" } else { "avoid-cluster" };
+                flags.push(format!("--{flag}={:x}", cluster.cluster_id));
+            }
+
+            let (records, name) = backup.records(&flags, &progress).await?;
+            let time = point.as_ref().and_then(|point| point.strip_prefix("--to-time="));
+            (records, time.map_or(name.clone(), |time| format!("{name} as of {time}")))
+        }
+    };
+
+    progress.set("indexing the source", 0);
+    let read =
+        move || Source::open(Arc::new(records), &name, |keys| progress.set("keys checked", keys));
+    Ok(tokio::task::spawn_blocking(read).await.map_err(std::io::Error::from)??)
+}

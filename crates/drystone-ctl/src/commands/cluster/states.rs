@@ -1,0 +1,144 @@
+//! `cluster rollback` and `cluster drop`.
+
+use super::Task;
+use super::admin::Admin;
+use super::plan::EFFECT_ON_CLIENTS;
+use crate::commands::exact_args;
+use crate::commands::inspect::keys;
+use crate::context::Context;
+use crate::exit::{Exit, Failure};
+use drystone_admin::restore::{step, switch};
+use drystone_api::adminpb::restore_step::Action;
+use drystone_api::adminpb::{Empty, Kept, Restores, Staged, Switch, Switched};
+use drystone_go::format_bytes;
+use drystone_inspect::{format_time, now_ms};
+use serde_json::json;
+
+pub(super) fn describe_kept(kept: &Kept) -> String {
+    format!(
+        "{} ({}, {}, replaced at {})",
+        kept.revision,
+        keys(kept.keys),
+        format_bytes(kept.bytes),
+        format_time(kept.replaced_at_ms)
+    )
+}
+
+pub(super) fn describe_staged(staged: &Staged) -> String {
+    let source = staged.source.clone().unwrap_or_default();
+    let name = drystone_types::text::escape(source.name.as_bytes());
+    format!(
+        "{name} ({} of {} staged)",
+        staged.items.saturating_sub(source.records),
+        keys(source.keys)
+    )
+}
+
+fn find_kept<'a>(state: &'a Restores, name: &str) -> Result<&'a Kept, String> {
+    state.kept.iter().find(|kept| kept.revision.to_string() == name).ok_or_else(|| match &state.kept[..] {
+        [] => "the cluster keeps no previous state: it was not restored online, or that state was dropped".to_owned(),
+        all => format!("the cluster keeps no state {name}. Choose one of: {}", Vec::from_iter(all.iter().map(describe_kept)).join("; ")),
+    })
+}
+
+/// Prints the result of a restore or a rollback. From then on, the same restore counts as a new one.
+pub(super) async fn conclude(
+    task: &mut Task<'_, '_>,
+    admin: &Admin,
+    verb: &str,
+    done: &Switched,
+) -> Result<Exit, Failure> {
+    let Switched { revision, kept_revision: kept, leased_keys, .. } = done;
+    let text = format!(
+        "{verb} at revision {revision}, with {}. Live leases kept {}.\n\
+         To go back, run `drystone ctl cluster rollback {kept}`.\n\
+         To free the disk space of the previous state, run `drystone ctl cluster drop {kept}`.",
+        keys(done.keys),
+        keys(*leased_keys)
+    );
+    let exit = task.finish(&text, &json!({"revision": revision, "keys": done.keys, "leased_keys": leased_keys, "previous_state": kept}))?;
+
+    // The restored users may not include the caller.
+    if !task.context.flags.bool("dry-run") {
+        let _ = task.wait(step(admin, done.id, Action::Acknowledge(Empty {}))).await;
+    }
+    Ok(exit)
+}
+
+pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let given = (!context.args().is_empty())
+        .then(|| exact_args(context, "give at most one state from `cluster status`"))
+        .transpose()?;
+    let keeps_users = context.flags.bool("keep-users");
+    let mut task = Task::new(context)?;
+    let admin = task.connect().await?;
+    let state = task.wait(admin.describe()).await?.restores.unwrap_or_default();
+
+    // A second run must not undo the first.
+    let last = state.last.clone().unwrap_or_default();
+    let is_repeated = last.source.is_none()
+        && given.as_ref().is_none_or(|[name]| *name == last.rolled_back_to.to_string());
+    if state.last.is_some() && is_repeated {
+        return conclude(&mut task, &admin, "Already rolled back", &last).await;
+    }
+
+    let [name] = given.unwrap_or_else(|| [last.kept_revision.to_string()]);
+    let kept = find_kept(&state, &name)?;
+    let users =
+        if keeps_users { "stay as they are" } else { "go back too; --keep-users prevents that" };
+    let plan = [
+        format!("Roll the cluster back to the state {}.", describe_kept(kept)),
+        format!("Users, roles and tenants {users}."),
+        EFFECT_ON_CLIENTS.to_owned(),
+    ];
+    if !task.approve(&plan).await? {
+        return Ok(Exit::SUCCESS);
+    }
+
+    let request =
+        Switch { kept_revision: kept.revision, min_revision: 0, keeps_users, time_ms: now_ms() };
+    let done = task.wait(switch(&admin, rand::random(), request)).await?;
+    conclude(&mut task, &admin, "Rolled back", &done).await
+}
+
+pub(crate) async fn drop_state(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let [name] = exact_args(
+        context,
+        "give a previous state from `cluster status`, `staged` for an unfinished restore, or `all`",
+    )?;
+    let mut task = Task::new(context)?;
+    let admin = task.connect().await?;
+    let state = task.wait(admin.describe()).await?.restores.unwrap_or_default();
+
+    let (staged, kept) = match name.as_str() {
+        "all" => (state.staged.as_ref(), &state.kept[..]),
+        "staged" => (state.staged.as_ref(), &[][..]),
+        name => (None, std::slice::from_ref(find_kept(&state, name)?)),
+    };
+    let cancels = staged.map(|it| {
+        (
+            format!("Cancel the unfinished restore of {}.", describe_staged(it)),
+            (it.id, Action::Cancel(Empty {})),
+        )
+    });
+    let drops = kept.iter().map(|it| {
+        (
+            format!("Permanently delete the previous state {}.", describe_kept(it)),
+            (0, Action::Drop(it.revision)),
+        )
+    });
+    let (plan, steps): (Vec<_>, Vec<_>) = cancels.into_iter().chain(drops).unzip();
+
+    let result = json!({"dropped": steps.len()});
+    if steps.is_empty() {
+        return task.finish("There is nothing to drop.", &result);
+    }
+    if !task.approve(&plan).await? {
+        return Ok(Exit::SUCCESS);
+    }
+
+    for (id, action) in steps {
+        task.wait(step(&admin, id, action)).await?;
+    }
+    task.finish("Dropped. The members free the disk space in the background.", &result)
+}

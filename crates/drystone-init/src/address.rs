@@ -1,0 +1,160 @@
+//! The names and addresses on the command line.
+
+use anyhow::ensure;
+use std::fmt;
+use std::net::{IpAddr, Ipv6Addr};
+use std::str::FromStr;
+
+const NAME_BYTES_MAX: usize = 48;
+
+/// The offsets from a member's client port.
+#[derive(Clone, Copy)]
+pub(crate) enum Port {
+    Client = 0,
+    Peer = 1,
+    Metrics = 2,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Member {
+    pub(crate) name: String,
+    host: String,
+    port: u16,
+}
+
+/// Names become directories and common names.
+pub(crate) fn parse_name(name: &str) -> Result<String, String> {
+    let is_valid = name.len() <= NAME_BYTES_MAX
+        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte));
+    is_valid.then(|| name.to_owned()).ok_or_else(|| {
+        format!("a name begins with a letter or digit, and has at most {NAME_BYTES_MAX} letters, digits and -_.@")
+    })
+}
+
+impl FromStr for Member {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, address) =
+            text.trim().split_once('=').ok_or("give NAME=HOST, such as m1=10.0.0.1")?;
+        if address.contains('/') {
+            return Err("give a host, not a URL, such as m1=10.0.0.1".to_owned());
+        }
+        if ["ca", "clients"].contains(&name.to_lowercase().as_str()) {
+            return Err(format!("the name {name} is reserved; choose another one"));
+        }
+
+        let has_no_port = address.ends_with(']') || address.parse::<Ipv6Addr>().is_ok();
+        let (host, port) =
+            address.rsplit_once(':').filter(|_| !has_no_port).unwrap_or((address, "2379"));
+        let port = port
+            .parse()
+            .ok()
+            .filter(|port| (1..=65_533).contains(port))
+            .ok_or("the port must be from 1 to 65533")?;
+
+        let host = host.trim_start_matches('[').trim_end_matches([']', '.']).to_lowercase();
+        let is_label = |label: &str| {
+            (1..64).contains(&label.len())
+                && label.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-')
+        };
+        let is_dns_name = host.split('.').all(is_label) && host.contains(char::is_alphabetic);
+        if !host.parse().map_or(is_dns_name, |ip: IpAddr| !ip.is_unspecified()) {
+            return Err(
+                "the host must be an IP address or DNS name at which the other members reach it"
+                    .to_owned(),
+            );
+        }
+        Ok(Self { name: parse_name(name)?, host, port })
+    }
+}
+
+impl fmt::Display for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.name, self.authority(&self.host, Port::Client))
+    }
+}
+
+impl Member {
+    fn authority(&self, host: &str, port: Port) -> String {
+        let port = self.port + port as u16;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+
+    fn is_loopback(&self) -> bool {
+        self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    }
+
+    pub(crate) fn url(&self, port: Port) -> String {
+        format!("https://{}", self.authority(&self.host, port))
+    }
+
+    /// A server cannot listen on a DNS name.
+    pub(crate) fn listen_address(&self, port: Port) -> String {
+        let is_bindable = self.is_loopback() || self.host.parse::<IpAddr>().is_ok();
+        self.authority(if is_bindable { &self.host } else { "0.0.0.0" }, port)
+    }
+
+    /// Peers check the source address of a connection, which on one machine is the first loopback address.
+    pub(crate) fn certificate_names(&self) -> Vec<String> {
+        let local = ["localhost", "127.0.0.1", "::1"]
+            .into_iter()
+            .filter(|name| self.is_loopback() && *name != self.host);
+        std::iter::once(self.host.as_str()).chain(local).map(str::to_owned).collect()
+    }
+}
+
+pub(crate) fn check_distinct(members: &[Member]) -> anyhow::Result<()> {
+    for (at, a) in members.iter().enumerate() {
+        for b in &members[at + 1..] {
+            ensure!(
+                !a.name.eq_ignore_ascii_case(&b.name),
+                "two members are named {}: give each its own name",
+                a.name
+            );
+            ensure!(
+                a.host != b.host || a.port.abs_diff(b.port) > Port::Metrics as u16,
+                "{a} and {b} would use the same ports. Each member needs three: give NAME=HOST:PORT with ports further apart"
+            );
+            ensure!(
+                a.is_loopback() == b.is_loopback(),
+                "{a} and {b} cannot reach each other: replace the loopback address"
+            );
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_read_with_or_without_a_port() {
+        for (text, peer) in [
+            ("a=10.0.0.1", "10.0.0.1:2380"),
+            ("a=DB.example.:80", "db.example:81"),
+            ("a=fd00::1", "[fd00::1]:2380"),
+            ("a=[::1]:9", "[::1]:10"),
+        ] {
+            let member: Member = text.parse().unwrap();
+            assert_eq!(member.url(Port::Peer), format!("https://{peer}"));
+            assert_eq!(member.to_string().parse(), Ok(member));
+        }
+        for text in [
+            "a",
+            "a=",
+            "=h",
+            "../a=h",
+            "ca=h",
+            "a=0.0.0.0",
+            "a=10.0.0.256",
+            "a=h:65535",
+            "a=https://h",
+            "a=h h",
+        ] {
+            assert!(text.parse::<Member>().is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,109 @@
+#![doc = include_str!("../README.md")]
+//!
+//! # Invariants
+//!
+//! * No CA and no private key is ever overwritten.
+//! * Each file appears whole, so an interrupted run can be repeated.
+#![doc(hidden)]
+
+mod address;
+mod authority;
+mod directory;
+mod files;
+mod settings;
+
+use address::{Member, check_distinct, parse_name};
+use anyhow::ensure;
+use clap::Parser;
+use directory::Directory;
+use std::ffi::OsString;
+use std::io::Write as _;
+use std::path::PathBuf;
+
+const EXAMPLES: &str = "\
+Examples:
+  drystone init m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3                      A new cluster
+  drystone init m1=127.0.0.1:2379 m2=127.0.0.1:3379 m3=127.0.0.1:4379    The same on one machine
+  drystone init --join m4=10.0.0.4                                       One more member
+  drystone init --client app                                             A certificate for the user app
+  drystone init --renew                                                  New certificates from the same CAs";
+
+/// Write certificates and settings for a cluster with TLS and authentication.
+#[derive(Debug, Parser)]
+#[command(name = "init", bin_name = "drystone init", after_help = EXAMPLES, arg_required_else_help = true)]
+pub struct Init {
+    /// The members. The client port is 2379 by default; peers and metrics use the next two ports.
+    #[arg(value_name = "NAME=HOST[:PORT]", value_delimiter = ',', required_unless_present_any = ["client", "renew"])]
+    members: Vec<Member>,
+    /// The directory to write.
+    #[arg(long, default_value = "drystone-cluster")]
+    dir: PathBuf,
+    /// The members join the running cluster, or replace its members at a new address.
+    #[arg(long, requires = "members")]
+    join: bool,
+    /// Issue a client certificate for this user.
+    #[arg(long, value_name = "USER", value_parser = parse_name)]
+    client: Vec<String>,
+    /// Reissue the certificates of all members and clients. Keys and settings stay.
+    #[arg(long, conflicts_with = "members")]
+    renew: bool,
+    /// How long new certificates are valid.
+    #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..=3650))]
+    days: u16,
+}
+
+/// Runs a command line that begins with `init`.
+pub fn run(args: Vec<OsString>) -> anyhow::Result<()> {
+    let init = Init::parse_from(args);
+    check_distinct(&init.members)?;
+    let is_new_cluster = !init.join && !init.members.is_empty();
+    let mut directory =
+        Directory::open(&init.dir, is_new_cluster.then_some(&init.members[..]), init.days)?;
+    let dir = init.dir.display();
+
+    if init.join {
+        directory.add_members(&init.members)?;
+    }
+    for member in &init.members {
+        ensure!(
+            directory.members.contains(member),
+            "{dir} already has a cluster without {member}. To add that member, use --join. For another cluster, use another --dir"
+        );
+    }
+
+    let mut text = String::new();
+    if init.renew {
+        directory.renew()?;
+        text += &format!(
+            "Renewed all certificates in {dir}. Copy the *.crt files to their members and clients.\n\
+             Members pick them up without a restart.\n"
+        );
+    }
+    if !init.members.is_empty() {
+        text += &format!(
+            "Wrote {dir}. Keep it private: it has the CA keys.\n\nCopy each member's directory to its machine, and start it there:\n"
+        );
+        for member in &init.members {
+            let settings = directory.write_member(member, init.join)?;
+            text += &format!(
+                "  drystone --settings-dir {} --data-dir {}.data\n",
+                settings::quote(&settings),
+                member.name
+            );
+        }
+        let env = directory.write_client("root")?;
+        text += &format!(
+            "\nThen use the cluster as root:\n  . {}\n  drystone ctl cluster status\n",
+            settings::quote(&env)
+        );
+    }
+    for user in &init.client {
+        let env = directory.write_client(user)?;
+        text += &format!(
+            "Wrote a certificate for {user}. To use it, run `. {}`.\n\
+             If the cluster has no such user or tenant yet, add one with `drystone ctl user add {user} --no-password`.\n",
+            settings::quote(&env)
+        );
+    }
+    Ok(std::io::stdout().write_all(text.as_bytes())?)
+}

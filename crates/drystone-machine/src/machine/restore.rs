@@ -1,0 +1,213 @@
+//! Applies the steps of an online restore. [`check_step`] decides their order.
+
+mod switch;
+
+use super::{ApplyResult, Machine, MachineError, load_message};
+use crate::restore::{TABLES, check_step, fingerprint, reserved, table_of};
+use crate::{Answer, Output};
+use drystone_api::adminpb::restore_step::Action;
+use drystone_api::adminpb::{Chunk, RestoreStep, Restores, Source, Staged};
+use drystone_api::errors::EtcdError;
+use drystone_backend::own::{OwnRecord, meta_records, standby_prefix};
+use drystone_backend::{Backend, BackendError, Table};
+use drystone_mvcc::scope::Revisions;
+use drystone_mvcc::{KeyValue, Store};
+use drystone_probe::{mark, mutant};
+use prost::Message as _;
+use std::mem::take;
+use std::sync::Weak;
+use std::time::Duration;
+
+/// The states in the store besides the live one.
+#[derive(Debug)]
+pub(super) struct Standby {
+    state: Restores,
+    /// The key index of the staged restore. It grows with each chunk, so the switch has nothing to load.
+    staged: Option<Store>,
+    /// Revisions that no state owns, and whose records may still exist.
+    orphans: Option<Revisions>,
+    /// Replaced states that may still have readers.
+    retired: Vec<Weak<dyn Send + Sync>>,
+}
+
+impl Standby {
+    pub(super) fn load(backend: &dyn Backend, live: &mut Store) -> Result<Self, MachineError> {
+        let state: Restores = load_message(backend, OwnRecord::Restores)?;
+        let staged =
+            state.staged.as_ref().map(|it| live.open_standby(reserved(it).into())).transpose()?;
+
+        let mut standby = Self { state, staged, orphans: None, retired: Vec::new() };
+        standby.find_orphans(live)?;
+        Ok(standby)
+    }
+
+    pub(super) fn has_orphans(&self) -> bool {
+        self.orphans.is_some()
+    }
+
+    fn find_orphans(&mut self, live: &mut Store) -> Result<(), MachineError> {
+        let mut orphans = live.revisions().complement();
+        let mut bytes = 0_u64;
+        if let Some(staged) = &self.state.staged {
+            orphans = orphans.without(&reserved(staged).into());
+            bytes = staged.source.as_ref().map_or(0, |source| source.bytes.min(1 << 60));
+        }
+        for kept in self.state.kept.iter().filter(|_| !mutant!("machine.kept_state_swept")) {
+            orphans = orphans.without(&Revisions::decode(&kept.revisions)?);
+            bytes += kept.bytes;
+        }
+
+        live.set_standby_bytes(bytes);
+        let has_records = !live.delete_orphans(&mut orphans.clone(), 1)?.is_empty();
+        self.orphans = has_records.then_some(orphans);
+        Ok(())
+    }
+}
+
+impl Machine {
+    /// The staged restore and the kept states.
+    #[doc(hidden)]
+    pub fn restores(&self) -> &Restores {
+        &self.standby.state
+    }
+
+    /// Changes whenever a restore or a rollback has replaced the keys. Earlier [`Machine::reader`]s and
+    /// [`Machine::auth_reader`]s then stay at the old state.
+    #[doc(hidden)]
+    pub fn restored_at(&self) -> Option<i64> {
+        self.standby.state.last.as_ref().map(|last| last.revision)
+    }
+
+    /// Takes the action out of a step that has no effect, so that the audit log leaves it out.
+    pub(super) fn advance_restore(
+        &mut self,
+        step: &mut RestoreStep,
+        now: Duration,
+        output: &mut Output,
+    ) -> ApplyResult {
+        match check_step(step, &self.standby.state, &self.membership) {
+            Ok(true) => {}
+            Ok(false) => {
+                mark!("machine.restore_step_repeated");
+                step.action = None;
+                return Ok(Ok(Answer::Empty));
+            }
+            Err(_) => return Ok(Err(EtcdError::NotCapable)),
+        }
+
+        let state = &mut self.standby.state;
+        match step.action.as_mut().expect("it was checked") {
+            Action::Begin(begin) => {
+                self.begin_restore(step.id, begin.source.clone().expect("it was checked"))?
+            }
+            Action::Write(chunk) => self.stage(take(chunk))?,
+            Action::Switch(switch) => {
+                if !self.switch(step.id, switch, now, output)? {
+                    return Ok(Err(EtcdError::NotCapable));
+                }
+            }
+            Action::Acknowledge(_) => {
+                state.last.as_mut().expect("it was checked").is_acknowledged = true
+            }
+            Action::Cancel(_) => {
+                let staged = state.staged.take().expect("it was checked");
+                self.standby.staged = None;
+                self.delete_standby_records(staged.first_revision)?;
+            }
+            Action::Drop(revision) => {
+                state.kept.retain(|kept| kept.revision != *revision);
+                self.delete_standby_records(*revision)?;
+            }
+        }
+
+        if !matches!(step.action, Some(Action::Write(_))) {
+            self.standby.find_orphans(&mut self.store)?;
+        }
+        self.batch.put(Table::Meta, OwnRecord::Restores.key(), self.standby.state.encode_to_vec());
+        output.cluster_changed = true;
+        Ok(Ok(Answer::Empty))
+    }
+
+    fn begin_restore(&mut self, id: u64, source: Source) -> Result<(), MachineError> {
+        // Keys keep their create revisions, which must be below their new modification revisions.
+        let first_revision = self.store.revision().max(source.revision) + 1;
+        let staged = Staged { id, source: Some(source), first_revision, items: 0, fingerprint: 0 };
+
+        self.store.reserve(&mut self.batch, reserved(&staged));
+        self.standby.staged = Some(self.store.open_standby(reserved(&staged).into())?);
+        self.standby.state.staged = Some(staged);
+        self.standby.state.version += 1;
+        Ok(())
+    }
+
+    fn stage(&mut self, chunk: Chunk) -> Result<(), MachineError> {
+        let (staged, store) = self
+            .standby
+            .state
+            .staged
+            .as_mut()
+            .zip(self.standby.staged.as_mut())
+            .expect("it was checked");
+        staged.items += (chunk.records.len() + chunk.pairs.len()) as u64;
+        staged.fingerprint = fingerprint(staged.fingerprint, &chunk);
+
+        for record in chunk.records {
+            let prefix =
+                standby_prefix(staged.first_revision, table_of(&record).expect("it was checked"));
+            self.batch.put(Table::Meta, [&prefix[..], &record.key].concat(), record.value);
+        }
+
+        let pairs = chunk.pairs.into_iter().map(|pair| {
+            let drystone_api::mvccpb::KeyValue {
+                key,
+                create_revision,
+                mod_revision,
+                version,
+                value,
+                lease,
+            } = pair;
+            KeyValue { key, create_revision, mod_revision, version, value, lease }
+        });
+        store.stage(&mut self.batch, &Vec::from_iter(pairs))?;
+        assert!(store.revision() < reserved(staged).end, "staged keys stay within their revisions");
+        Ok(())
+    }
+
+    fn delete_standby_records(&mut self, id: i64) -> Result<(), BackendError> {
+        TABLES
+            .into_iter()
+            .try_for_each(|(table, _)| self.delete_meta_records(&standby_prefix(id, table)))
+    }
+
+    fn delete_meta_records(&mut self, prefix: &[u8]) -> Result<(), BackendError> {
+        for (rest, _) in meta_records(&*self.backend, prefix)? {
+            self.batch.delete(Table::Meta, [prefix, &rest].concat());
+        }
+        Ok(())
+    }
+
+    /// In mixed mode, a snapshot from etcd would take the record from some members only.
+    pub(super) fn forget_restores(&mut self) {
+        if take(&mut self.standby.state) != Restores::default() {
+            self.batch.delete(Table::Meta, OwnRecord::Restores.key());
+        }
+    }
+
+    /// Deletes some records of dropped states. Returns false if it could do nothing.
+    pub(super) fn sweep_orphans(&mut self, budget: usize) -> Result<bool, MachineError> {
+        let Standby { orphans, retired, .. } = &mut self.standby;
+        retired.retain(|users| users.strong_count() > 0);
+        let Some(revisions) = orphans.as_mut().filter(|_| retired.is_empty()) else {
+            return Ok(false);
+        };
+
+        let deletes = self.store.delete_orphans(revisions, budget)?;
+        self.backend.write(&deletes)?;
+        if deletes.is_empty() {
+            mark!("machine.dropped_state_swept");
+            *orphans = None;
+            self.store.reclaim_space();
+        }
+        Ok(true)
+    }
+}

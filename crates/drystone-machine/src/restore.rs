@@ -1,0 +1,202 @@
+//! The rules of an online restore (`docs/internals/formats/online-restore.md`).
+//!
+//! The data travels through the log and lives in the member's one store. So crash recovery, snapshots and members
+//! that were down need no rules of their own.
+
+use crate::{FeatureLevel, Membership};
+use drystone_api::adminpb::restore_step::Action;
+use drystone_api::adminpb::{Chunk, Record, RestoreStep, Restores, Staged};
+use drystone_api::mvccpb::KeyValue;
+use drystone_backend::own::{TENANCY_PREFIX, records, standby_prefix};
+use drystone_backend::{BackendError, Read, Table};
+use drystone_mvcc::scope::Scoped;
+use drystone_probe::mutant;
+use prost::Message;
+use std::ops::{Bound, ControlFlow, Range};
+
+/// How many replaced states the cluster keeps. A further restore is refused until one is dropped.
+pub const KEPT_MAX: usize = 8;
+
+/// How far a step may exceed `--max-request-bytes`, so that the largest value that a client could write still fits.
+pub const REQUEST_SLACK_BYTES: u64 = 4 << 10;
+
+/// Leaves room for all writes that a cluster will ever see.
+const REVISION_MAX: i64 = 1 << 61;
+const KEYS_MAX: u64 = 1 << 40;
+const NAME_BYTES_MAX: usize = 1 << 10;
+
+/// What a restore replaces besides the keys: tables, each with the prefix of its records.
+pub const TABLES: [(Table, &[u8]); 5] = [
+    (Table::Auth, b""),
+    (Table::AuthRoles, b""),
+    (Table::AuthUsers, b""),
+    (Table::Lease, b""),
+    (Table::Meta, TENANCY_PREFIX),
+];
+
+/// Why a step is refused.
+#[derive(Debug, thiserror::Error)]
+pub enum Refusal {
+    #[error("the cluster is in mixed mode: run `drystone ctl migrate finish` first")]
+    Mixed,
+    #[error(
+        "an online restore needs feature level 8, but the cluster is at level {0}. The level rises once all \
+         members are upgraded and running; `drystone ctl cluster status` shows them"
+    )]
+    Level(FeatureLevel),
+    #[error(
+        "another command has canceled or overtaken this restore: see `drystone ctl cluster status`"
+    )]
+    Overtaken,
+    #[error(
+        "the cluster already keeps {KEPT_MAX} previous states: delete one with `drystone ctl cluster drop`"
+    )]
+    TooManyKept,
+    #[error(
+        "the cluster keeps no state {0}: `drystone ctl cluster status` lists the previous states"
+    )]
+    NotKept(i64),
+    #[error(
+        "the staged data differs from the source, which may have changed while it was read: run `drystone ctl cluster drop staged`, and restore again"
+    )]
+    Incomplete,
+    #[error("the source has an invalid {0}: use another snapshot")]
+    Invalid(&'static str),
+}
+
+/// Whether the cluster supports online restores.
+pub fn check_level(level: FeatureLevel, is_mixed: bool) -> Result<(), Refusal> {
+    require(!is_mixed, Refusal::Mixed)?;
+    require(level >= FeatureLevel::ONLINE_RESTORE, Refusal::Level(level))
+}
+
+/// Whether a step has to be applied. False if it has already taken effect.
+pub fn check_step(
+    step: &RestoreStep,
+    state: &Restores,
+    membership: &Membership,
+) -> Result<bool, Refusal> {
+    check_level(membership.feature_level(), membership.is_open_to_etcd())?;
+    let staged = state.staged.as_ref().filter(|staged| staged.id == step.id);
+    let switched = state.last.as_ref().filter(|last| last.id == step.id);
+    let is_kept = |revision| state.kept.iter().any(|kept| kept.revision == revision);
+
+    match step.action.as_ref().ok_or(Refusal::Invalid("step"))? {
+        Action::Cancel(_) => return Ok(staged.is_some()),
+        Action::Drop(revision) => return Ok(is_kept(*revision)),
+        Action::Acknowledge(_) => return Ok(switched.is_some_and(|it| !it.is_acknowledged)),
+        _ if switched.is_some() => return Ok(false),
+        Action::Begin(_) if staged.is_some() => return Ok(false),
+        Action::Begin(begin) => {
+            let source = begin.source.as_ref().ok_or(Refusal::Invalid("description"))?;
+            require(state.staged.is_none() && begin.version == state.version, Refusal::Overtaken)?;
+            require(state.kept.len() < KEPT_MAX, Refusal::TooManyKept)?;
+            require((0..REVISION_MAX).contains(&source.revision), Refusal::Invalid("revision"))?;
+            require(source.keys.max(source.records) < KEYS_MAX, Refusal::Invalid("size"))?;
+            require(source.name.len() <= NAME_BYTES_MAX, Refusal::Invalid("name"))?;
+        }
+        Action::Write(chunk) => return check_chunk(chunk, staged.ok_or(Refusal::Overtaken)?),
+        Action::Switch(switch) => {
+            require(switch.min_revision < REVISION_MAX, Refusal::Invalid("revision"))?;
+            match switch.kept_revision {
+                0 => require(is_complete(staged.ok_or(Refusal::Overtaken)?), Refusal::Incomplete)?,
+                revision => require(is_kept(revision), Refusal::NotKept(revision))?,
+            }
+        }
+    }
+    Ok(true)
+}
+
+fn check_chunk(chunk: &Chunk, staged: &Staged) -> Result<bool, Refusal> {
+    let end = chunk.offset.saturating_add((chunk.records.len() + chunk.pairs.len()) as u64);
+    if end <= staged.items {
+        return Ok(false);
+    }
+    require(chunk.offset == staged.items, Refusal::Overtaken)?;
+
+    // More keys than announced would overwrite live revisions.
+    let source = staged.source.clone().unwrap_or_default();
+    let first_pair = end - chunk.pairs.len() as u64;
+    let fits = end <= source.records + source.keys
+        && (chunk.pairs.is_empty() || first_pair >= source.records);
+    require(fits, Refusal::Incomplete)?;
+
+    require(
+        chunk.records.iter().all(|record| table_of(record).is_some()),
+        Refusal::Invalid("record"),
+    )?;
+    require(
+        chunk.pairs.iter().all(|pair| is_valid(pair, source.revision)),
+        Refusal::Invalid("key"),
+    )?;
+    Ok(true)
+}
+
+fn require(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
+    if holds { Ok(()) } else { Err(refusal) }
+}
+
+/// Whether a source at `revision` can have this key.
+pub fn is_valid(pair: &KeyValue, revision: i64) -> bool {
+    !pair.key.is_empty()
+        && (1..REVISION_MAX).contains(&pair.version)
+        && (1..=revision).contains(&pair.create_revision)
+}
+
+pub(crate) fn table_of(record: &Record) -> Option<Table> {
+    let has = |(table, prefix): &(Table, &[u8])| {
+        table.name() == record.table && record.key.starts_with(prefix)
+    };
+    TABLES.into_iter().find(has).map(|(table, _)| table).filter(|_| !record.key.is_empty())
+}
+
+/// Whether all of the source has arrived.
+pub fn is_complete(staged: &Staged) -> bool {
+    let expected = staged.source.as_ref().map(|it| (it.records + it.keys, it.fingerprint));
+    expected == Some((staged.items, staged.fingerprint))
+        || mutant!("machine.incomplete_restore_switched")
+}
+
+/// Whether the store has any state besides the live one.
+pub fn has_standby(state: &Restores) -> bool {
+    state.staged.is_some() || !state.kept.is_empty()
+}
+
+/// The revisions for the keys of a restore. There is at least one, so that the first identifies it.
+pub(crate) fn reserved(staged: &Staged) -> Range<i64> {
+    let keys = staged.source.as_ref().map_or(0, |source| source.keys);
+    staged.first_revision..staged.first_revision + keys.max(1).cast_signed()
+}
+
+/// Adds a chunk to a fingerprint. The result does not depend on where chunks end.
+pub fn fingerprint(before: u64, chunk: &Chunk) -> u64 {
+    let pairs =
+        chunk.pairs.iter().map(|pair| KeyValue { mod_revision: 0, ..pair.clone() }.encode_to_vec());
+    let items = chunk.records.iter().map(Message::encode_to_vec).chain(pairs);
+    items
+        .map(|item| (item.len() as u64) << 32 | u64::from(crc32c::crc32c(&item)))
+        .fold(before, u64::wrapping_add)
+}
+
+/// Reads a staged restore back from a store, and compares it with the fingerprint of its source.
+pub fn verify(store: &dyn Read, staged: &Staged) -> Result<bool, BackendError> {
+    let mut sum = 0;
+    for (table, _) in TABLES {
+        let found = records(store, Table::Meta, &standby_prefix(staged.first_revision, table))?;
+        let record = |(key, value)| Record { table: table.name().to_owned(), key, value };
+        sum = fingerprint(
+            sum,
+            &Chunk { records: found.into_iter().map(record).collect(), ..Chunk::default() },
+        );
+    }
+
+    let keys = Scoped::standby(store, reserved(staged).into());
+    keys.scan(Table::Key, (Bound::Unbounded, Bound::Unbounded), &mut |_, pair| {
+        sum = fingerprint(
+            sum,
+            &Chunk { pairs: Vec::from_iter(KeyValue::decode(pair)), ..Chunk::default() },
+        );
+        ControlFlow::Continue(())
+    })?;
+    Ok(staged.source.as_ref().is_some_and(|source| source.fingerprint == sum))
+}

@@ -1,0 +1,149 @@
+//! The member's side of `member replace`.
+//!
+//! A member that finds its successor at its own address sets its data aside, and restarts. Without data, it starts as
+//! that successor, whatever its flags say about the initial cluster.
+
+use super::join::{Joining, check_versions, other_urls};
+use crate::member::cluster::Cluster;
+use crate::member::transport::parse_urls;
+use crate::membership::convert::member_of;
+use anyhow::{Context as _, bail};
+use drystone_admin::replace::{is_awaited, succeeds, will_vote};
+use drystone_admin::survey::has_urls;
+use drystone_api::adminpb::Member;
+use drystone_config::Config;
+use drystone_datadir::Layout;
+use drystone_member::TermLimit;
+use drystone_member::rejoin::{Note, Stage};
+use drystone_peer::{ClusterInfo, Fetch};
+use drystone_types::{ClusterId, MemberId};
+use drystone_wal::Identity;
+use futures::future::join_all;
+use std::time::Duration;
+
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A replacement with this member's name and address that has not started, and its cluster.
+async fn find(config: &Config, layout: &Layout) -> Option<(Member, ClusterInfo)> {
+    let mut urls = [other_urls(config), parse_urls(&layout.peer_urls())].concat();
+    urls.sort_by_key(ToString::to_string);
+    urls.dedup();
+    urls.first()?;
+    let fetch = Fetch::new(crate::tls::dialer(config).ok()?, ASK_TIMEOUT);
+    let responses = join_all(urls.iter().map(|url| fetch.members(url))).await;
+
+    let own_entry = |info: ClusterInfo| {
+        let mut members =
+            info.members.iter().map(|member| Member::from(&member_of(member.clone())));
+        Some((
+            members.find(|it| {
+                it.name == config.name && has_urls(it, &config.initial_advertise_peer_urls)
+            })?,
+            info,
+        ))
+    };
+    let entries = Vec::from_iter(responses.into_iter().flatten().filter_map(own_entry));
+
+    // A member that lags may not know that the replacement has run.
+    let has_run = |id| entries.iter().any(|(it, _)| it.id == id && !is_awaited(it));
+    entries.iter().find(|(it, _)| !has_run(it.id)).cloned()
+}
+
+async fn find_for(
+    config: &Config,
+    layout: &Layout,
+    old: Identity,
+) -> Option<(Member, ClusterInfo)> {
+    find(config, layout)
+        .await
+        .filter(|(new, info)| info.cluster == old.cluster && succeeds(new, old.member.0))
+}
+
+/// Makes the member ask for its promotion, also after a restart. It has no old ID, unlike the note of `--auto-join`.
+pub(super) fn write_note(
+    layout: &Layout,
+    cluster: ClusterId,
+    id: u64,
+    votes: bool,
+) -> anyhow::Result<()> {
+    layout.create()?;
+    layout.set_rejoining(&Note {
+        stage: Stage::Learning,
+        cluster,
+        old: MemberId(0),
+        new: MemberId(id),
+        votes,
+    })
+}
+
+/// For a member without data: the replacement to start as, if the cluster is waiting for one.
+pub(super) async fn take_over(config: &Config, layout: &Layout) -> anyhow::Result<Option<Joining>> {
+    let Some((new, info)) = find(config, layout).await else { return Ok(None) };
+
+    let fetch = Fetch::new(crate::tls::dialer(config)?, CHECK_INTERVAL);
+    let programs = check_versions(&fetch, &info, MemberId(new.id)).await?;
+    write_note(layout, info.cluster, new.id, will_vote(&new))?;
+    tracing::info!(cluster = %info.cluster, member = %MemberId(new.id), "joining as a replacement");
+    Ok(Some(Joining::new(&info, MemberId(new.id), &programs)))
+}
+
+/// Keeps a member that has begun to join from bootstrapping an empty cluster while the others are unreachable.
+pub(super) fn refuse_if_joining(config: &Config, layout: &Layout) -> anyhow::Result<()> {
+    let Some(note) = layout.rejoining()?.filter(|note| note.old.is_none()) else { return Ok(()) };
+    bail!(
+        "this member was joining cluster {}, but no running member expects it. Start the other members, or run \
+         `drystone ctl member replace {}`. To start another cluster, use an empty --data-dir",
+        note.cluster,
+        config.name
+    )
+}
+
+/// Returns once this member has been replaced. One whose data the others refuse never hears of its removal.
+pub(crate) async fn until_replaced(cluster: &Cluster) {
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        if !cluster.has_leader()
+            && find_for(&cluster.config, &cluster.layout, cluster.identity()).await.is_some()
+        {
+            return;
+        }
+    }
+}
+
+/// Empties the data directory of a stopped member if it has been replaced. The old log and store are kept.
+pub(crate) async fn make_way(config: &Config) -> anyhow::Result<bool> {
+    let layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
+    let fingerprint = layout.fingerprint();
+    let Ok(Some(identity)) = layout.identity() else { return Ok(false) };
+    let mut config = config.clone();
+    if crate::tls::prepare(&mut config).is_err() {
+        return Ok(false);
+    }
+    let Some((new, info)) = find_for(&config, &layout, identity.owner).await else {
+        return Ok(false);
+    };
+
+    // A running member holds only the lock of its log, and --wal-dir may name the log of another member.
+    let in_use = "another process uses the data directory";
+    let _lock = layout.lock()?.context(in_use)?;
+    if layout.wal().exists() {
+        drop(layout.log_disk().lock(layout.wal()).context(in_use)?);
+    }
+    if TermLimit::read(&*layout.log_disk(), layout.wal())
+        .is_some_and(|(owner, _)| owner != identity.owner)
+    {
+        return Ok(false);
+    }
+
+    let others = info.members.iter().filter(|member| member.id != new.id);
+    layout.with_pinned(|layout| {
+        layout.refuse_replaced(&fingerprint)?;
+        layout
+            .set_peer_urls(&Vec::from_iter(others.flat_map(|member| member.peer_urls.clone())))?;
+        write_note(layout, info.cluster, new.id, will_vote(&new))?;
+        super::leftovers::keep(layout, identity.owner, "it has been replaced")
+    })?;
+    layout.with_pinned(|layout| layout.discard_data().and_then(|()| layout.set_complete()))?;
+    Ok(true)
+}

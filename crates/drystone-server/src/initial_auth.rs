@@ -1,0 +1,119 @@
+//! `--initial-auth-file`: creates the first users, roles and tenants before any client is served.
+//!
+//! It uses ordinary entries, so it works as soon as a majority runs. All members propose them, in the name of a
+//! temporary user. While that user exists, the work is unfinished, and a restarted member repeats it. Deleting the user
+//! comes last, and makes the cluster refuse the entries of slower members.
+
+mod commands;
+
+use crate::member::proposer::Proposer;
+use anyhow::Context as _;
+use commands::{SETUP_USER, commands, passwords_of, rehearse};
+use drystone_access::Authority;
+use drystone_access::passwords::Passwords;
+use drystone_api::errors::EtcdError;
+use drystone_auth::{Auth, ROOT};
+use drystone_config::Config;
+use drystone_config::initial_auth::InitialAuth;
+use drystone_machine::FeatureLevel;
+use drystone_machine::command::{Command, TenancyChange};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Reads the file, and finds everything that the cluster would refuse.
+pub fn load(path: &str, config: &Config) -> anyhow::Result<InitialAuth> {
+    let check = || {
+        let file = InitialAuth::read(path)?;
+        rehearse(&file)?;
+
+        let is_root = |(name, user): &&(_, drystone_config::initial_auth::Account)| {
+            user.roles.iter().chain([name]).any(|it| it.text == ROOT)
+        };
+        if !config.tls.client.client_cert_auth
+            && file.users.iter().filter(is_root).all(|(_, user)| user.password.is_none())
+        {
+            return Err(
+                "nobody could log in as root: give root a password, or set --client-cert-auth"
+                    .to_owned(),
+            );
+        }
+        Ok(file)
+    };
+    check().map_err(anyhow::Error::msg).with_context(|| format!("--initial-auth-file {path}"))
+}
+
+/// The file applies only to a cluster that has never had a user or a role.
+fn is_pending(auth: &Auth) -> bool {
+    auth.user(SETUP_USER).is_some()
+        || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
+}
+
+/// Returns once the file is in force, or does not apply.
+pub(crate) async fn ensure(proposer: &Proposer, passwords: &Passwords, path: &str) {
+    let mut logged = String::new();
+    while is_pending(&proposer.cluster.auth()) {
+        let Err(error) = apply(proposer, passwords, path).await else { continue };
+
+        let reason = format!("{error:#}");
+        if is_pending(&proposer.cluster.auth()) {
+            if reason != logged {
+                tracing::warn!(
+                    reason,
+                    "clients are not served until the initial users exist; retrying"
+                );
+                logged = reason;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    if !proposer.cluster.auth().is_enabled() {
+        tracing::warn!(
+            "authentication is off: --initial-auth-file is ignored, because the cluster has had users or was restored"
+        );
+    }
+}
+
+async fn apply(proposer: &Proposer, passwords: &Passwords, path: &str) -> anyhow::Result<()> {
+    let cluster = &proposer.cluster;
+    let file = tokio::task::block_in_place(|| load(path, &cluster.config))?;
+    if !file.tenants.is_empty() {
+        crate::membership::level::raise_now(proposer).await;
+        anyhow::ensure!(
+            cluster.membership().feature_level() >= FeatureLevel::TENANTS,
+            "tenants can be created only after all members have started, and not in mixed mode"
+        );
+    }
+
+    let authority = Authority::of_this_member_as(SETUP_USER);
+    let mut hashes = BTreeMap::new();
+    for (name, password) in passwords_of(&file) {
+        hashes.insert(
+            name.text.clone(),
+            passwords.hash(authority.client(), password.text.clone()).await?,
+        );
+    }
+
+    for (line, command) in commands(&file, &hashes).map_err(anyhow::Error::msg)? {
+        if !is_pending(&cluster.auth()) {
+            return Ok(());
+        }
+        let tenant = match &command {
+            Command::Tenancy(TenancyChange::AddTenant(settings)) => settings.tenant.clone(),
+            _ => None,
+        };
+
+        match proposer.propose(&authority, command).await {
+            Ok(_) | Err(EtcdError::UserAlreadyExist | EtcdError::RoleAlreadyExist) => {}
+            Err(_) if tenant.is_some_and(|it| cluster.auth().tenant(&it.name).is_some()) => {}
+            Err(error) => return Err(error).with_context(|| format!("line {line} of {path}")),
+        }
+    }
+    tracing::info!(
+        path,
+        "created the initial users, roles and tenants, and enabled authentication"
+    );
+    Ok(())
+}

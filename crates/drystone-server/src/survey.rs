@@ -1,0 +1,133 @@
+//! Asks all members for their state, for `cluster status` and the commands that depend on it. It needs no quorum.
+
+mod local;
+mod report;
+
+use crate::member::cluster::{Cluster, explain};
+use crate::member::reader::Reader;
+use crate::member::transport::parse_urls;
+use drystone_api::adminpb as pb;
+use drystone_config::Listeners;
+use drystone_machine::Member;
+use drystone_peer::{CallError, Fetch, PeerUrl};
+use drystone_types::text::with_sources;
+use futures::future::join_all;
+use parking_lot::Mutex;
+use prost::Message as _;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A member that needs longer for a linearizable read counts as catching up.
+const READ_MAX: Duration = Duration::from_secs(2);
+/// Below the default timeout of `ctl`, so that a hung member is reported and does not fail the command.
+const RESPONSE_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(crate) struct Surveyor {
+    cluster: Arc<Cluster>,
+    reader: Arc<Reader>,
+    listeners: Arc<OnceLock<Listeners>>,
+    verification: Arc<Mutex<report::Verification>>,
+}
+
+impl Surveyor {
+    pub(crate) fn new(reader: Arc<Reader>, listeners: Arc<OnceLock<Listeners>>) -> Self {
+        Self { cluster: reader.cluster.clone(), reader, listeners, verification: Arc::default() }
+    }
+
+    pub(crate) async fn survey(&self) -> pb::ClusterSurvey {
+        let before = self.cluster.members();
+        let responses = join_all(before.iter().map(|member| self.ask(member))).await;
+
+        // This member's own report has brought it up to date, so its view is read afterwards.
+        let view = self.cluster.view();
+        let describe = |member: &Member| {
+            let response = before
+                .iter()
+                .position(|it| it.id == member.id)
+                .map(|at| responses[at].clone())
+                .transpose();
+            pb::Member {
+                report: response.clone().unwrap_or_default(),
+                error: response.err().unwrap_or_default(),
+                ..member.into()
+            }
+        };
+        let alarms = std::collections::BTreeSet::from_iter(
+            view.alarms.list(None).map(|(_, alarm)| alarm.name().to_owned()),
+        );
+        pb::ClusterSurvey {
+            surveyor: self.cluster.member.0,
+            members: view.membership.members().map(describe).collect(),
+            former_members: view.former_members.clone(),
+            alarms: alarms.into_iter().collect(),
+            feature_level: view.membership.feature_level().0,
+            is_mixed: view.membership.is_open_to_etcd(),
+            max_learners: self.cluster.config.learners_max as u64,
+            restores: Some(view.restores.clone()),
+        }
+    }
+
+    async fn ask(&self, member: &Member) -> Result<pb::Report, String> {
+        if member.member_id() == self.cluster.member {
+            return Ok(self.report().await);
+        }
+
+        let urls = parse_urls(&member.peer_urls);
+        let responses = join_all(urls.iter().map(|url| self.ask_at(member, url))).await;
+        responses
+            .into_iter()
+            .reduce(Result::or)
+            .unwrap_or_else(|| Err("it has no valid peer URL".to_owned()))
+    }
+
+    async fn ask_at(&self, member: &Member, url: &PeerUrl) -> Result<pb::Report, String> {
+        let fetch = &self.cluster.fetch;
+        let request = async {
+            match fetch.report(url).await? {
+                Some(encoded) => {
+                    pb::Report::decode(encoded).map_err(|_| CallError::Malformed("a report"))
+                }
+                None => self.ask_older_release(fetch, member, url).await,
+            }
+        };
+        let response =
+            timeout(RESPONSE_MAX, request).await.map_err(|_| format!("{url} does not respond"))?;
+        let report = response.map_err(|error| with_sources(&error))?;
+
+        if report.cluster_id != self.cluster.id.0 {
+            return Err(format!(
+                "the process at {url} belongs to another cluster, {:x}. If it was first started with the wrong \
+                 settings, stop it and move its data directory away",
+                report.cluster_id
+            ));
+        }
+        if report.member_id != member.id {
+            return Err(format!("the process at {url} is another member, {:x}", report.member_id));
+        }
+        let has_named_lineage = self.cluster.histories.peers.get(member.member_id()).is_some();
+        match self.cluster.refuses(member.member_id()).filter(|_| has_named_lineage) {
+            Some(mismatch) => Err(explain(mismatch).to_owned()),
+            None => Ok(report),
+        }
+    }
+
+    /// etcd and Drystone 0.2 make a linearizable read before they say whether a downgrade is enabled.
+    async fn ask_older_release(
+        &self,
+        fetch: &Fetch,
+        member: &Member,
+        url: &PeerUrl,
+    ) -> Result<pb::Report, CallError> {
+        let (info, read) =
+            tokio::join!(fetch.members(url), timeout(READ_MAX, fetch.downgrade_enabled(url)));
+        Ok(pb::Report {
+            member_id: member.id,
+            cluster_id: info?.cluster.0,
+            is_current: matches!(read, Ok(Ok(_))),
+            leader: self.cluster.raft.leader().unwrap_or_default().0,
+            ..pb::Report::default()
+        })
+    }
+}

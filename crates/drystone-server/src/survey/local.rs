@@ -1,0 +1,38 @@
+//! Serves the commands that take `--data-dir` in place of an endpoint.
+
+use super::Surveyor;
+use drystone_admin::local::{Request, listen, respond};
+use drystone_admin::recover::best_survivor;
+use futures::{StreamExt as _, stream};
+use std::time::Duration;
+
+const CONNECTIONS_MAX: usize = 8;
+/// After a failed accept, for example for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
+
+impl Surveyor {
+    /// Returns when `utl recover` has chosen this member.
+    pub(crate) async fn serve_locally_until_recovery(&self) {
+        let listener = match listen(&self.cluster.config.data_dir) {
+            Ok(listener) => listener,
+            Err(error) => {
+                tracing::warn!(%error, "cannot open the local socket, so `drystone utl recover` cannot reach this member");
+                return std::future::pending().await;
+            }
+        };
+
+        let connections = stream::repeat(()).then(|()| listener.accept());
+        let served = connections.map(|accepted| async move {
+            let Ok((stream, _)) = accepted else {
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+                return false;
+            };
+            let outcome = respond(stream, self.survey()).await;
+            matches!(outcome, Ok((Request::Recover, survey)) if best_survivor(&survey).is_ok_and(|best| best.id == survey.surveyor))
+        });
+        served.buffer_unordered(CONNECTIONS_MAX).any(std::future::ready).await;
+        tracing::warn!(
+            "an operator has chosen this member for a recovery; restarting as a cluster of one"
+        );
+    }
+}

@@ -1,0 +1,160 @@
+//! What a member reports about itself.
+
+use super::{READ_MAX, Surveyor};
+use drystone_access::Authority;
+use drystone_api::adminpb as pb;
+use drystone_config::{AutoCompaction, Config, Listeners};
+use drystone_go::format_duration;
+use drystone_machine::restore;
+use drystone_member::health::Health;
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+/// The check of this member's copy of a staged restore.
+#[derive(Debug, Default)]
+pub(super) struct Verification {
+    is_running: bool,
+    /// The last restore that was checked, and what was wrong with it.
+    result: (u64, String),
+}
+
+impl Surveyor {
+    pub(crate) async fn report(&self) -> pb::Report {
+        let cluster = &self.cluster;
+        let read =
+            async { matches!(timeout(READ_MAX, self.reader.confirm_read()).await, Ok(Ok(()))) };
+        let (is_current, files) = tokio::join!(read, self.check_files());
+
+        let health = cluster.health();
+        let problem = match health {
+            _ if files.is_none() => "waiting for its disk",
+            _ if *cluster.lifecycle.closing.borrow() => "stopping",
+            Health::Sound if cluster.lifecycle.is_ready() => "",
+            Health::Sound => "starting",
+            Health::CatchingUp | Health::Rejoining => "catching up",
+            other => other.name(),
+        };
+
+        let log_end = *cluster.raft.log_end.lock();
+        let (lag, reported_at) = *cluster.backup_lag.lock();
+        let (verified_restore, verify_error) = self.verify_staged();
+        let details = pb::Details {
+            applied_index: cluster.applied.index(),
+            commit_index: cluster.raft.committed(),
+            last_index: log_end.index.0,
+            last_term: log_end.term.0,
+            revision: cluster.revision(),
+            lacks_data: cluster.quarantine.get().is_some() || cluster.raft.has_lost_entries(),
+            reachable: cluster.reachable().into_iter().map(|id| id.0).collect(),
+            used_bytes: cluster.applied.live_bytes(),
+            quota_bytes: cluster.config.quota().bytes.unwrap_or(0),
+            max_request_bytes: cluster.config.max_request_bytes as u64,
+            backup_age_seconds: cluster
+                .config
+                .backup
+                .as_ref()
+                .map(|_| (lag + cluster.now().saturating_sub(reported_at)).as_secs()),
+            settings: shared_settings(&cluster.config),
+            verified_restore,
+            verify_error,
+            ..files.unwrap_or_default()
+        };
+        pb::Report {
+            member_id: cluster.member.0,
+            cluster_id: cluster.id.0,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            is_current,
+            problem: problem.to_owned(),
+            leader: cluster.raft.leader().unwrap_or_default().0,
+            details: Some(details),
+        }
+    }
+
+    /// The free space and the certificates. `None` if the disk hangs.
+    async fn check_files(&self) -> Option<pb::Details> {
+        let layout = self.cluster.layout.clone();
+        let listeners = self.listeners.clone();
+        let check = move || {
+            let for_store = crate::member::snapshots::room(&layout).unwrap_or(0);
+            let for_log = drystone_datadir::space::free_bytes(layout.wal()).unwrap_or(0);
+
+            let mut certificate_seconds_left = BTreeMap::new();
+            for (side, expiry) in listeners.get().map(Listeners::expiries).unwrap_or_default() {
+                let seconds = |time: Duration| time.as_secs().cast_signed();
+                let left = expiry
+                    .at
+                    .duration_since(SystemTime::now())
+                    .map_or_else(|past| -seconds(past.duration()), seconds);
+                certificate_seconds_left
+                    .insert(format!("{side} {}", expiry.of.replace('_', " ")), left);
+            }
+            pb::Details {
+                free_bytes: for_store.min(for_log),
+                certificate_seconds_left,
+                ..pb::Details::default()
+            }
+        };
+        timeout(READ_MAX, spawn_blocking(check)).await.ok()?.ok()
+    }
+
+    /// Returns the last result, and starts to read back a staged restore that has fully arrived.
+    fn verify_staged(&self) -> (u64, String) {
+        let view = self.cluster.view();
+        let mut verification = self.verification.lock();
+        let is_due = |it: &pb::Staged| {
+            it.id != verification.result.0
+                && it.source.as_ref().is_some_and(|all| it.items == all.records + all.keys)
+        };
+
+        if let Some(staged) = view.restores.staged.clone().filter(is_due)
+            && view.has_keys()
+            && !std::mem::replace(&mut verification.is_running, true)
+        {
+            let store = view.backend(&Authority::of_this_member()).clone();
+            let shared = self.verification.clone();
+            spawn_blocking(move || {
+                // The flush also leaves little for the switch to wait for.
+                let error =
+                    match store.flush().and_then(|_| restore::verify(&*store.view()?, &staged)) {
+                        Ok(true) => String::new(),
+                        Ok(false) => "its checksum differs from the source's".to_owned(),
+                        Err(error) => error.to_string(),
+                    };
+                *shared.lock() = Verification { is_running: false, result: (staged.id, error) };
+            });
+        }
+        verification.result.clone()
+    }
+}
+
+/// The flags with which the cluster would behave differently depending on which member leads or is asked.
+fn shared_settings(config: &Config) -> BTreeMap<String, String> {
+    let backup = config.backup.as_ref();
+    let is_set = |is_set| if is_set { "set" } else { "unset" }.to_owned();
+    let retention = match config.auto_compaction {
+        AutoCompaction::Off => "0".to_owned(),
+        AutoCompaction::Periodic(period) => format_duration(period),
+        AutoCompaction::Revisions(count) => format!("{count} revisions"),
+    };
+    // The query of a URL may have credentials.
+    let location = |url: &str| {
+        drystone_types::url::without_passwords(url.split('?').next().unwrap_or_default())
+    };
+
+    let settings = [
+        ("auto-compaction-retention", retention),
+        ("backup-key-file", is_set(backup.is_some_and(|it| it.key_file.is_some()))),
+        ("backup-retention", backup.map_or(is_set(false), |it| format_duration(it.retention))),
+        ("backup-url", backup.map_or(is_set(false), |it| location(&it.url))),
+        ("client-cert-auth", config.tls.client.client_cert_auth.to_string()),
+        ("election-timeout", config.election_timeout().as_millis().to_string()),
+        ("heartbeat-interval", config.heartbeat_interval.as_millis().to_string()),
+        ("max-learners", config.learners_max.to_string()),
+        ("max-request-bytes", config.max_request_bytes.to_string()),
+        ("max-txn-ops", config.max_txn_ops.to_string()),
+        ("quota-backend-bytes", config.quota_backend_bytes.to_string()),
+    ];
+    settings.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect()
+}

@@ -1,0 +1,64 @@
+//! The extra bucket in which a backup's base image has the standby states of online restores. etcd ignores it.
+
+use crate::restore::BATCH_BYTES;
+use crate::{Error, SnapshotFile};
+use drystone_backend::own::OwnRecord;
+use drystone_backend::{Backend, Batch, Read, Table};
+use drystone_bolt::Writer;
+use drystone_mvcc::scope::{Revisions, Scoped, is_about_standby};
+use std::io::Write;
+use std::ops::{Bound, ControlFlow};
+
+const BUCKET: &[u8] = b"standby";
+
+/// Each key begins with the position of its table here. The record that hides the standby revisions comes before them.
+const TABLES: [Table; 2] = [Table::Meta, Table::Key];
+
+pub(crate) fn exists(view: &dyn Read) -> Result<bool, Error> {
+    Ok(view.get(Table::Meta, OwnRecord::LiveRevisions.key())?.is_some())
+}
+
+pub(crate) fn write(view: &dyn Read, writer: &mut Writer<impl Write>) -> Result<(), Error> {
+    let keys = Scoped::standby(view, Revisions::live_in(view)?.complement());
+    writer.bucket(BUCKET)?;
+
+    for (tag, (table, source)) in (0..).zip(TABLES.into_iter().zip([view, &keys])) {
+        let mut written = Ok(());
+        source.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
+            if table == Table::Key || is_about_standby(key) {
+                written = writer.put(&[&[tag], key].concat(), value);
+            }
+            if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        written?;
+    }
+    Ok(())
+}
+
+impl SnapshotFile {
+    /// Durably adds the standby states of a base image to the result of [`copy`](crate::copy). It can be repeated.
+    #[doc(hidden)]
+    pub fn copy_standby(&self, store: &dyn Backend) -> Result<(), Error> {
+        let Some(bucket) = self.database().bucket(BUCKET)? else { return Ok(()) };
+
+        let mut batch = Batch::new();
+        for entry in bucket.iter() {
+            let (key, value) = entry?;
+            let Some(table) = key.first().and_then(|tag| TABLES.get(usize::from(*tag))) else {
+                let key = key.escape_ascii().to_string();
+                return Err(Error::Record {
+                    bucket: "standby",
+                    key,
+                    reason: "its table is unknown",
+                });
+            };
+            batch.put(*table, key[1..].to_vec(), value);
+            if batch.bytes() >= BATCH_BYTES {
+                store.write(&std::mem::take(&mut batch))?;
+            }
+        }
+
+        store.write(&batch)?;
+        Ok(store.flush().map(drop)?)
+    }
+}

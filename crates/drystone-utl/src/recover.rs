@@ -1,0 +1,136 @@
+//! `recover`: makes a survivor a cluster of one. The member does that itself, so it works in a pod too.
+
+use crate::print::lines;
+use anyhow::{Context as _, Error, bail, ensure};
+use drystone_admin::local::{Request, ask};
+use drystone_admin::quorum::has_quorum;
+use drystone_admin::recover::best_survivor;
+use drystone_admin::survey::{details, label, labels};
+use drystone_api::adminpb::{ClusterSurvey, Member};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+pub(crate) const HELP: &str = "\
+Start every member that you still have, and run this on the machine or in the pod of one of them. It names the
+survivor with the newest data. That member restarts once, as a cluster of one, and needs no new flags.
+
+Example:
+  drystone utl recover --data-dir /var/lib/drystone/default
+  drystone ctl member replace m2
+  drystone ctl member replace m3";
+
+/// A large store takes minutes to load.
+const RESTART_MAX: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Recover {
+    /// The data directory of a running member.
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Check and show the plan, but change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let ask = |request| runtime.block_on(ask(&args.data_dir, request)).map_err(Error::msg);
+
+    let survey = ask(Request::Survey)?;
+    let best = best_survivor(&survey).map_err(Error::msg)?;
+    lines(&survey.members.iter().map(describe).collect::<String>())?;
+    require_local(&survey)?;
+    lines(&plan(&survey, best)?)?;
+    if args.dry_run {
+        return Ok(lines("Dry run: nothing was changed.\n")?);
+    }
+    if !args.yes {
+        confirm()?;
+    }
+
+    // The member decides again, from the survey that it returns.
+    require_local(&ask(Request::Recover)?)?;
+    let began = Instant::now();
+    let mut printed = began;
+    loop {
+        match ask(Request::Survey).ok().filter(has_quorum) {
+            Some(now) if now.members.len() == 1 => break,
+            Some(_) => {
+                bail!("the cluster has regained its quorum by itself, so nothing was changed")
+            }
+            None => ensure!(
+                began.elapsed() < RESTART_MAX,
+                "{} has not recovered: its log says why",
+                label(best)
+            ),
+        }
+        if printed.elapsed() >= PROGRESS_INTERVAL {
+            eprintln!("Waiting for {} to restart; its log shows the progress.", label(best));
+            printed = Instant::now();
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+
+    let others =
+        survey.members.iter().filter(|member| member.id != best.id && !member.name.is_empty());
+    let commands = String::from_iter(
+        others.map(|member| format!("  drystone ctl member replace {}\n", label(member))),
+    );
+    Ok(lines(&format!(
+        "Recovered: {} serves alone. Replace and start the others, one at a time:\n{commands}",
+        label(best)
+    ))?)
+}
+
+fn require_local(survey: &ClusterSurvey) -> anyhow::Result<()> {
+    let best = best_survivor(survey).map_err(Error::msg)?;
+    ensure!(
+        best.id == survey.surveyor,
+        "{0} is the best survivor: run this command there. To give up its data, stop {0} first",
+        label(best)
+    );
+    Ok(())
+}
+
+fn describe(member: &Member) -> String {
+    let state = match details(member) {
+        Some(it) if it.lacks_data => "running, but its data is corrupted or incomplete".to_owned(),
+        Some(it) => format!(
+            "running, at revision {}; its log ends at index {} in term {}",
+            it.revision, it.last_index, it.last_term
+        ),
+        None => format!("unreachable ({})", member.error),
+    };
+    format!("{}: {state}\n", label(member))
+}
+
+fn plan(survey: &ClusterSurvey, best: &Member) -> anyhow::Result<String> {
+    let details = details(best).context("the best survivor has reported its log")?;
+    let others = || survey.members.iter().filter(|member| member.id != best.id);
+    Ok(format!(
+        "\nRestart {name} as a cluster of one, and remove {}.\n\
+         All writes up to revision {} are kept, and so are {} later log entries. Writes that never reached {name} are lost.\n\
+         Make sure that the unreachable members ({}) are really down. If they are only cut off, you get two clusters.\n",
+        labels(others()),
+        details.revision,
+        details.last_index.saturating_sub(details.applied_index),
+        labels(others().filter(|member| member.report.is_none())),
+        name = label(best),
+    ))
+}
+
+fn confirm() -> anyhow::Result<()> {
+    eprint!("Continue? [y/N] ");
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer)?;
+    ensure!(
+        ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()),
+        "nothing was changed: answer yes, or give --yes"
+    );
+    Ok(())
+}

@@ -1,0 +1,178 @@
+//! `cluster restore`, `rollback` and `drop`.
+
+use super::Site;
+use drystone_process::{Signal, awaited};
+
+const BACKUP: &str = "--backup-url file://$PWD/backup --backup-interval 200ms";
+
+fn revision(site: &Site) -> i64 {
+    site.ok("ctl get k -w fields | sed -n 's/^.Revision. : //p'").trim().parse().unwrap()
+}
+
+fn wait_for_backup(site: &Site) {
+    let script = format!(
+        "drystone utl backup verify file://$PWD/backup | grep 'complete: revision {},'",
+        revision(site)
+    );
+    awaited(|| {
+        Some(site.run(&script))
+            .filter(|it| !it.status.success())
+            .map_or(Ok(()), |it| Err(format!("{it:?}")))
+    });
+}
+
+#[test]
+fn a_restore_keeps_locks_ends_watches_and_reaches_a_member_that_was_down() {
+    let mut site = Site::started(3, "");
+    let grant =
+        || site.ok("ctl lease grant 600 | cut -d' ' -f2").trim().trim_start_matches('0').to_owned();
+    let (former, holder) = (grant(), grant());
+    site.ok(&format!("first; ctl put a old; ctl put b old; ctl put lock/{former} x --lease {former}; ctl snapshot save s.db"));
+    site.ok(&format!("ctl lease revoke {former}; ctl put lock/{holder} y --lease {holder}; ctl put a new; ctl del b; ctl put c new"));
+    let (before, seen) = (site.contents(), revision(&site));
+    site.kill(3);
+    site.wait_for_voters(2);
+
+    let mut watch =
+        site.spawn("watch", &format!("first; exec drystone ctl watch c --rev {seen} >&2"));
+    awaited(|| watch.log().contains("new").then_some(()).ok_or("no event".into()));
+    assert!(site.ok("ctl cluster restore s.db --dry-run").contains("m3 is unreachable"));
+    assert_eq!(revision(&site), seen);
+
+    site.ok("ctl cluster restore s.db -y");
+    assert_eq!(site.contents(), format!("a old b old lock/{holder} y"));
+    assert!(revision(&site) > seen);
+    assert!(
+        !watch.wait_for_end().success() && watch.log().contains("compacted"),
+        "{}",
+        watch.log()
+    );
+
+    site.start(3, "");
+    site.kill(1);
+    site.start(1, "");
+    site.wait_for_voters(3);
+    site.assert_equal_hashes();
+    site.ok("first; ctl snapshot save after.db; ! grep -q new after.db");
+
+    for _ in 0..2 {
+        site.ok("ctl cluster rollback -y");
+        assert_eq!(site.contents(), before);
+    }
+    site.ok(&format!("ctl cluster drop all -y; ctl lease revoke {holder}; ctl cluster status"));
+    assert_eq!(site.contents(), "a new c new");
+    site.assert_equal_hashes();
+}
+
+#[test]
+fn an_interrupted_restore_changes_nothing_and_continues() {
+    // Small chunks make the restore slow, and a short log makes the member that is killed need a snapshot.
+    let flags = "--max-request-bytes 2000 --snapshot-count 20 --snapshot-catchup-entries 5";
+    let mut site = Site::started(3, flags);
+    site.ok("first; drystone bench put --total 400 --keys 100000 --value-size 1500; ctl snapshot save s.db");
+    let hash = |site: &Site| site.ok("ctl get '' --prefix | cksum");
+    let saved = hash(&site);
+    site.ok("ctl del '' --prefix; ctl put k v");
+
+    let mut restore = site.spawn("restore", "exec drystone ctl cluster restore s.db -y");
+    restore.wait_until(|| site.status()["unfinished_restore"].is_string());
+    restore.end(Signal::KILL);
+    (1..=3).for_each(|n| site.kill(n));
+    (1..=2).for_each(|n| site.start(n, flags));
+    site.wait_for_voters(2);
+    assert_eq!(site.contents(), "k v");
+
+    assert!(
+        site.ok("ctl cluster restore s.db -y 2>&1").contains("continues the unfinished restore")
+    );
+    assert_eq!(hash(&site), saved);
+    site.start(3, flags);
+    site.wait_for_voters(3);
+    assert!(site.running[&3].log().contains("installed a snapshot"));
+    site.assert_equal_hashes();
+
+    site.ok("ctl cluster rollback -y");
+    assert_eq!(site.contents(), "k v");
+    site.assert_equal_hashes();
+}
+
+#[test]
+fn the_backup_and_the_audit_log_continue_and_a_total_loss_is_restored_the_same_way() {
+    let mut site = Site::started(1, &format!("{BACKUP} --audit-log-path audit.json"));
+    wait_for_backup(&site);
+    site.ok("ctl put a 1; ctl put b 2");
+    wait_for_backup(&site);
+    site.ok("ctl cluster restore backup --to-revision 2 -y");
+    assert_eq!(site.contents(), "a 1");
+
+    // A replay from this image needs the state that was only kept at the time.
+    site.ok("drystone utl backup image file://$PWD/backup; ctl cluster rollback -y; ctl put c 3");
+    wait_for_backup(&site);
+    assert_eq!(site.ok("ls backup/* | wc -l").trim(), "1");
+    let operations = site.ok(r#"grep -o '"cluster_r[a-z_]*"\|"gap"' audit.json | xargs"#);
+    assert_eq!(operations, "cluster_restore_begin cluster_restore cluster_rollback\n");
+
+    site.kill(1);
+    site.ok("rm -r d1");
+    site.start(1, &format!("{BACKUP} --initial-cluster-token second"));
+    site.wait_for_voters(1);
+    assert!(
+        site.ok("ctl cluster restore file://$PWD/backup -y 2>&1").contains("from another cluster")
+    );
+    assert_eq!(site.contents(), "a 1 b 2 c 3");
+    assert!(revision(&site) > 1_000_000_000);
+}
+
+#[test]
+fn a_bad_source_is_refused_before_anything_changes() {
+    let mut site = Site::started(1, "--initial-auth-file= --native-snapshot");
+    site.ok("ctl snapshot save empty.db; head -c 50000 /dev/zero | ctl put big; ctl snapshot save big.db; ctl del big
+        ctl compaction 3 --physical; ctl put k open; ctl snapshot save open.db; head -c 5000 open.db > cut.db");
+    site.kill(1);
+    site.start(1, "--quota-backend-bytes 40000");
+    site.ok("ctl put k closed; ctl snapshot save closed.db; ctl user add alice:pw; ctl user grant-role alice root");
+    let before = revision(&site);
+
+    for (arguments, message) in [
+        ("missing.db", "cannot read missing.db"),
+        ("cut.db", "cannot read cut.db"),
+        ("d1", "is a data directory"),
+        ("closed.db --to-time 5m", "needs a continuous backup"),
+        ("empty.db", "has no keys"),
+        ("big.db", "exceeds the quota of m1"),
+        ("open.db", "open to every client"),
+        ("closed.db --user alice:pw", "would lock you out"),
+    ] {
+        site.fails(&format!("ctl cluster restore -y {arguments}"), message);
+    }
+    site.fails("ctl cluster rollback -y", "keeps no previous state");
+    assert_eq!(revision(&site), before);
+
+    site.ok("ctl cluster restore -y open.db --keep-users --user alice:pw");
+    assert_eq!(
+        (site.contents(), site.ok("ctl user list")),
+        ("k open".into(), "alice\nroot\n".into())
+    );
+}
+
+#[test]
+fn tenants_keep_their_locks_and_a_dropped_state_can_be_erased() {
+    let site = Site::started(1, "");
+    site.ok("drystone init --client shop; ctl tenant add shop --quota 1MiB
+        as shop; ctl put k old; ctl lock l -- sh -c '. drystone-cluster/clients/root/env; drystone ctl snapshot save s.db'");
+    site.ok("ctl tenant add late --quota 1MiB; ctl put secret Zq7xKw93PfLm; ctl defrag; grep -rq Zq7xKw93PfLm d1/member/store");
+
+    let inside = "(. drystone-cluster/clients/root/env; drystone ctl cluster restore s.db -y >&2) && drystone ctl get l/ --prefix --keys-only && echo $ETCD_LOCK_KEY";
+    let keys = site.ok(&format!("as shop; ctl put k new >&2; ctl lock l -- sh -c '{inside}'"));
+    assert!(
+        matches!(Vec::from_iter(keys.split_whitespace())[..], [only, own] if only == own),
+        "{keys}"
+    );
+    assert_eq!(
+        (site.contents(), site.ok("ctl user list")),
+        ("/tenants/shop/k old".into(), "root\nshop\n".into())
+    );
+
+    site.fails("ctl migrate reopen --to 3.7", "cluster drop");
+    site.ok("ctl cluster drop all -y; ctl defrag; ! grep -rq Zq7xKw93PfLm d1/member/store");
+}

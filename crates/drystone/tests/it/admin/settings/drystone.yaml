@@ -1,0 +1,1 @@
+initial-auth-file: auth.yaml

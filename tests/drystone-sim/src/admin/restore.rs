@@ -1,0 +1,283 @@
+//! Runs the real restore procedure against three members. Between any two steps, clients write and take locks, members
+//! crash or get snapshots, and the command can die. Old requests arrive again later.
+
+mod checks;
+mod clients;
+
+use crate::random::{Draw as _, Purpose, stream};
+use crate::tenants::cluster::{Cluster, MEMBERS, failed};
+use crate::tenants::{Broken, equal};
+use checks::State;
+use drystone_admin::restore::{Restore, Target, step, switch};
+use drystone_admin::source::Source;
+use drystone_api::adminpb::restore_step::Action;
+use drystone_api::adminpb::{self as pb, Empty, RestoreStep, Switch};
+use drystone_machine::command::Command;
+use futures::FutureExt as _;
+use rand::Rng as _;
+use rand::rngs::StdRng;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+const TASKS: usize = 5;
+const DIED: &str = "the command died";
+
+struct World {
+    cluster: Cluster,
+    random: StdRng,
+    /// What each source and each kept state must give, by fingerprint and by revision.
+    sources: BTreeMap<u64, State>,
+    kept: BTreeMap<i64, State>,
+    sent: Vec<RestoreStep>,
+    /// The restores that have switched, by the fingerprints of their sources.
+    switches: Vec<u64>,
+    broken: Option<Broken>,
+}
+
+pub(super) fn run(seed: u64, trace: &mut impl FnMut(fmt::Arguments<'_>)) -> Result<(), Broken> {
+    let mut random = stream(seed, Purpose::Restores);
+    let mut other = Cluster::found(&mut random)?;
+    let cluster = Cluster::found(&mut random)?;
+    let world = World {
+        cluster,
+        random: stream(random.random(), Purpose::Restores),
+        sources: BTreeMap::new(),
+        kept: BTreeMap::new(),
+        sent: Vec::new(),
+        switches: Vec::new(),
+        broken: None,
+    };
+    let site = Site(RefCell::new(world));
+
+    let mut sources = Vec::new();
+    for _ in 0..TASKS {
+        sources.push(site.0.borrow_mut().take_snapshot(random.percent(25).then_some(&mut other))?);
+        let source = &sources[random.random_range(0..sources.len())];
+        let outcome = site.operate(source, &mut random).now_or_never().expect("nothing waits");
+
+        let mut world = site.0.borrow_mut();
+        trace(format_args!("restore: {outcome:?} at revision {}", world.cluster.revision()));
+        world.broken.take().map_or(outcome, Err)?;
+        world.cluster.check_restore()?;
+    }
+    site.0.into_inner().finish()
+}
+
+impl World {
+    fn take_snapshot(&mut self, other: Option<&mut Cluster>) -> Result<Source, Broken> {
+        let cluster = other.unwrap_or(&mut self.cluster);
+        (0..12).try_for_each(|_| clients::act(cluster, &mut self.random))?;
+
+        let source = Source::open(Arc::new(cluster.backend(0).fork()), "snapshot", |_| {})
+            .map_err(failed)?;
+        self.sources.insert(source.description.fingerprint, State::of(cluster)?);
+        Ok(source)
+    }
+
+    /// What happens between two steps.
+    fn live(&mut self) -> Result<(), Broken> {
+        clients::act(&mut self.cluster, &mut self.random)?;
+
+        let before = State::of(&self.cluster)?;
+        let member = self.random.random_range(0..MEMBERS);
+        match self.random.random_range(0..16) {
+            0 => self.cluster.crash(member, &mut self.random)?,
+            1 => self.cluster.install_snapshot(member)?,
+            2..6 => self.cluster.catch_up(member)?,
+            6..12 => self.cluster.sweep(member, &mut self.random)?,
+            _ => {}
+        }
+        equal("a restart or a sweep changes nothing", &member, State::of(&self.cluster)?, before)?;
+
+        if !self.sent.is_empty() && self.random.percent(8) {
+            let mut old = self.sent[self.random.random_range(0..self.sent.len())].clone();
+            if matches!(old.action, Some(Action::Write(_))) && self.random.percent(30) {
+                // A faulty client does not wait for the last chunk.
+                old.action = Some(Action::Switch(Switch::default()));
+            }
+            self.apply(&old)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the cluster has accepted the step.
+    fn apply(&mut self, step: &RestoreStep) -> Result<bool, Broken> {
+        let before = State::of(&self.cluster)?;
+        let (revision, restored_at) =
+            (self.cluster.revision(), self.cluster.machine().restored_at());
+        let outcome = self.cluster.command("root", Command::Restore(Box::new(step.clone())))?;
+        let after = State::of(&self.cluster)?;
+
+        let last = self
+            .cluster
+            .machine()
+            .restores()
+            .last
+            .as_ref()
+            .filter(|last| Some(last.revision) != restored_at);
+        let Some(last) = last else {
+            return equal("only the switch changes what clients see", step, after, before)
+                .map(|()| outcome.is_ok());
+        };
+
+        let fingerprint = last.source.as_ref().map(|source| source.fingerprint);
+        let wanted =
+            fingerprint.map_or_else(|| &self.kept[&last.rolled_back_to], |it| &self.sources[&it]);
+        let keeps_users =
+            matches!(step.action, Some(Action::Switch(Switch { keeps_users: true, .. })));
+        checks::switched(&before, wanted, &after, keeps_users)?;
+        equal(
+            "every watcher has to list again",
+            &revision,
+            self.cluster.snapshot(0).compacted() > revision + 1,
+            true,
+        )?;
+
+        self.switches.extend(fingerprint);
+        self.kept.insert(last.kept_revision, before);
+        Ok(true)
+    }
+
+    fn finish(mut self) -> Result<(), Broken> {
+        self.cluster.check_batches(self.random.pick(&[3, 20, 10_000]))?;
+
+        let state = self.cluster.machine().restores().clone();
+        let cancel = state
+            .staged
+            .map(|it| RestoreStep { id: it.id, action: Some(Action::Cancel(Empty {})) });
+        for step in state
+            .kept
+            .iter()
+            .map(|it| RestoreStep { id: 0, action: Some(Action::Drop(it.revision)) })
+            .chain(cancel)
+        {
+            self.apply(&step)?;
+        }
+
+        (0..MEMBERS).try_for_each(|member| {
+            self.cluster.catch_up(member)?;
+            checks::leaves_nothing(self.cluster.backend(member).fork())
+        })
+    }
+}
+
+struct Site(RefCell<World>);
+
+impl Site {
+    fn state(&self) -> pb::Restores {
+        self.0.borrow().cluster.machine().restores().clone()
+    }
+
+    async fn operate(&self, source: &Source, random: &mut StdRng) -> Result<(), Broken> {
+        let mut request = Switch { keeps_users: random.percent(30), ..Switch::default() };
+        let switches = self.0.borrow().switches.len();
+
+        // The operator reruns the command until it succeeds, or gives up.
+        while let Err(error) = self.restore(source, request, random).await {
+            if self.0.borrow().broken.is_some() || random.percent(15) {
+                return Ok(());
+            }
+            equal(
+                "a restore fails only if it is interrupted",
+                &error,
+                error == DIED || error.contains("overtaken"),
+                true,
+            )?;
+        }
+        let done = self.0.borrow().switches[switches..]
+            .iter()
+            .filter(|it| **it == source.description.fingerprint)
+            .count();
+        equal("a rerun does not restore twice", &done, done <= 1, true)?;
+
+        while random.percent(60) && !self.state().kept.is_empty() {
+            let kept = self.state().kept;
+            request.kept_revision = kept[random.random_range(0..kept.len())].revision;
+            let action = if random.percent(70) {
+                Action::Switch(request)
+            } else {
+                Action::Drop(request.kept_revision)
+            };
+            let _ = step(self, random.random(), action).await;
+        }
+        Ok(())
+    }
+
+    async fn restore(
+        &self,
+        source: &Source,
+        request: Switch,
+        random: &mut StdRng,
+    ) -> Result<(), String> {
+        let restore = Restore { source, state: &self.state() };
+        let id = match restore.already_switched() {
+            Some(done) => done.id,
+            None => {
+                switch(
+                    self,
+                    restore.stage(self, random.random(), random.pick(&[1, 80, 4_000])).await?,
+                    request,
+                )
+                .await?
+                .id
+            }
+        };
+
+        // The operator has seen the result by now.
+        let _ = step(self, id, Action::Acknowledge(Empty {})).await;
+        Ok(())
+    }
+
+    fn checked<T>(&self, work: impl FnOnce(&mut World) -> Result<T, Broken>) -> Result<T, String> {
+        let world = &mut *self.0.borrow_mut();
+        work(world).map_err(|broken| world.broken.get_or_insert(broken).1.clone())
+    }
+}
+
+impl Target for Site {
+    async fn advance(&self, step: RestoreStep) -> Result<pb::Restores, String> {
+        self.checked(|world| {
+            world.live()?;
+            let is_accepted = world.apply(&step)?;
+            let dies = world.random.percent(if matches!(step.action, Some(Action::Write(_))) {
+                4
+            } else {
+                20
+            });
+            world.sent.push(step);
+
+            Ok(match (is_accepted, dies) {
+                (false, _) => Err("refused".to_owned()),
+                (true, true) => Err(DIED.to_owned()),
+                (true, false) => Ok(world.cluster.machine().restores().clone()),
+            })
+        })?
+    }
+
+    async fn survey(&self) -> Result<pb::ClusterSurvey, String> {
+        let state = self.state();
+        let staged = state.staged.clone().unwrap_or_default();
+        let is_intact = self.checked(|world| {
+            let member = world.random.random_range(0..MEMBERS);
+            world.cluster.catch_up(member)?;
+            drystone_machine::restore::verify(world.cluster.backend(member), &staged)
+                .map_err(failed)
+        })?;
+
+        let verify_error = if is_intact { "" } else { "it differs" }.to_owned();
+        let details =
+            Some(pb::Details { verified_restore: staged.id, verify_error, ..Default::default() });
+        let report = Some(pb::Report { is_current: true, details, ..Default::default() });
+        Ok(pb::ClusterSurvey {
+            members: vec![pb::Member { report, ..Default::default() }],
+            restores: Some(state),
+            ..Default::default()
+        })
+    }
+
+    async fn pause(&self) {}
+
+    fn progress(&self, _: &'static str, _: u64) {}
+}

@@ -1,0 +1,114 @@
+//! What must hold after a switch, and after all standby states are dropped.
+
+use super::clients::LOCK;
+use crate::tenants::cluster::{Cluster, failed};
+use crate::tenants::{Broken, equal};
+use bytes::Bytes;
+use drystone_backend::own::{OwnRecord, meta_records, records};
+use drystone_backend::{MemBackend, Read as _, Table};
+use drystone_machine::{Machine, MachineConfig};
+use drystone_mvcc::scope::{Revisions, Scoped};
+use drystone_mvcc::{KeyValue, PrefixQuota, RangeQuery};
+use drystone_types::KeyRange;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// What clients see, except for modification revisions.
+#[derive(Debug, PartialEq)]
+pub(super) struct State {
+    keys: BTreeMap<Bytes, KeyValue>,
+    leases: BTreeMap<i64, BTreeSet<Bytes>>,
+    accounts: (Vec<String>, Vec<PrefixQuota>),
+}
+
+impl State {
+    pub(super) fn of(cluster: &Cluster) -> Result<Self, Broken> {
+        let machine = cluster.machine();
+        let all = RangeQuery::new(KeyRange::from_fields("a", "z"));
+        let mut keys = BTreeMap::new();
+        for pair in cluster.snapshot(0).range(&all).map_err(failed)?.kvs {
+            let pair = KeyValue::decode(&pair).map_err(failed)?;
+            keys.insert(pair.key.clone(), KeyValue { mod_revision: 0, ..pair });
+        }
+
+        let attached = |id| Some((id, machine.time_to_live(id, Duration::ZERO, true)?.keys));
+        let leases = machine
+            .leases()
+            .into_iter()
+            .filter_map(attached)
+            .map(|(id, keys)| (id.0, keys.into_iter().collect()))
+            .collect();
+        Ok(Self {
+            keys,
+            leases,
+            accounts: (
+                machine.auth().users().map(str::to_owned).collect(),
+                machine.reader().quotas(),
+            ),
+        })
+    }
+}
+
+pub(super) fn switched(
+    before: &State,
+    wanted: &State,
+    after: &State,
+    keeps_users: bool,
+) -> Result<(), Broken> {
+    equal(
+        "users and quotas are restored",
+        &(),
+        &after.accounts,
+        if keeps_users { &before.accounts } else { &wanted.accounts },
+    )?;
+    for (id, keys) in &before.leases {
+        equal("a live lease keeps its keys", id, after.leases.get(id), Some(keys))?;
+    }
+
+    for key in [before, wanted, after].into_iter().flat_map(|state| state.keys.keys()) {
+        let [old, source, new] = [before, wanted, after].map(|state| state.keys.get(key));
+        match source.filter(|pair| pair.lease != 0) {
+            _ if key.starts_with(LOCK.as_bytes()) => {
+                equal("a lock keeps its holder and its queue", key, new, old)?
+            }
+            _ if old.is_some_and(|pair| pair.lease != 0) => {
+                equal("a live lease keeps its keys", key, new, old)?
+            }
+            None => equal("a switch gives exactly the source", key, new, source)?,
+            Some(pair) if before.leases.contains_key(&pair.lease) => {
+                equal("a released key stays released", key, new, old)?
+            }
+            Some(pair) => {
+                let is_revived = |(id, keys): &(&i64, &BTreeSet<Bytes>)| {
+                    keys.contains(key) && **id != pair.lease
+                };
+                let lease = after.leases.iter().find(is_revived).map_or(-1, |(id, _)| *id);
+                equal(
+                    "the key of an ended lease returns under a new one",
+                    key,
+                    new,
+                    Some(&KeyValue { lease, ..pair.clone() }),
+                )?;
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn leaves_nothing(store: MemBackend) -> Result<(), Broken> {
+    let mut machine =
+        Machine::open(Arc::new(store.clone()), MachineConfig::default()).map_err(failed)?;
+    while machine.sweep(3).map_err(failed)? {}
+
+    let hidden = Scoped::standby(&store, Revisions::live_in(&store).map_err(failed)?.complement());
+    let mut left = records(&hidden, Table::Key, b"").map_err(failed)?;
+    left.extend(meta_records(&store, OwnRecord::Standby.key()).map_err(failed)?);
+    let scanned = hidden.scan_summaries(b"", &mut |key, _| {
+        left.push((Bytes::copy_from_slice(key), Bytes::new()));
+        ControlFlow::Continue(())
+    });
+    scanned.map_err(failed)?;
+    equal("a dropped state leaves no record", &(), left, Vec::new())
+}
