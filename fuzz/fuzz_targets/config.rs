@@ -1,7 +1,8 @@
-//! Configuration files: YAML, keys and values, and the checks of the whole configuration.
+//! Configuration files: YAML, keys and values, and the checks of the whole configuration. Also `--initial-auth-file`.
 
 #![no_main]
 
+use drystone_config::initial_auth::InitialAuth;
 use drystone_config::{parse, report};
 use libfuzzer_sys::fuzz_target;
 use std::fs::File;
@@ -22,6 +23,12 @@ advertise-client-urls: http://127.0.0.1:2379
 static FILE: LazyLock<File> = LazyLock::new(|| tempfile::tempfile().expect("a temporary file"));
 
 fuzz_target!(|data: &[u8]| {
+    if let Err(error) =
+        InitialAuth::parse(&String::from_utf8_lossy(data), &|name| Ok(name.to_owned()))
+    {
+        assert!(error.starts_with("line ") || error.contains("documents"), "{error}");
+    }
+
     let text = [URLS.as_bytes(), data].concat();
     FILE.set_len(0).expect("the file is emptied");
     FILE.write_all_at(&text, 0).expect("the file is written");

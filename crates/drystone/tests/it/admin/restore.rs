@@ -66,10 +66,14 @@ fn a_restore_keeps_locks_ends_watches_and_reaches_a_member_that_was_down() {
 
 #[test]
 fn an_interrupted_restore_changes_nothing_and_continues() {
-    // Small chunks make the restore slow, and a short log makes the member that is killed need a snapshot.
-    let flags = "--max-request-bytes 2000 --snapshot-count 20 --snapshot-catchup-entries 5";
+    // One member's request limit makes the restore slow, and the short log makes that member need a snapshot.
+    let flags = "--snapshot-count 20 --snapshot-catchup-entries 5";
     let mut site = Site::started(3, flags);
-    site.ok("first; drystone bench put --total 400 --keys 100000 --value-size 1500; ctl snapshot save s.db");
+    site.ok(r"first; for n in 1 2 3 4 5; do (echo; seq -f 'put k%g-'$n' '$(printf %01500d 7) 100; echo; echo) | ctl txn; done");
+    site.ok("first; ctl snapshot save s.db");
+    site.kill(3);
+    site.start(3, &format!("{flags} --max-request-bytes 2000"));
+    site.wait_for_voters(3);
     let hash = |site: &Site| site.ok("ctl get '' --prefix | cksum");
     let saved = hash(&site);
     site.ok("ctl del '' --prefix; ctl put k v");
@@ -86,6 +90,7 @@ fn an_interrupted_restore_changes_nothing_and_continues() {
         site.ok("ctl cluster restore s.db -y 2>&1").contains("continues the unfinished restore")
     );
     assert_eq!(hash(&site), saved);
+    site.ok("first; for n in $(seq 30); do ctl del nothing; done");
     site.start(3, flags);
     site.wait_for_voters(3);
     assert!(site.running[&3].log().contains("installed a snapshot"));
