@@ -363,3 +363,12 @@ groups:
           summary: '{{ $labels.job }}: {{ $labels.instance }} was started {{ $value }} times within 15 minutes.'
           description: 'A member exits when its log or store fails; its last log lines say why. Look at the disk first.'
           runbook_url: docs/operate/runbook.md#drystonerestartsagainandagain
+      - alert: drystoneCertificateExpiring
+        expr: |
+          drystone_certificate_expiry_seconds{job=~".*(etcd|drystone).*"} < time() + 14 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: the {{ $labels.use }} of {{ $labels.instance }} is valid only until {{ $value | humanizeTimestamp }}.'
+          description: 'New connections fail once it has expired. Renew it; the member needs no restart.'
+          runbook_url: docs/operate/runbook.md#drystonecertificateexpiring

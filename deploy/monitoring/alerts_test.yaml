@@ -104,6 +104,8 @@ tests:
         values: '1x120'
       - series: 'process_start_time_seconds{job="etcd",instance="a"}'
         values: '1000+60x120'
+      - series: 'drystone_certificate_expiry_seconds{job="etcd",instance="a",use="peer_certificate"}'
+        values: '1209600x120' # just under 14 days left
     promql_expr_test:
       - expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 100m
@@ -151,6 +153,8 @@ tests:
           - labels: '{alertname="drystoneAuditFailing", severity="critical"}'
             value: 1
           - labels: '{alertname="drystoneBackupGap", severity="warning"}'
+            value: 1
+          - labels: '{alertname="drystoneCertificateExpiring", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneAuditGap", severity="warning"}'
             value: 1
@@ -263,6 +267,8 @@ tests:
         values: '0x120'
       - series: 'process_start_time_seconds{job="etcd",instance="a"}'
         values: '1000x95 7000x3 7200x20'
+      - series: 'drystone_certificate_expiry_seconds{job="etcd",instance="a",use="peer_certificate"}'
+        values: '1220000x120' # just over 14 days left
     promql_expr_test:
       - expr: group by (alertname, severity) (ALERTS)
         eval_time: 100m
