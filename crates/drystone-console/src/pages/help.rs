@@ -4,7 +4,7 @@ use crate::parts::with_commands;
 use maud::{Markup, html};
 
 /// The id of each card, its title, and its items.
-const CARDS: [(&str, &str, &[&str]); 5] = [
+const CARDS: [(&str, &str, &[&str]); 6] = [
     (
         "keyboard",
         "Keyboard",
@@ -37,9 +37,10 @@ const CARDS: [(&str, &str, &[&str]); 5] = [
         "replace",
         "Replace a member",
         &[
-            "Stop the member, and run `drystone ctl member remove ID`. That succeeds only if the others are a quorum.",
-            "Run `drystone ctl member add NAME --peer-urls URL`.",
-            "Move its data directory away, and start it with the settings that the last command printed.",
+            "Run `drystone ctl member replace NAME`. It first checks that the other members keep a quorum. For a new address, add `--peer-urls URL`.",
+            "A running member sets its data aside and rejoins by itself. Otherwise, start the member as the command says.",
+            "`drystone ctl cluster status` shows when it is a voter again.",
+            "With etcd or in mixed mode, run `member remove` and `member add --learner`, start the member without its data, and run `member promote`.",
         ],
     ),
     (
@@ -47,10 +48,19 @@ const CARDS: [(&str, &str, &[&str]); 5] = [
         "A majority is lost for good",
         &[
             "Members that are only down lose nothing: start them. The steps below lose the writes that had not reached the survivor.",
-            "Stop all members. Choose the sound one with the highest raft term and index, and copy its data directory.",
-            "Start it once with `--force-new-cluster`. Remove that flag before its next start.",
-            "Make sure that no other member starts again with its old data. Add new members one at a time.",
+            "Make sure that the lost members are really down, and start all survivors.",
+            "On a survivor's machine or in its pod, run `drystone utl recover --data-dir DIR`. It names the survivor with the newest data, which then continues alone. etcd needs one start with `--force-new-cluster` instead.",
+            "Bring back the other members one at a time with `drystone ctl member replace NAME`.",
             "Restart clients that cache keys, such as kube-apiserver.",
+        ],
+    ),
+    (
+        "restore",
+        "Restore the whole cluster",
+        &[
+            "Run `drystone ctl cluster restore FILE` for a snapshot, or `drystone ctl cluster restore URL --to-time 10m` for the continuous backup. It shows a plan first, and the members keep running.",
+            "`drystone ctl cluster rollback` undoes the restore. `drystone ctl cluster drop STATE` deletes the previous state and frees its disk space.",
+            "If all members are lost, start an empty cluster and restore into it.",
         ],
     ),
 ];
