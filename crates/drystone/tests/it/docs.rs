@@ -98,8 +98,18 @@ fn each_alert_links_to_its_section_of_the_runbook() {
 /// People paste a block into a shell without `set -e`.
 #[test]
 fn blocks_that_move_or_delete_data_stop_at_the_first_failure() {
-    const STEPS: [&str; 7] =
-        ["mv ", "rm ", "sed -i", "member remove", "utl export", "snapshot restore", "ctl revert"];
+    const STEPS: [&str; 10] = [
+        "mv ",
+        "rm ",
+        "sed -i",
+        "member remove",
+        "utl export",
+        "snapshot restore",
+        "ctl revert",
+        "cluster restore",
+        "member replace",
+        "utl recover",
+    ];
     const LINKS: [&str; 4] = ["&&", "\\", "{", "}"];
     let pages = [
         "migration",

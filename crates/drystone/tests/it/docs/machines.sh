@@ -12,7 +12,7 @@ mount --bind "$drystone" /run/bin/drystone
 export PATH=/run/bin:$PATH
 # All machines share this, as over NFS.
 mount -t tmpfs tmpfs /var/backups
-mkdir /var/backups/drystone
+install -d -o 999 -g 999 /var/backups/drystone
 
 cat >/run/bin/ssh <<'END'
 #!/bin/bash

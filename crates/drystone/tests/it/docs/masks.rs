@@ -5,6 +5,7 @@
 //!
 //! * `varies`: numbers, hashes and the scale of units. Member names and addresses are still compared.
 //! * `any-leader`: which member leads.
+//! * `m2-or-m3`: which of these two is named, because their order follows their random IDs.
 //! * `any-row-order`: the order of the lines.
 //! * `any-url-order`: the order within a line that lists URLs.
 
@@ -12,11 +13,17 @@
 const ID_DIGITS_MIN: usize = 12;
 
 /// Text that depends on an election, and what it counts as.
-const LEADER_DEPENDENT: [(&str, &str); 3] =
-    [("leader", "follower"), ("B, true", "B, false"), ("replace member m3", "replace member m2")];
+const LEADER_DEPENDENT: [(&str, &str); 4] = [
+    ("leader", "follower"),
+    ("voter  healthy", "follower  healthy"),
+    ("B, true", "B, false"),
+    ("replace member m3", "replace member m2"),
+];
 
 pub(super) fn matches(shown: &str, printed: &str, marks: &str) -> bool {
     let printed = lines(printed, marks);
+    // The omission may be the first line.
+    let shown = &format!("\n{shown}");
     let Some((head, tail)) = shown.split_once("\n...\n") else {
         return printed == lines(shown, marks);
     };
@@ -44,6 +51,9 @@ fn words(line: &str, marks: &str) -> Vec<String> {
     if marks.contains("any-leader") {
         line = LEADER_DEPENDENT.iter().fold(line, |line, (from, to)| line.replace(from, to));
     }
+    if marks.contains("m2-or-m3") {
+        line = line.replace("m3", "m2");
+    }
 
     // Punctuation is compared too, but must not stick to an ID or a number.
     for sign in ["│", ",", "=", "\"", "`", "/", "(", ")", ";", ": ", ". ", ".revert"] {
@@ -68,7 +78,7 @@ fn mask(word: &str, varies: bool) -> &str {
         _ if word.split('-').all(|part| part.len() >= ID_DIGITS_MIN && is_hex(part)) => "<id>",
         _ if is_number && word.contains('T') && word.ends_with('Z') => "<time>",
         _ if varies && (is_number || is_hash) && !is_address => "<number>",
-        "kB" | "MB" if varies => "B",
+        "kB" | "MB" | "GB" | "TB" if varies => "B",
         "ms" | "min" if varies => "s",
         _ => word,
     }
@@ -90,6 +100,7 @@ fn a_wrong_word_or_a_missing_row_is_noticed_on_any_line() {
         ("leader", "follower", Some("any-leader")),
         (&shown, &format!("{ROW}{HEAD}"), Some("any-row-order")),
         ("10.0.0.2:2379,http://b", "b,http://10.0.0.2:2379", Some("any-url-order")),
+        ("m2", "m3", Some("m2-or-m3")),
         ("since", "until", None),
         ("leader", "learner", None),
         ("m2", "m3", None),
@@ -107,6 +118,8 @@ fn a_wrong_word_or_a_missing_row_is_noticed_on_any_line() {
 #[test]
 fn the_lines_around_an_omission_are_compared() {
     assert!(matches("one\n...\nfour\n", "one\ntwo\nthree\nfour\n", ""));
+    assert!(matches("...\nfour\n", "three\nfour\n", ""));
+    assert!(!matches("...\nfour\n", "four\nfive\n", ""));
     for printed in ["two\nthree\nfour\n", "one\ntwo\nthree\n"] {
         assert!(!matches("one\n...\nfour\n", printed, ""), "{printed}");
     }
