@@ -276,14 +276,16 @@ async fn repeat(
 
 fn operator(config: &operator::Config) -> anyhow::Result<ExitCode> {
     if config.dry_run {
-        config.seeds().try_for_each(|seed| print(&format!("seed {seed}: {}", Plan::draw(seed))))?;
+        config.seeds().try_for_each(|seed| {
+            print(&format!("seed {seed}: {}", Plan::select(seed, config.steps)))
+        })?;
         return Ok(ExitCode::SUCCESS);
     }
 
     let program = config.server.program()?;
     let runs = operator::run(&program, config, |run| print(&format!("{run}\n")))?;
     if runs.iter().any(|run| run.seen.is_err()) {
-        eprintln!("operator: the same steps come with --runs 1 and that --seed");
+        eprintln!("operator: the same steps come with --runs 1, that --seed and the same --steps");
     }
     summarise(&program, &runs)
 }

@@ -11,9 +11,10 @@
 //!
 //! # The files
 //! `plan` draws steps, and `steps` does them. `cluster` has the members and checks them between steps.
-//! `ledger` checks each answer of `clients`. `manual` has the procedures of the manual. `presets` are
+//! `ledger` checks each answer of `clients`. `manual` has etcd's procedures. `presets` are
 //! fixed sequences of the same steps. `machine` and `relocation` have the steps for disk speeds, addresses
 //! and directory moves. `availability` runs a plan on etcd too, and compares where each serves.
+//! `tasks` uses Drystone's operator commands, such as `cluster restore` and `member replace`.
 
 mod availability;
 mod backups;
@@ -30,8 +31,9 @@ mod presets;
 mod property;
 mod relocation;
 mod steps;
+mod tasks;
 
-pub use plan::Plan;
+pub use plan::{Plan, Selection};
 pub use presets::{Preset, torture};
 
 use crate::options::{Server, or_random};
@@ -60,7 +62,7 @@ pub struct Config {
     /// The server that is tested.
     #[command(flatten)]
     pub server: Server,
-    /// Minutes for which new clusters are begun. One takes one to three minutes.
+    /// Minutes for which new clusters are begun. One takes a few minutes.
     #[arg(long, default_value_t = 20)]
     minutes: u64,
     /// Seed of the first cluster; each later one has the next. Random if not given.
@@ -79,6 +81,9 @@ pub struct Config {
     /// found as for `import`; its etcdctl and etcdutl must be beside it.
     #[arg(long)]
     compare_etcd: bool,
+    /// Which steps to run. For a server without the operator commands, `all` means `faults`.
+    #[arg(long, value_enum, default_value = "all")]
+    pub steps: Selection,
     /// Print the steps of the seeds, and start nothing.
     #[arg(long, requires = "runs")]
     pub dry_run: bool,
@@ -106,6 +111,7 @@ pub fn run(
     let dir = tempfile::tempdir().context("cannot make a temporary directory")?;
     machine::compile_injectors(dir.path())?;
 
+    let selection = supported_steps(program, config.steps)?;
     let etcd = match Program::etcd() {
         Err(error) if config.compare_etcd => return Err(error.into()),
         etcd => etcd.inspect_err(|error| eprintln!("operator: steps are left out: {error}")).ok(),
@@ -128,7 +134,7 @@ pub fn run(
     };
     let one_after_the_other = async || {
         while let Some(seed) = next_seed() {
-            let run = follow(&common, config, seed).await;
+            let run = follow(&common, config, seed, Plan::select(seed, selection)).await;
             report(&run)?;
             runs.lock().push(run);
         }
@@ -144,10 +150,19 @@ pub fn run(
     Ok(runs.into_inner())
 }
 
+fn supported_steps(program: &Program, wanted: Selection) -> anyhow::Result<Selection> {
+    if wanted == Selection::Faults || tasks::are_supported_by(program)? {
+        return Ok(wanted);
+    }
+    let reason = format!("{} has no operator commands", program.path().display());
+    anyhow::ensure!(wanted == Selection::All, "{reason}: use --steps faults");
+    eprintln!("operator: steps are left out: {reason}");
+    Ok(Selection::Faults)
+}
+
 /// Does the plan of a seed on a new cluster.
-async fn follow(common: &Setup, config: &Config, seed: u64) -> Run {
+async fn follow(common: &Setup, config: &Config, seed: u64, plan: Plan) -> Run {
     let begun = Instant::now();
-    let plan = Plan::draw(seed);
     let mut setup = Setup { members: plan.members, options: plan.options, ..common.clone() };
     // Sync delays are chosen around the default election timeout.
     if !plan.options.has_slow_disks {

@@ -60,9 +60,8 @@ impl Operator {
     ) -> anyhow::Result<()> {
         let file = self.path("snapshot.db");
         let archive = self.archive_url();
-        let Backup { oldest, time, .. } = self.backup;
-        let revision = format!("--to-revision={oldest}");
-        let time = format!("--to-time=@{}.{:03}", time.as_secs(), time.subsec_millis());
+        let revision = self.backup.revision_flag();
+        let time = self.backup.time_flag();
         let mut args = match source {
             Source::Snapshot => vec!["utl", "snapshot", "restore", &file],
             Source::ArchiveByRevision => vec!["utl", "backup", "restore", &archive, &revision],

@@ -3,6 +3,7 @@
 use super::ledger::{Ledger, everything};
 use crate::members::client;
 use anyhow::Context as _;
+use drystone_api::mvccpb::KeyValue;
 use drystone_client::Client;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -14,6 +15,8 @@ use tokio::time::{Instant, sleep};
 pub(super) const CALL_MAX: Duration = Duration::from_secs(5);
 /// Pause between two reads of a member.
 const READ_PAUSE: Duration = Duration::from_secs(1);
+/// The same while reads are held, so that more of them meet a restore.
+const HELD_READ_PAUSE: Duration = Duration::from_millis(100);
 /// Pause after a write that failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// For how long a writer stays with one member, unless a write fails.
@@ -39,6 +42,15 @@ struct Endpoint {
     answers: u64,
 }
 
+/// The response to a read, which must not be older than `oldest`.
+#[derive(Debug)]
+struct Read {
+    member: usize,
+    revision: i64,
+    pairs: Vec<KeyValue>,
+    oldest: i64,
+}
+
 #[derive(Debug, Default)]
 struct State {
     ledger: Ledger,
@@ -46,6 +58,8 @@ struct State {
     acknowledged: u64,
     /// The first wrong answer.
     wrong: Option<String>,
+    /// See [`Clients::hold_reads`].
+    held: Option<Vec<Read>>,
 }
 
 /// What the clients know. Members have the numbers that they were added in.
@@ -80,6 +94,29 @@ impl Clients {
     /// Gives up the writes after a revision. No client may run meanwhile.
     pub(super) fn go_back(&self, revision: i64) {
         self.0.lock().ledger.go_back(revision);
+    }
+
+    /// Puts off checking reads, while the operator makes revisions that the ledger does not know yet.
+    pub(super) fn hold_reads(&self) {
+        self.0.lock().held.get_or_insert_default();
+    }
+
+    pub(super) fn with_ledger<T>(&self, work: impl FnOnce(&mut Ledger) -> T) -> T {
+        work(&mut self.0.lock().ledger)
+    }
+
+    /// Ends [`Clients::hold_reads`].
+    pub(super) fn check_held_reads(&self) -> anyhow::Result<()> {
+        let mut state = self.0.lock();
+        for read in state.held.take().unwrap_or_default() {
+            let member = read.member;
+            state.check(read).with_context(|| format!("wrong response from member {member}"))?;
+        }
+        Ok(())
+    }
+
+    fn holds_reads(&self) -> bool {
+        self.0.lock().held.is_some()
     }
 
     pub(super) fn wrong_answer(&self) -> Option<String> {
@@ -127,7 +164,11 @@ impl Clients {
         for serializable in [false, true].into_iter().cycle() {
             // Members may refuse. A wrong answer is noted.
             let _ = self.read(member, serializable).await;
-            sleep(READ_PAUSE).await;
+            let until = Instant::now() + READ_PAUSE;
+            sleep(HELD_READ_PAUSE).await;
+            while Instant::now() < until && !self.holds_reads() {
+                sleep(HELD_READ_PAUSE).await;
+            }
         }
     }
 
@@ -154,12 +195,20 @@ impl Clients {
         let endpoint = &mut state.endpoints[member];
         endpoint.answers += 1;
         let oldest = if serializable { 0 } else { endpoint.restored_from.unwrap_or(newest) };
-        let checked = state.ledger.check(revision, &answer.kvs, oldest);
-        state.note(member, checked).map(|()| revision)
+        state.check(Read { member, revision, pairs: answer.kvs, oldest }).map(|()| revision)
     }
 }
 
 impl State {
+    fn check(&mut self, read: Read) -> anyhow::Result<()> {
+        if let Some(held) = &mut self.held {
+            held.push(read);
+            return Ok(());
+        }
+        let checked = self.ledger.check(read.revision, &read.pairs, read.oldest);
+        self.note(read.member, checked)
+    }
+
     fn note(&mut self, member: usize, checked: anyhow::Result<()>) -> anyhow::Result<()> {
         if let Err(error) = &checked {
             self.wrong.get_or_insert_with(|| format!("member {member}: {error:#}"));

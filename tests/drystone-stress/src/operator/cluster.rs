@@ -2,9 +2,10 @@
 
 use super::clients::{Clients, Load};
 use super::files;
+use super::ledger::LIVE_BYTES;
 use super::node::{Data, Membership, Node, free_address};
 use super::patience;
-use super::plan::{Mistake, Options, Who};
+use super::plan::{Mistake, Options, Source, Who};
 use super::property::Property;
 use crate::members::leader;
 use crate::report::Run;
@@ -13,6 +14,7 @@ use crate::volume::{PROGRAMS, Volume};
 use anyhow::{Context as _, anyhow, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, describe};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -72,6 +74,22 @@ pub(super) struct Backup {
     pub(super) time: Duration,
 }
 
+impl Backup {
+    /// A restore from `source` must have the state of one of these revisions.
+    pub(super) fn revisions(&self, source: Source) -> RangeInclusive<i64> {
+        let newest = if source == Source::ArchiveByRevision { self.oldest } else { self.newest };
+        self.oldest..=newest
+    }
+
+    pub(super) fn revision_flag(&self) -> String {
+        format!("--to-revision={}", self.oldest)
+    }
+
+    pub(super) fn time_flag(&self) -> String {
+        format!("--to-time=@{}.{:03}", self.time.as_secs(), self.time.subsec_millis())
+    }
+}
+
 pub(super) struct Operator {
     pub(super) setup: Setup,
     pub(super) dir: PathBuf,
@@ -83,6 +101,8 @@ pub(super) struct Operator {
     pub(super) history: u32,
     /// The member whose file was damaged by the last step that changed anything.
     pub(super) just_damaged: Option<usize>,
+    /// Whether an online restore was begun, so that history may be compacted and other states kept.
+    pub(super) has_restored_online: bool,
     begun: Instant,
     /// What was done so far.
     journal: Vec<String>,
@@ -112,6 +132,7 @@ impl Operator {
             backup: Backup::default(),
             history: 0,
             just_damaged: None,
+            has_restored_online: false,
             begun,
             journal: Vec::new(),
             setup,
@@ -326,11 +347,12 @@ impl Operator {
         if has_intact_majority && !has_excuse {
             return Err(Property::Quorum.broken_by(anyhow!("though intact, {exit}")));
         }
-        // Nothing is ever compacted, so a store does not shrink by much. `--auto-join` removes what is
-        // left once the cluster has replaced the member.
+        // Only an online restore compacts, so other stores do not shrink by much. `--auto-join` removes
+        // what is left once the cluster has replaced the member.
         let before = node.store_bytes;
         let kept = files::kept_bytes(&node.data_dir());
-        if kept < before / 4 && !node.had_disk_fault && !self.setup.options.auto_join {
+        let least = if self.has_restored_online { LIVE_BYTES.min(before / 4) } else { before / 4 };
+        if kept < least && !node.had_disk_fault && !self.setup.options.auto_join {
             let error = anyhow!("{kept} of {before} bytes of its store are left when {exit}");
             return Err(Property::LastCopy.broken_by(error));
         }

@@ -57,6 +57,11 @@ pub(super) fn kept_bytes(data_dir: &Path) -> u64 {
     table_bytes(&below(data_dir, &[]))
 }
 
+/// A young store may have no tables yet.
+pub(super) fn has_store(data_dir: &Path) -> bool {
+    below(data_dir, &UNUSED).iter().any(|(path, _)| kind(path) == File::Catalogue)
+}
+
 /// Whether a repair has begun to move the member's data.
 pub(super) fn has_given_up_data(data_dir: &Path) -> bool {
     ["member/damaged", "member/wal/damaged"].iter().any(|name| data_dir.join(name).exists())

@@ -3,6 +3,9 @@
 //! Every write is a put with a value of its own, so each revision after the first is exactly one
 //! write. The ledger learns which from acknowledgements and from reads, and no two of them may disagree.
 //! A put without conditions shows if it is applied twice, as when a log is replayed onto a backup.
+//! The operator reports the exceptions, such as an online restore: see `switches`.
+
+mod switches;
 
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
@@ -10,9 +13,12 @@ use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::KeyValue;
 use rand::RngCore as _;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 const KEYS: usize = 16;
 const VALUE_BYTES: usize = 1024;
+/// The size of the values that no compaction removes.
+pub(super) const LIVE_BYTES: u64 = (KEYS * VALUE_BYTES) as u64;
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
@@ -24,6 +30,12 @@ pub(super) struct Ledger {
     writes: BTreeMap<i64, usize>,
     /// The newest revision that a client was told. No linearizable read may show an older one.
     newest: i64,
+    /// The revisions that are not writes.
+    gaps: Vec<RangeInclusive<i64>>,
+    /// The keys right after each online restore or rollback, by its revision.
+    switches: BTreeMap<i64, Vec<KeyValue>>,
+    /// The create revision of each key, as last read.
+    created: BTreeMap<Bytes, i64>,
 }
 
 fn key(number: usize) -> String {
@@ -79,7 +91,16 @@ impl Ledger {
             );
             return Ok(());
         }
-        ensure!(self.open.remove(&number), "write {number} appears again at revision {revision}");
+        ensure!(
+            self.gap_at(revision).is_none(),
+            "write {number} has the skipped revision {revision}"
+        );
+        let is_restored =
+            self.base(revision).1.iter().any(|pair| pair.value == self.values[number]);
+        ensure!(
+            !is_restored && self.open.remove(&number),
+            "write {number} appears again at revision {revision}"
+        );
         self.writes.insert(revision, number);
         Ok(())
     }
@@ -92,15 +113,21 @@ impl Ledger {
         oldest: i64,
     ) -> anyhow::Result<()> {
         ensure!(revision >= oldest, "it shows revision {revision}, and {oldest} was acknowledged");
-        let puts: i64 = pairs.iter().map(|pair| pair.version).sum();
-        ensure!(puts == revision - 1, "at revision {revision} the versions add up to {puts}");
+        self.check_versions(revision, pairs)?;
         for pair in pairs {
             let number = self.number_of(pair).with_context(|| {
                 format!("nobody wrote its value of revision {}", pair.mod_revision)
             })?;
             ensure!(pair.mod_revision <= revision, "write {number} is newer than the answer");
-            self.place(number, pair.mod_revision)?;
-            let mut later = self.writes.range(pair.mod_revision..=revision).skip(1);
+            let (start, base) = self.base(revision);
+            if pair.mod_revision > start {
+                self.place(number, pair.mod_revision)?;
+            } else {
+                ensure!(base.contains(pair), "write {number} is not part of revision {start}");
+            }
+            self.created.insert(pair.key.clone(), pair.create_revision);
+
+            let mut later = self.writes.range(pair.mod_revision.max(start) + 1..revision + 1);
             if let Some((at, _)) = later.find(|(_, other)| *other % KEYS == number % KEYS) {
                 anyhow::bail!("at revision {revision} it lacks the write of revision {at}");
             }
@@ -117,6 +144,8 @@ impl Ledger {
     /// Forgets the writes after a revision: the operator has given them up.
     pub(super) fn go_back(&mut self, revision: i64) {
         self.writes.retain(|at, _| *at <= revision);
+        self.gaps.retain(|gap| *gap.end() <= revision);
+        self.switches.retain(|at, _| *at <= revision);
         self.newest = revision;
     }
 }

@@ -1,4 +1,4 @@
-//! The procedures of the manual (`docs/operate/recovery.md`, `members.md`, `docs/migration.md`).
+//! etcd's procedures for recovery and membership changes, and the migration of `docs/migration.md`.
 
 use super::cluster::Operator;
 use super::files;
@@ -45,17 +45,23 @@ impl Operator {
     /// Checks the members, waits until they could repair themselves, and takes a backup.
     pub(super) async fn check_all(&mut self) -> anyhow::Result<()> {
         let revision = self.check_members().await?;
-        let repairing = if self.setup.is_baseline { Vec::new() } else { self.members() };
-        for endpoint in self.endpoints(&repairing) {
+        if !self.setup.is_baseline {
+            self.until_feature_level(REPAIR_LEVEL).await?;
+        }
+        self.nodes.iter_mut().for_each(|node| node.had_disk_fault = false);
+        self.back_up(revision).await
+    }
+
+    pub(super) async fn until_feature_level(&mut self, needed: f64) -> anyhow::Result<()> {
+        for endpoint in self.endpoints(&self.members()) {
             self.until("the newest feature level", async |_| {
                 let level = metric(&endpoint, "drystone_feature_level").await?;
-                ensure!(level >= REPAIR_LEVEL, "{endpoint} is at level {level}");
+                ensure!(level >= needed, "{endpoint} is at level {level}");
                 Ok(())
             })
             .await?;
         }
-        self.nodes.iter_mut().for_each(|node| node.had_disk_fault = false);
-        self.back_up(revision).await
+        Ok(())
     }
 
     /// Ends the faults of a member's process, disk and address and the mistakes of its flags, and starts it.
@@ -270,9 +276,7 @@ impl Operator {
         self.give_up_cluster().await?;
         let source = self.restore(&self.members(), source).await?;
 
-        let oldest = self.backup.oldest;
-        let newest = if source == Source::ArchiveByRevision { oldest } else { self.backup.newest };
-        let revision = self.start_restored(oldest..=newest).await?;
+        let revision = self.start_restored(self.backup.revisions(source)).await?;
         self.begin_history(revision);
         Ok(())
     }
@@ -337,6 +341,10 @@ impl Operator {
     pub(super) async fn visit_etcd(&mut self, n: usize, life: Duration) -> anyhow::Result<()> {
         let etcd = self.setup.etcd.clone().context("there is no etcd")?;
         let minor = etcd.version().split('.').take(2).collect::<Vec<_>>().join(".");
+        if self.has_restored_online {
+            // etcd cannot keep staged or previous states.
+            self.ctl(&self.members(), &["cluster", "drop", "all", "--yes"]).await?;
+        }
         self.ctl(&self.members(), &["migrate", "reopen", "--to", &minor]).await?;
         self.nodes[n].stop(Stop::Terminate).await?;
         let from = self.nodes[n].data_dir();
@@ -360,6 +368,6 @@ impl Operator {
     }
 }
 
-async fn list(client: &Client) -> anyhow::Result<Vec<pb::Member>> {
+pub(super) async fn list(client: &Client) -> anyhow::Result<Vec<pb::Member>> {
     Ok(client.member_list(pb::MemberListRequest { linearizable: true }).await?.members)
 }

@@ -1,5 +1,9 @@
 //! The steps of an operator, and which of them a seed gives.
 
+mod tasks;
+
+pub(super) use tasks::{Condition, Dropped, Kill, Task, Victim};
+
 use drystone_cluster::Stop;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -127,6 +131,9 @@ pub(super) enum Step {
     /// Runs a restored cluster for that time, with the same archive and a short retention.
     Drill(Duration),
 
+    /// Uses Drystone's operator commands, rightly or wrongly.
+    Task(Task),
+
     /// Does what the manual says until all members serve, checks them, and takes a backup.
     Recover,
 }
@@ -145,6 +152,7 @@ impl Step {
             | Step::SwapDirectories(_)
             | Step::KillAll
             | Step::Drill(_)
+            | Step::Task(_)
             | Step::Recover => None,
             Step::MoveLeader(who)
             | Step::ChangePeerUrl(who)
@@ -202,6 +210,17 @@ impl Options {
     }
 }
 
+/// Which steps a plan has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Selection {
+    /// Up to three rounds of commands, and then the seed's faults.
+    All,
+    /// One round of each kind with Drystone's operator commands.
+    Commands,
+    /// etcd's procedures, mistakes and faults.
+    Faults,
+}
+
 /// A new cluster, and what is done to it. [`fmt::Display`] prints it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
@@ -211,8 +230,25 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// The plan of a seed: up to two right actions, then one or two rounds of trouble.
-    pub fn draw(seed: u64) -> Plan {
+    /// The plan of a seed. Commands have their own random numbers, so they do not change its faults.
+    pub fn select(seed: u64, selection: Selection) -> Plan {
+        let Plan { members, mut options, steps } = Plan::draw(seed);
+        let random = StdRng::seed_from_u64(!seed);
+        let mut draw = Draw { random, members, has_archive: options.has_archive };
+        let steps = match selection {
+            Selection::All => [draw.some_tasks(), steps].concat(),
+            Selection::Commands => {
+                options.has_slow_disks = false;
+                options.has_archive |= draw.random.random_bool(0.5);
+                draw.all_tasks()
+            }
+            Selection::Faults => steps,
+        };
+        Plan { members, options, steps }
+    }
+
+    /// Up to two right actions, then one or two rounds of trouble.
+    fn draw(seed: u64) -> Plan {
         let mut draw = Draw { random: StdRng::seed_from_u64(seed), members: 0, has_archive: false };
         draw.members = draw.weighted(&[(1, 1), (3, 10), (5, 1)]);
         let mut options = draw.options();

@@ -11,6 +11,7 @@ pub(super) enum Property {
     RightRestore,
     RepairEnds,
     ManualWorks,
+    Guards,
     Availability,
 }
 
@@ -30,6 +31,7 @@ impl fmt::Display for Property {
             Property::RightRestore => "every restore is right or refused",
             Property::RepairEnds => "a damaged minority repairs itself",
             Property::ManualWorks => "the manual leads to a working cluster",
+            Property::Guards => "unsafe commands are refused, and dry runs change nothing",
             Property::Availability => "Drystone serves wherever etcd does",
         };
         write!(f, "broken is \"{text}\"")

@@ -8,7 +8,7 @@ use super::clients::CALL_MAX;
 use super::cluster::Operator;
 use super::files;
 use super::node::{Data, MissingFile};
-use super::plan::{Damage, Fault, File, Mistake, Source, Step, Who};
+use super::plan::{Damage, Fault, File, Mistake, Source, Step, Task, Who};
 use super::property::Property;
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::Stop;
@@ -101,6 +101,7 @@ impl Operator {
             Step::ForeignDirectory(_) => self.foreign_directory(n).await,
             Step::RestoreSome(_, count, source) => self.restore_some(n, count, source).await,
             Step::Drill(time) => self.drill(time).await,
+            Step::Task(task) => Box::pin(self.task(task)).await,
             Step::Recover => self.recover().await,
         }
     }
@@ -113,7 +114,11 @@ impl Operator {
                 Some("there is no etcd")
             }
             Step::Drill(_) if self.setup.is_baseline => Some("etcd has no archive"),
-            Step::Replace(_) if is_alone => Some("there is no other member"),
+            Step::Task(_) if self.setup.is_baseline => Some("etcd has no such command"),
+            Step::Replace(_)
+            | Step::Task(
+                Task::Join(..) | Task::Replace(..) | Task::RiskQuorum(_) | Task::LoseQuorum(..),
+            ) if is_alone => Some("there is no other member"),
             Step::ForkByCopies(_) if self.intact() != self.members() => Some("a member is harmed"),
             Step::Damage(..) | Step::Wipe(_) | Step::CopyDirectory(_) | Step::PutCopyBack(_)
                 if self.nodes[n].data != Data::Intact =>

@@ -39,3 +39,37 @@ fn every_subset_of_three_members_gets_slow_disks() {
     }
     assert_eq!(subsets.len(), 8);
 }
+
+#[test]
+fn commands_do_not_change_the_faults_of_a_seed() {
+    for seed in 0..200 {
+        let faults = Plan::select(seed, Selection::Faults);
+        let all = Plan::select(seed, Selection::All);
+        assert_eq!((all.members, all.options), (faults.members, faults.options));
+
+        let commands = all.steps.strip_suffix(faults.steps.as_slice()).unwrap();
+        assert!(commands.last().is_none_or(|step| *step == Step::Recover));
+        assert!(!faults.steps.iter().any(|step| matches!(step, Step::Task(_))));
+    }
+}
+
+#[test]
+fn plans_have_every_task_and_kill_every_victim() {
+    for selection in [Selection::All, Selection::Commands] {
+        let mut tasks = HashSet::new();
+        let mut kills = HashSet::new();
+        for step in (0..1_000).flat_map(|seed| Plan::select(seed, selection).steps) {
+            let Step::Task(task) = step else { continue };
+            tasks.insert(discriminant(&task));
+            if let Task::Replace(_, _, Some(kill))
+            | Task::Restore(_, Some(kill))
+            | Task::Rollback(Some(kill))
+            | Task::Drop(_, Some(kill)) = task
+            {
+                kills.insert((discriminant(&task), discriminant(&kill.victim)));
+            }
+        }
+        // A replacement needs the other members, so none of them stays down.
+        assert_eq!((tasks.len(), kills.len()), (11, 4 * 4 - 1));
+    }
+}

@@ -1,0 +1,301 @@
+//! `cluster restore`, `rollback` and `drop`, while clients keep writing.
+//!
+//! Nobody knows in advance at which revision a command will switch, or whether it gets that far. So
+//! reads are held back during each run. Afterwards the cluster says what has happened, that is
+//! compared with what was asked for, and the ledger checks every response against it.
+
+use crate::members::retrying_client;
+use crate::operator::cluster::Operator;
+use crate::operator::ledger::everything;
+use crate::operator::plan::{Dropped, Kill, Source, Victim};
+use crate::operator::{files, patience};
+use anyhow::{Context as _, bail, ensure};
+use drystone_api::adminpb::admin_client::AdminClient;
+use drystone_api::adminpb::{DescribeRestoresRequest, Restores, Switched};
+use drystone_api::etcdserverpb as pb;
+use drystone_client::{Client, Watch, WatchOptions};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+/// Lets the archive reach the moment of the last backup.
+const ARCHIVE_DELAY: Duration = Duration::from_secs(3);
+/// Lets a member propose the last request of a command that has died.
+const REQUEST_DELAY: Duration = Duration::from_secs(1);
+/// The cluster refuses a restore while it keeps so many previous states.
+const KEPT_MAX: usize = 8;
+
+/// One restore or rollback, over all runs of its command.
+struct Attempt<'a> {
+    args: Vec<&'a str>,
+    /// It must bring back the state of one of these revisions.
+    sources: RangeInclusive<i64>,
+    has_switched: bool,
+    /// A run has reported the switch. From then on, the same restore would count as a new one.
+    is_complete: bool,
+}
+
+impl<'a> Attempt<'a> {
+    fn new(verb: &'a str, more: &'a [String], sources: RangeInclusive<i64>) -> Self {
+        let mut args = vec!["ctl", "cluster", verb, "--yes"];
+        args.extend(more.iter().map(String::as_str));
+        Attempt { args, sources, has_switched: false, is_complete: false }
+    }
+}
+
+impl Operator {
+    pub(super) async fn restores(&mut self) -> anyhow::Result<Restores> {
+        let n = self.started()[0];
+        self.until("the state of restores", async |it| describe(&it.clients.of(n)).await).await
+    }
+
+    /// The arguments of `cluster restore` for the archive, with a flag that chooses the state.
+    pub(super) fn archive_args(&self, point: String) -> Vec<String> {
+        let mut args = vec![self.archive_url(), point];
+        if self.setup.options.has_key {
+            args.push(format!("--backup-key-file={}", self.path("key")));
+        }
+        args
+    }
+
+    /// The archive may lack the moment of the backup. If an offline restore finds it, an online one must too.
+    async fn usable_source(&mut self, source: Source) -> anyhow::Result<Source> {
+        if source == Source::Snapshot || !self.setup.options.has_archive {
+            return Ok(Source::Snapshot);
+        }
+
+        self.wait(ARCHIVE_DELAY).await?;
+        let dir = self.dir.join("trial");
+        if let Err(refusal) = self.restore_into(0, source, &dir, &[]).await {
+            self.note(format!("the snapshot is used, as the archive refuses: {refusal}"));
+            return Ok(Source::Snapshot);
+        }
+        files::remove(&dir).map(|()| source)
+    }
+
+    pub(super) async fn restore_online(
+        &mut self,
+        source: Source,
+        kill: Option<Kill>,
+    ) -> anyhow::Result<()> {
+        let source = self.usable_source(source).await?;
+        let args = match source {
+            Source::Snapshot => vec![self.path("snapshot.db")],
+            Source::ArchiveByRevision => self.archive_args(self.backup.revision_flag()),
+            Source::ArchiveByTime => self.archive_args(self.backup.time_flag()),
+        };
+        let mut attempt = Attempt::new("restore", &args, self.backup.revisions(source));
+        self.dry_run(&attempt.args).await?;
+        self.run_attempt(&mut attempt, kill).await?;
+        self.complete(&mut attempt).await
+    }
+
+    pub(super) async fn abandon_restore(&mut self, delay: Duration) -> anyhow::Result<()> {
+        let args = [self.path("snapshot.db")];
+        let mut attempt = Attempt::new("restore", &args, self.backup.revisions(Source::Snapshot));
+        self.run_attempt(&mut attempt, Some(Kill { victim: Victim::Command, delay })).await?;
+        if attempt.has_switched { self.complete(&mut attempt).await } else { Ok(()) }
+    }
+
+    /// Undoes the last restore. After a rollback, goes to the oldest state that is kept.
+    pub(super) async fn roll_back_online(&mut self, kill: Option<Kill>) -> anyhow::Result<()> {
+        let state = self.restores().await?;
+        let last = state.last.as_ref().context("the cluster has forgotten the restore")?;
+        let oldest = state.kept.first().context("the previous state is gone")?.revision;
+        let is_default = last.source.is_some();
+        let target = if is_default { last.kept_revision } else { oldest };
+        let args = if is_default { Vec::new() } else { vec![target.to_string()] };
+
+        let mut attempt = Attempt::new("rollback", &args, target..=target);
+        self.dry_run(&attempt.args).await?;
+        self.run_attempt(&mut attempt, kill).await?;
+        self.complete(&mut attempt).await?;
+        // Repeating a rollback must not undo it.
+        self.run_attempt(&mut attempt, None).await
+    }
+
+    async fn complete(&mut self, attempt: &mut Attempt<'_>) -> anyhow::Result<()> {
+        let begun = Instant::now();
+        while !attempt.is_complete {
+            ensure!(begun.elapsed() < patience::current(), "rerunning the command does not help");
+            self.run_attempt(attempt, None).await?;
+        }
+        if self.restores().await?.kept.len() == KEPT_MAX {
+            self.drop_states(Dropped::Oldest, None).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the command once, and checks what it has done.
+    async fn run_attempt(
+        &mut self,
+        attempt: &mut Attempt<'_>,
+        kill: Option<Kill>,
+    ) -> anyhow::Result<()> {
+        let before = self.restores().await?;
+        let lock = self.lock_keys().await?;
+        let watch = self.open_idle_watch().await?;
+
+        self.clients.hold_reads();
+        self.has_restored_online = true;
+        let outcome = self.invoke(&attempt.args, kill).await?;
+        if kill.is_none() {
+            self.note(outcome.to_string());
+        }
+        let after = self.settled_restores().await?;
+
+        if after.version != before.version {
+            let skipped = skipped_revisions(&after)?;
+            self.note(format!("staging has skipped the revisions {skipped:?}"));
+            self.clients.with_ledger(|ledger| ledger.skip(skipped))?;
+        }
+        let mut expected = kept(&before);
+        let previous = before.last.as_ref().map(|last| last.id);
+        if let Some(last) = after.last.as_ref().filter(|last| Some(last.id) != previous) {
+            ensure!(!attempt.has_switched, "a rerun has switched the cluster again");
+            attempt.has_switched = true;
+            self.check_switch(last, &attempt.sources).await?;
+            expect_compaction(watch).await?;
+            expected.retain(|state| *state != last.rolled_back_to);
+            expected.push(last.kept_revision);
+        }
+        self.clients.check_held_reads()?;
+
+        ensure!(kept(&after) == expected, "expected the states {expected:?} in {after:?}");
+        ensure!(attempt.has_switched || !outcome.status.success(), "no switch after {outcome}");
+        attempt.is_complete =
+            attempt.has_switched && after.last.is_some_and(|last| last.is_acknowledged);
+        self.check_lock(&lock).await
+    }
+
+    /// A write through each member follows whatever that member has proposed for the command.
+    async fn settled_restores(&mut self) -> anyhow::Result<Restores> {
+        self.wait(REQUEST_DELAY).await?;
+        for n in self.members() {
+            self.until_it_serves(n).await?;
+            self.write_through(n, 1).await?;
+        }
+        self.restores().await
+    }
+
+    async fn check_switch(
+        &mut self,
+        last: &Switched,
+        sources: &RangeInclusive<i64>,
+    ) -> anyhow::Result<()> {
+        let source = last.source.as_ref().map_or(last.rolled_back_to, |source| source.revision);
+        let revision = last.revision;
+        self.note(format!(
+            "revision {revision} follows {}, with the state of {source}",
+            last.kept_revision
+        ));
+        ensure!(sources.contains(&source), "revision {source} is back, instead of {sources:?}");
+
+        let request = pb::RangeRequest { revision, ..everything(false) };
+        let mut states = Vec::new();
+        for n in self.members() {
+            let read =
+                async |it: &mut Operator| Ok(it.clients.of(n).range(request.clone()).await?.kvs);
+            states.push(self.until("the restored keys", read).await?);
+        }
+        ensure!(states.iter().all(|it| *it == states[0]), "members differ at revision {revision}");
+        self.clients
+            .with_ledger(|ledger| ledger.switch(last.kept_revision, revision, source, &states[0]))
+    }
+
+    /// Watches a key that nobody writes. Such a watcher is up to date, so a plain compaction would miss it.
+    async fn open_idle_watch(&self) -> anyhow::Result<Watch> {
+        let request = pb::WatchCreateRequest {
+            key: "idle".into(),
+            start_revision: self.clients.newest(),
+            ..Default::default()
+        };
+        let options = WatchOptions { created_notify: true, ..WatchOptions::default() };
+        let mut watch = retrying_client(&self.endpoints(&self.members())).watch(request, options);
+        let created =
+            timeout(patience::current(), watch.next()).await.context("cannot watch")??;
+        ensure!(created.is_some_and(|it| !it.canceled), "a new watch was canceled");
+        Ok(watch)
+    }
+
+    pub(super) async fn drop_states(
+        &mut self,
+        dropped: Dropped,
+        kill: Option<Kill>,
+    ) -> anyhow::Result<()> {
+        let mut expected = self.restores().await?;
+        let gone = match dropped {
+            Dropped::Staged => 0,
+            Dropped::Oldest => 1,
+            Dropped::All => expected.kept.len(),
+        };
+        let oldest =
+            expected.kept.first().context("the previous state is gone")?.revision.to_string();
+        let argument = match dropped {
+            Dropped::Staged => "staged",
+            Dropped::Oldest => oldest.as_str(),
+            Dropped::All => "all",
+        };
+        expected.kept.drain(..gone);
+        if dropped != Dropped::Oldest {
+            expected.staged = None;
+        }
+
+        let args = ["ctl", "cluster", "drop", argument, "--yes"];
+        self.dry_run(&args).await?;
+        if !self.invoke(&args, kill).await?.status.success() {
+            self.invoke_until(&args, |it| it.status.success() || it.stderr.contains("keeps no"))
+                .await?;
+        }
+        let after = self.settled_restores().await?;
+        ensure!(after == expected, "the drop has left {after:?}, instead of {expected:?}");
+
+        if gone > 0 {
+            self.expect_refusal(&["ctl", "cluster", "rollback", &oldest, "--yes"], "keeps no")
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+async fn describe(client: &Client) -> anyhow::Result<Restores> {
+    let description = client
+        .read_with("admin", DescribeRestoresRequest {}, |to, request| async {
+            AdminClient::new(to).describe_restores(request).await
+        })
+        .await?;
+    Ok(description.restores.unwrap_or_default())
+}
+
+fn kept(state: &Restores) -> Vec<i64> {
+    state.kept.iter().map(|kept| kept.revision).collect()
+}
+
+/// The revisions that the newest restore took when it began: one per key, and one more.
+fn skipped_revisions(state: &Restores) -> anyhow::Result<RangeInclusive<i64>> {
+    if let Some(staged) = &state.staged {
+        let keys = staged.source.as_ref().context("the restore has no source")?.keys;
+        return Ok(staged.first_revision..=staged.first_revision + keys.cast_signed());
+    }
+
+    // They are the last hole in the revision ranges of the state that it has replaced.
+    let source = state.last.as_ref().and_then(|last| last.source.as_ref());
+    let keys = source.context("a restore began, but is neither staged nor done")?.keys;
+    let replaced = state.kept.last().context("the previous state is gone")?;
+    let [.., first, _, _] = replaced.revisions.as_chunks::<8>().0 else {
+        bail!("the revisions of the previous state have no hole: {replaced:?}")
+    };
+    let first = i64::from_be_bytes(*first);
+    Ok(first..=first + keys.cast_signed())
+}
+
+async fn expect_compaction(mut watch: Watch) -> anyhow::Result<()> {
+    let until = Instant::now() + patience::current();
+    loop {
+        let response = tokio::time::timeout_at(until, watch.next()).await;
+        let response = response.context("a watcher was not told to list again")??;
+        if response.context("a watch ended without a compaction")?.compact_revision > 0 {
+            return Ok(());
+        }
+    }
+}
