@@ -65,10 +65,10 @@ fn check_resources(name: &str, details: &Details, found: &mut Vec<Finding>) {
     for (purpose, seconds) in &details.certificate_seconds_left {
         let days = seconds / DAY_SECONDS;
         if *seconds <= 0 {
-            found.push((
-                Severity::Critical,
-                format!("the {purpose} of {name} has expired: renew it"),
-            ));
+            // A bundle may have an old CA that nothing uses.
+            let severity =
+                if purpose.ends_with(" ca") { Severity::Warning } else { Severity::Critical };
+            found.push((severity, format!("the {purpose} of {name} has expired: renew it")));
         } else if days < CERTIFICATE_DAYS_MIN {
             found.push((
                 Severity::Warning,

@@ -12,7 +12,9 @@ pub fn label(member: &Member) -> String {
 }
 
 pub fn labels<'a>(members: impl IntoIterator<Item = &'a Member>) -> String {
-    Vec::from_iter(members.into_iter().map(label)).join(", ")
+    let mut labels = Vec::from_iter(members.into_iter().map(label));
+    labels.sort();
+    labels.join(", ")
 }
 
 pub fn details(member: &Member) -> Option<&Details> {

@@ -14,7 +14,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-const SETTINGS: &str = "drystone.yaml";
+pub(crate) const SETTINGS: &str = "drystone.yaml";
 const AUTH: &str = "auth.yaml";
 
 /// A joining member needs the role root once, so its certificate for that is short-lived.
@@ -31,6 +31,11 @@ pub(crate) struct Directory {
 
 fn write_members(ca: &Path, members: &[Member]) -> anyhow::Result<()> {
     write(ca, "members", &String::from_iter(members.iter().map(|member| format!("{member}\n"))))
+}
+
+/// The token gives the cluster its own ID, and so its own folder in a backup.
+fn write_token(ca: &Path) -> anyhow::Result<()> {
+    write(ca, "token", &format!("drystone-{:016x}\n", rand::random::<u64>()))
 }
 
 /// The CAs appear with one rename, which fails if another run was faster.
@@ -50,7 +55,7 @@ fn create(path: &Path, members: &[Member]) -> anyhow::Result<()> {
     create_dir(&ca)?;
     Authority::create(&ca, "client-ca")?;
     Authority::create(&ca, "peer-ca")?;
-    write(&ca, "token", &format!("drystone-{:016x}\n", rand::random::<u64>()))?;
+    write_token(&ca)?;
     write_members(&ca, members)?;
     fs::rename(ca, path.join("ca"))
         .and_then(|()| File::open(path)?.sync_all())
@@ -93,21 +98,27 @@ impl Directory {
         self.members.retain(|known| added.iter().all(|member| member.name != known.name));
         ensure!(
             !self.members.is_empty(),
-            "no other member is left to join. For a new cluster, leave out --join and use another --dir"
+            "no other member is left to join. For a new cluster, use --start-over"
         );
         self.members.extend_from_slice(added);
+        self.save_members()
+    }
+
+    pub(crate) fn start_over(&mut self, members: &[Member]) -> anyhow::Result<()> {
+        self.members = members.to_vec();
+        write_token(&self.path.join("ca"))?;
+        self.save_members()
+    }
+
+    fn save_members(&self) -> anyhow::Result<()> {
         check_distinct(&self.members)?;
         write_members(&self.path.join("ca"), &self.members)?;
 
         self.clients().iter().try_for_each(|user| self.write_env(user).map(drop))
     }
 
-    /// Returns the member's directory.
-    pub(crate) fn write_member(&self, member: &Member, joins: bool) -> anyhow::Result<PathBuf> {
+    pub(crate) fn write_member(&self, member: &Member, joins: bool) -> anyhow::Result<()> {
         let dir = self.path.join(&member.name);
-        if dir.join(SETTINGS).exists() && !joins {
-            return Ok(dir);
-        }
 
         self.certify(member)?;
         let first_start = if joins {
@@ -137,7 +148,7 @@ impl Directory {
         if let Some(before) = read(&dir.join(SETTINGS)).ok().filter(|before| *before != text) {
             write(&dir, &format!("{SETTINGS}.old"), &before)?;
         }
-        write(&dir, SETTINGS, &text).map(|()| dir)
+        write(&dir, SETTINGS, &text)
     }
 
     fn certify(&self, member: &Member) -> anyhow::Result<()> {

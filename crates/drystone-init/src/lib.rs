@@ -41,6 +41,9 @@ pub struct Init {
     /// The members join the running cluster, or replace its members at a new address.
     #[arg(long, requires = "members")]
     join: bool,
+    /// After a total loss: write settings for a new, empty cluster with the same CAs.
+    #[arg(long, requires = "members", conflicts_with = "join")]
+    start_over: bool,
     /// Issue a client certificate for this user.
     #[arg(long, value_name = "USER", value_parser = parse_name)]
     client: Vec<String>,
@@ -56,11 +59,14 @@ pub struct Init {
 pub fn run(args: Vec<OsString>) -> anyhow::Result<()> {
     let init = Init::parse_from(args);
     check_distinct(&init.members)?;
-    let is_new_cluster = !init.join && !init.members.is_empty();
+    let is_new_cluster = !init.join && !init.start_over && !init.members.is_empty();
     let mut directory =
         Directory::open(&init.dir, is_new_cluster.then_some(&init.members[..]), init.days)?;
     let dir = init.dir.display();
 
+    if init.start_over {
+        directory.start_over(&init.members)?;
+    }
     if init.join {
         directory.add_members(&init.members)?;
     }
@@ -84,7 +90,10 @@ pub fn run(args: Vec<OsString>) -> anyhow::Result<()> {
             "Wrote {dir}. Keep it private: it has the CA keys.\n\nCopy each member's directory to its machine, and start it there:\n"
         );
         for member in &init.members {
-            let settings = directory.write_member(member, init.join)?;
+            let settings = init.dir.join(&member.name);
+            if !is_new_cluster || !settings.join(directory::SETTINGS).exists() {
+                directory.write_member(member, init.join)?;
+            }
             text += &format!(
                 "  drystone --settings-dir {} --data-dir {}.data\n",
                 settings::quote(&settings),

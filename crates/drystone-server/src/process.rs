@@ -210,6 +210,9 @@ async fn run_until_stopped(
         if matches!(ended, StopReason::Signal(_)) {
             crate::membership::connectivity::wait_until_dispensable(server.cluster()).await;
         }
+        if ended == StopReason::Removed {
+            bootstrap::successor::wait_for_addition(server.cluster()).await;
+        }
         server.stop().await;
     };
     tokio::select! {
@@ -231,11 +234,6 @@ async fn start(config: &Config, process: &ProcessConfig, peers: &Handle) -> anyh
     };
     if let Some(audit) = &process.audit {
         crate::audit::open_file(audit)?;
-    }
-    // Later starts do not need the file, so it can be deleted with its passwords.
-    if let Some(path) = process.initial_auth_file.as_ref().filter(|_| !config.store_path().exists())
-    {
-        crate::initial_auth::load(path, config)?;
     }
     repair::start::before_start(config, process.repair).await?;
     match start().await {

@@ -221,8 +221,7 @@ impl Server {
         layout.storage = storage;
         let seed: u64 = rand::random();
         let Opened { mut parts, initialized, others } =
-            open::open(&mut config, process.join.as_ref(), &layout, &metrics, &mut peers, seed)
-                .await?;
+            open::open(&mut config, &process, &layout, &metrics, &mut peers, seed).await?;
         if process.unsafe_no_fsync {
             parts.skip_syncs_if_alone();
         }

@@ -14,6 +14,7 @@ use drystone_types::text::with_sources;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use prost::Message as _;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -29,11 +30,19 @@ pub(crate) struct Surveyor {
     reader: Arc<Reader>,
     listeners: Arc<OnceLock<Listeners>>,
     verification: Arc<Mutex<report::Verification>>,
+    /// The member that this one is replacing, or 0.
+    pub(crate) replacing: AtomicU64,
 }
 
 impl Surveyor {
     pub(crate) fn new(reader: Arc<Reader>, listeners: Arc<OnceLock<Listeners>>) -> Self {
-        Self { cluster: reader.cluster.clone(), reader, listeners, verification: Arc::default() }
+        Self {
+            cluster: reader.cluster.clone(),
+            reader,
+            listeners,
+            verification: Arc::default(),
+            replacing: AtomicU64::new(0),
+        }
     }
 
     pub(crate) async fn survey(&self) -> pb::ClusterSurvey {

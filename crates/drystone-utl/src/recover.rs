@@ -41,7 +41,8 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let ask = |request| runtime.block_on(ask(&args.data_dir, request)).map_err(Error::msg);
 
-    let survey = ask(Request::Survey)?;
+    let mut survey = ask(Request::Survey)?;
+    survey.members.sort_by_key(label);
     let best = best_survivor(&survey).map_err(Error::msg)?;
     lines(&survey.members.iter().map(describe).collect::<String>())?;
     require_local(&survey)?;
@@ -82,7 +83,8 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
         others.map(|member| format!("  drystone ctl member replace {}\n", label(member))),
     );
     Ok(lines(&format!(
-        "Recovered: {} serves alone. Replace and start the others, one at a time:\n{commands}",
+        "Recovered: {} serves alone. Restart clients that cache keys, such as API servers: they may have seen lost writes.\n\
+         Replace and start the other members, one at a time:\n{commands}",
         label(best)
     ))?)
 }

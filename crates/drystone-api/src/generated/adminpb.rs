@@ -102,10 +102,8 @@ pub struct Details {
     pub backup_age_seconds: ::core::option::Option<u64>,
     /// By the purpose of the certificate. Negative once it has expired.
     #[prost(btree_map = "string, int64", tag = "13")]
-    pub certificate_seconds_left: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        i64,
-    >,
+    pub certificate_seconds_left:
+        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, i64>,
     /// The flags that should be equal on all members.
     #[prost(btree_map = "string, string", tag = "14")]
     pub settings: ::prost::alloc::collections::BTreeMap<
@@ -117,6 +115,9 @@ pub struct Details {
     pub verified_restore: u64,
     #[prost(string, tag = "16")]
     pub verify_error: ::prost::alloc::string::String,
+    /// The member that it is replacing right now.
+    #[prost(fixed64, tag = "17")]
+    pub replacing: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplaceRequest {
@@ -194,6 +195,8 @@ pub struct Kept {
     pub bytes: u64,
     #[prost(uint64, tag = "5")]
     pub replaced_at_ms: u64,
+    #[prost(bool, tag = "6")]
+    pub is_auth_enabled: bool,
 }
 /// The result of a restore or a rollback.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -322,10 +325,10 @@ pub mod admin_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use,
+        clippy::double_must_use
     )]
-    use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    use tonic::codegen::*;
     /// Every method can be retried.
     #[derive(Debug, Clone)]
     pub struct AdminClient<T> {
@@ -365,14 +368,13 @@ pub mod admin_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    http::Request<tonic::body::Body>,
+                    Response = http::Response<
+                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    >,
                 >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
+                Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             AdminClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -412,14 +414,9 @@ pub mod admin_client {
             &mut self,
             request: impl tonic::IntoRequest<super::SurveyRequest>,
         ) -> std::result::Result<tonic::Response<super::ClusterSurvey>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/adminpb.Admin/Survey");
             let mut req = request.into_request();
@@ -430,18 +427,10 @@ pub mod admin_client {
         pub async fn replace(
             &mut self,
             request: impl tonic::IntoRequest<super::ReplaceRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReplaceResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::ReplaceResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/adminpb.Admin/Replace");
             let mut req = request.into_request();
@@ -451,46 +440,28 @@ pub mod admin_client {
         pub async fn describe_restores(
             &mut self,
             request: impl tonic::IntoRequest<super::DescribeRestoresRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoresDescription>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::RestoresDescription>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/adminpb.Admin/DescribeRestores",
-            );
+            let path = http::uri::PathAndQuery::from_static("/adminpb.Admin/DescribeRestores");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("adminpb.Admin", "DescribeRestores"));
+            req.extensions_mut().insert(GrpcMethod::new("adminpb.Admin", "DescribeRestores"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn advance_restore(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreStep>,
         ) -> std::result::Result<tonic::Response<super::Restores>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/adminpb.Admin/AdvanceRestore",
-            );
+            let path = http::uri::PathAndQuery::from_static("/adminpb.Admin/AdvanceRestore");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("adminpb.Admin", "AdvanceRestore"));
+            req.extensions_mut().insert(GrpcMethod::new("adminpb.Admin", "AdvanceRestore"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -504,7 +475,7 @@ pub mod admin_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AdminServer.
@@ -523,10 +494,7 @@ pub mod admin_server {
         async fn describe_restores(
             &self,
             request: tonic::Request<super::DescribeRestoresRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoresDescription>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::RestoresDescription>, tonic::Status>;
         async fn advance_restore(
             &self,
             request: tonic::Request<super::RestoreStep>,
@@ -554,10 +522,7 @@ pub mod admin_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -612,21 +577,15 @@ pub mod admin_server {
                 "/adminpb.Admin/Survey" => {
                     #[allow(non_camel_case_types)]
                     struct SurveySvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::SurveyRequest>
-                    for SurveySvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::SurveyRequest> for SurveySvc<T> {
                         type Response = super::ClusterSurvey;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SurveyRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Admin>::survey(&inner, request).await
-                            };
+                            let fut = async move { <T as Admin>::survey(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -655,21 +614,15 @@ pub mod admin_server {
                 "/adminpb.Admin/Replace" => {
                     #[allow(non_camel_case_types)]
                     struct ReplaceSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::ReplaceRequest>
-                    for ReplaceSvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::ReplaceRequest> for ReplaceSvc<T> {
                         type Response = super::ReplaceResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ReplaceRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Admin>::replace(&inner, request).await
-                            };
+                            let fut = async move { <T as Admin>::replace(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -698,15 +651,11 @@ pub mod admin_server {
                 "/adminpb.Admin/DescribeRestores" => {
                     #[allow(non_camel_case_types)]
                     struct DescribeRestoresSvc<T: Admin>(pub Arc<T>);
-                    impl<
-                        T: Admin,
-                    > tonic::server::UnaryService<super::DescribeRestoresRequest>
-                    for DescribeRestoresSvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::DescribeRestoresRequest>
+                        for DescribeRestoresSvc<T>
+                    {
                         type Response = super::RestoresDescription;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DescribeRestoresRequest>,
@@ -743,21 +692,16 @@ pub mod admin_server {
                 "/adminpb.Admin/AdvanceRestore" => {
                     #[allow(non_camel_case_types)]
                     struct AdvanceRestoreSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::RestoreStep>
-                    for AdvanceRestoreSvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::RestoreStep> for AdvanceRestoreSvc<T> {
                         type Response = super::Restores;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RestoreStep>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Admin>::advance_restore(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Admin>::advance_restore(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -783,25 +727,16 @@ pub mod admin_server {
                     };
                     Box::pin(fut)
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => Box::pin(async move {
+                    let mut response = http::Response::new(tonic::body::Body::default());
+                    let headers = response.headers_mut();
+                    headers.insert(
+                        tonic::Status::GRPC_STATUS,
+                        (tonic::Code::Unimplemented as i32).into(),
+                    );
+                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+                    Ok(response)
+                }),
             }
         }
     }

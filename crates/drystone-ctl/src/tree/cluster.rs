@@ -33,7 +33,7 @@ Examples:
 
 The members copy the data while they serve, and then switch together. The previous state is kept for
 `cluster rollback`. If the command is interrupted, run it again. After a total loss, start an empty
-cluster and restore into it.
+cluster (see `drystone init --start-over`) and restore into it.
 
 Examples:
   drystone ctl cluster restore snapshot.db
@@ -57,7 +57,7 @@ Examples:
         "Go back to the state before the last restore
 
 To choose another previous state, give its number from `cluster status`. The state that you leave is kept too.",
-        &[KEEP_USERS, DRY_RUN, YES],
+        &[KEEP_USERS, Flag::bool("force", "roll back even if that turns authentication off"), DRY_RUN, YES],
         Action::ClusterRollback,
     ),
     leaf(

@@ -34,7 +34,8 @@ pub(super) async fn refuse_if_archived(config: &Config, cluster: ClusterId) -> a
         "refusing to bootstrap an empty cluster: {} has no data, but --backup-url has a backup of cluster \
          {cluster} up to revision {}. If the data is on another disk or member, mount or start that \
          first. Otherwise run `drystone utl backup restore URL` with this member's --name, --data-dir \
-         and --initial-* flags. To start empty, use another --initial-cluster-token or --backup-url",
+         and --initial-* flags. To start empty, use another --initial-cluster-token or --backup-url. \
+         `drystone init --start-over` writes such settings, and `drystone ctl cluster restore URL` then brings the data back",
         config.data_dir.display(),
         last.revision
     )

@@ -35,7 +35,7 @@ pub(crate) struct Opened {
 /// Why this member must not start, and what to do.
 pub(crate) async fn open(
     config: &mut Config,
-    join: Option<&drystone_config::JoinConfig>,
+    process: &drystone_config::ProcessConfig,
     layout: &Layout,
     metrics: &Arc<Metrics>,
     peers: &mut [Box<dyn Listen>],
@@ -74,12 +74,12 @@ pub(crate) async fn open(
     let found = found.context("the start was interrupted")?;
     let mode = match found.map_err(|error| advise_on_damage(error, config, layout))? {
         Found::Member(parts) => {
-            if join.is_none() {
+            if process.join.is_none() {
                 warn_of_flags(config, &parts);
             }
             return Ok(Opened { parts: *parts, initialized, others: Vec::new() });
         }
-        Found::Nothing => match join {
+        Found::Nothing => match &process.join {
             Some(join) => StartMode::Joiner(super::enroll::enroll(config, join, layout).await?),
             None => start_mode(config, layout, peers).await?,
         },
@@ -94,6 +94,11 @@ pub(crate) async fn open(
             StartMode::Joiner(joining)
         }
     };
+
+    // No other start needs the file, so it can be deleted with its passwords.
+    if let (StartMode::Founder, Some(path)) = (&mode, &process.initial_auth_file) {
+        crate::initial_auth::load(path, config)?;
+    }
 
     // That may have waited for peers, and `create` clears the directory, so it must still be the one that was read.
     layout.refuse_replaced(&fingerprint)?;

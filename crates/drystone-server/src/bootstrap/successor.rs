@@ -10,7 +10,7 @@ use crate::membership::convert::member_of;
 use anyhow::{Context as _, bail};
 use drystone_admin::replace::{is_awaited, succeeds, will_vote};
 use drystone_admin::survey::has_urls;
-use drystone_api::adminpb::Member;
+use drystone_api::adminpb::{Member, Report};
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_member::TermLimit;
@@ -19,6 +19,7 @@ use drystone_peer::{ClusterInfo, Fetch};
 use drystone_types::{ClusterId, MemberId};
 use drystone_wal::Identity;
 use futures::future::join_all;
+use prost::Message as _;
 use std::time::Duration;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,18 +37,18 @@ async fn find(config: &Config, layout: &Layout) -> Option<(Member, ClusterInfo)>
     let own_entry = |info: ClusterInfo| {
         let mut members =
             info.members.iter().map(|member| Member::from(&member_of(member.clone())));
-        Some((
-            members.find(|it| {
-                it.name == config.name && has_urls(it, &config.initial_advertise_peer_urls)
-            })?,
-            info,
-        ))
+        Some((members.find(|it| it.name == config.name)?, info))
     };
     let entries = Vec::from_iter(responses.into_iter().flatten().filter_map(own_entry));
 
     // A member that lags may not know that the replacement has run.
     let has_run = |id| entries.iter().any(|(it, _)| it.id == id && !is_awaited(it));
-    entries.iter().find(|(it, _)| !has_run(it.id)).cloned()
+    let (new, info) = entries.iter().find(|(it, _)| !has_run(it.id))?;
+
+    // After `member update`, the flag may still have the old address.
+    let is_here = has_urls(new, &config.initial_advertise_peer_urls)
+        || crate::membership::force::listens_at(config, &parse_urls(&new.peer_urls)).await;
+    is_here.then(|| (new.clone(), info.clone()))
 }
 
 async fn find_for(
@@ -108,6 +109,20 @@ pub(crate) async fn until_replaced(cluster: &Cluster) {
         {
             return;
         }
+    }
+}
+
+/// For a member that has just been removed: waits while another member is about to add its successor.
+pub(crate) async fn wait_for_addition(cluster: &Cluster) {
+    let urls = parse_urls(&cluster.layout.peer_urls());
+    let fetch = &cluster.fetch.with_timeout(ASK_TIMEOUT);
+    let replaced_by = |url| async move {
+        Some(Report::decode(fetch.report(url).await.ok()??).ok()?.details?.replacing)
+    };
+
+    // The other member's proposal has a timeout.
+    while join_all(urls.iter().map(replaced_by)).await.contains(&Some(cluster.member.0)) {
+        tokio::time::sleep(ASK_TIMEOUT).await;
     }
 }
 

@@ -132,7 +132,7 @@ async fn is_copy(fetch: &Fetch, config: &Config, own_urls: &[String]) -> bool {
 }
 
 /// The advertised URLs are only read at the first start, so the flag may be outdated or missing.
-async fn listens_at(config: &Config, urls: &[PeerUrl]) -> bool {
+pub(crate) async fn listens_at(config: &Config, urls: &[PeerUrl]) -> bool {
     let listeners = resolve(&parse_urls(&config.listen_peer_urls)).await;
     resolve(urls).await.into_iter().any(|address| {
         let is_local = || UdpSocket::bind((address.ip(), 0)).is_ok();

@@ -8,6 +8,7 @@ use drystone_api::adminpb as pb;
 use drystone_api::errors::EtcdError;
 use drystone_machine::{Change, Member};
 use drystone_types::MemberId;
+use std::sync::atomic::Ordering;
 use tonic::Status;
 
 impl Reconfigurer {
@@ -29,7 +30,20 @@ impl Reconfigurer {
             .try_lock()
             .map_err(|_| Status::unavailable("another replacement is in progress"))?;
 
-        let mut survey = surveyor.survey().await;
+        // This keeps the old member from exiting before its successor is added.
+        surveyor.replacing.store(old.0, Ordering::Release);
+        let outcome = self.take_steps(authority, surveyor.survey().await, old, peer_urls).await;
+        surveyor.replacing.store(0, Ordering::Release);
+        outcome
+    }
+
+    async fn take_steps(
+        &self,
+        authority: &Authority,
+        mut survey: pb::ClusterSurvey,
+        old: MemberId,
+        peer_urls: &[String],
+    ) -> Result<u64, Status> {
         let known =
             survey.members.iter().chain(&survey.former_members).find(|member| member.id == old.0);
         let member = known.cloned().ok_or(EtcdError::MemberNotFound)?;
@@ -41,7 +55,6 @@ impl Reconfigurer {
                 Step::Done(id) => return Ok(id),
                 Step::Remove => {
                     self.remove_member(authority, old).await?;
-                    // No second survey: the old member looks for its successor right after its removal.
                     survey.members.retain(|member| member.id != old.0);
                     continue;
                 }

@@ -7,7 +7,9 @@ use drystone_config::{AutoCompaction, Config, Listeners};
 use drystone_go::format_duration;
 use drystone_machine::restore;
 use drystone_member::health::Health;
+use drystone_types::auth::TokenSpec;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -59,6 +61,7 @@ impl Surveyor {
             settings: shared_settings(&cluster.config),
             verified_restore,
             verify_error,
+            replacing: self.replacing.load(Ordering::Acquire),
             ..files.unwrap_or_default()
         };
         pb::Report {
@@ -138,12 +141,18 @@ fn shared_settings(config: &Config) -> BTreeMap<String, String> {
         AutoCompaction::Periodic(period) => format_duration(period),
         AutoCompaction::Revisions(count) => format!("{count} revisions"),
     };
+    let token = match &config.auth_token {
+        TokenSpec::Off => is_set(false),
+        TokenSpec::Simple => "simple".to_owned(),
+        TokenSpec::Jwt(jwt) => format!("jwt with {:?}", jwt.algorithm),
+    };
     // The query of a URL may have credentials.
     let location = |url: &str| {
         drystone_types::url::without_passwords(url.split('?').next().unwrap_or_default())
     };
 
     let settings = [
+        ("auth-token", token),
         ("auto-compaction-retention", retention),
         ("backup-key-file", is_set(backup.is_some_and(|it| it.key_file.is_some()))),
         ("backup-retention", backup.map_or(is_set(false), |it| format_duration(it.retention))),

@@ -70,6 +70,10 @@ impl Target for Admin {
     }
 
     async fn survey(&self) -> Result<pb::ClusterSurvey, String> {
+        // A survey needs no quorum, but a restore must not wait forever without one.
+        persistently(|| call!(self.client, describe_restores, pb::DescribeRestoresRequest {}))
+            .await
+            .map_err(explain)?;
         persistently(|| call!(self.client, survey, pb::SurveyRequest {})).await.map_err(explain)
     }
 

@@ -72,7 +72,8 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let keeps_users = context.flags.bool("keep-users");
     let mut task = Task::new(context)?;
     let admin = task.connect().await?;
-    let state = task.wait(admin.describe()).await?.restores.unwrap_or_default();
+    let cluster = task.wait(admin.describe()).await?;
+    let state = cluster.restores.unwrap_or_default();
 
     // A second run must not undo the first.
     let last = state.last.clone().unwrap_or_default();
@@ -84,6 +85,16 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
 
     let [name] = given.unwrap_or_else(|| [last.kept_revision.to_string()]);
     let kept = find_kept(&state, &name)?;
+    if cluster.is_auth_enabled
+        && !kept.is_auth_enabled
+        && !keeps_users
+        && !task.context.flags.bool("force")
+    {
+        let text = "that state has authentication off, so the cluster would be open to every client. Add --keep-users to \
+                    keep the current users, or accept this with --force";
+        return Err(text.to_owned().into());
+    }
+
     let users =
         if keeps_users { "stay as they are" } else { "go back too; --keep-users prevents that" };
     let plan = [
@@ -113,6 +124,7 @@ pub(crate) async fn drop_state(context: &mut Context<'_>) -> Result<Exit, Failur
     let (staged, kept) = match name.as_str() {
         "all" => (state.staged.as_ref(), &state.kept[..]),
         "staged" => (state.staged.as_ref(), &[][..]),
+        name if state.kept.is_empty() && name.parse::<i64>().is_ok() => (None, &[][..]),
         name => (None, std::slice::from_ref(find_kept(&state, name)?)),
     };
     let cancels = staged.map(|it| {

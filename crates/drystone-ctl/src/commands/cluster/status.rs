@@ -157,7 +157,7 @@ fn summary(survey: &ClusterSurvey) -> Vec<String> {
         None => "unknown".to_owned(),
     };
     let mut lines = vec![
-        columns(&rows),
+        columns(&rows).trim_start_matches('\n').to_owned(),
         format!("Cluster:            {:x}", cluster_id(survey)),
         format!("Healthy voters:     {healthy} of {}", voters(survey).count()),
         format!("Failures tolerated: {}", failures_tolerated(survey)),

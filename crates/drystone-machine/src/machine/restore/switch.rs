@@ -154,7 +154,14 @@ impl Machine {
 
         let (keys, bytes) = self.store.count_keys();
         let revisions = self.store.revisions().encode();
-        self.standby.state.kept.push(Kept { revision, revisions, keys, bytes, replaced_at_ms });
+        self.standby.state.kept.push(Kept {
+            revision,
+            revisions,
+            keys,
+            bytes,
+            replaced_at_ms,
+            is_auth_enabled: self.auth.is_enabled(),
+        });
         Ok(())
     }
 

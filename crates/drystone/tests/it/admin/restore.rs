@@ -118,8 +118,8 @@ fn the_backup_and_the_audit_log_continue_and_a_total_loss_is_restored_the_same_w
     assert_eq!(operations, "cluster_restore_begin cluster_restore cluster_rollback\n");
 
     site.kill(1);
-    site.ok("rm -r d1");
-    site.start(1, &format!("{BACKUP} --initial-cluster-token second"));
+    site.ok(&format!("rm -r d1; drystone init --start-over m1={}", site.address(2)));
+    site.start(1, BACKUP);
     site.wait_for_voters(1);
     assert!(
         site.ok("ctl cluster restore file://$PWD/backup -y 2>&1").contains("from another cluster")

@@ -47,6 +47,7 @@ fn the_initial_accounts_are_in_force_for_the_first_client_and_apply_only_once() 
     site.kill(2);
     site.start(2, "");
     site.wait_for_voters(3);
+    site.ok("ctl member replace m1 -y --wait-timeout 1m");
     assert_eq!(site.ok("ctl user list"), "app\nroot\nshop\n");
 }
 
@@ -73,7 +74,7 @@ fn an_invalid_file_is_refused_with_its_line_before_any_data_exists() {
         std::fs::write(site.path("drystone-cluster/m1/auth.yaml"), AUTH.replace(from, to)).unwrap();
         site.fails("drystone config check --settings-dir drystone-cluster/m1", message);
         site.fails("timeout 20 drystone --settings-dir drystone-cluster/m1 --data-dir d1", message);
-        assert!(!site.path("d1").exists());
+        assert!(!site.path("d1/member").exists());
     }
 }
 

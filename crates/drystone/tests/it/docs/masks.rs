@@ -5,7 +5,6 @@
 //!
 //! * `varies`: numbers, hashes and the scale of units. Member names and addresses are still compared.
 //! * `any-leader`: which member leads.
-//! * `m2-or-m3`: which of these two is named, because their order follows their random IDs.
 //! * `any-row-order`: the order of the lines.
 //! * `any-url-order`: the order within a line that lists URLs.
 
@@ -50,9 +49,6 @@ fn words(line: &str, marks: &str) -> Vec<String> {
     };
     if marks.contains("any-leader") {
         line = LEADER_DEPENDENT.iter().fold(line, |line, (from, to)| line.replace(from, to));
-    }
-    if marks.contains("m2-or-m3") {
-        line = line.replace("m3", "m2");
     }
 
     // Punctuation is compared too, but must not stick to an ID or a number.
@@ -100,7 +96,6 @@ fn a_wrong_word_or_a_missing_row_is_noticed_on_any_line() {
         ("leader", "follower", Some("any-leader")),
         (&shown, &format!("{ROW}{HEAD}"), Some("any-row-order")),
         ("10.0.0.2:2379,http://b", "b,http://10.0.0.2:2379", Some("any-url-order")),
-        ("m2", "m3", Some("m2-or-m3")),
         ("since", "until", None),
         ("leader", "learner", None),
         ("m2", "m3", None),
