@@ -13,6 +13,7 @@ import (
 
 	"drystone/load/internal/harness"
 	"drystone/load/internal/must"
+	"drystone/load/internal/podgen"
 	"drystone/load/internal/process"
 )
 
@@ -21,8 +22,6 @@ const (
 	apiServers = 3
 	// Each value ends with the time at which it was sent.
 	stampBytes = 8
-	// A replacement writes each stage once, and deletes a pod.
-	writesPerPod = int(terminating) + 2
 )
 
 var background = context.Background()
@@ -30,7 +29,7 @@ var background = context.Background()
 // load replaces the oldest pods by those of new workloads, as rolling updates do.
 type load struct {
 	cluster *harness.Cluster
-	pods    generator
+	pods    podgen.Generator
 	clients []*clientv3.Client
 	// oldest is the number of the oldest live pod, and revisions has the live pods' mod revisions.
 	oldest    int
@@ -41,7 +40,7 @@ type load struct {
 	delays         []float64
 }
 
-func newLoad(cluster *harness.Cluster, pods generator) *load {
+func newLoad(cluster *harness.Cluster, pods podgen.Generator) *load {
 	return &load{cluster: cluster, pods: pods, clients: []*clientv3.Client{cluster.Connect()}}
 }
 
@@ -65,7 +64,7 @@ func inParallel(count int, work func(int)) {
 }
 
 func (l *load) fill() {
-	inParallel(*podCount, func(pod int) { l.put(pod, ready) })
+	inParallel(*podCount, func(pod int) { l.put(pod, podgen.Ready) })
 	l.writes.Store(0)
 }
 
@@ -76,17 +75,17 @@ func (l *load) runCycle() {
 		time.Sleep(time.Until(began.Add(time.Duration(turns.Add(1)) * time.Second / time.Duration(*rate))))
 	}
 
-	count := min(*podCount, 1+int(cycle.Seconds())**rate/writesPerPod)
+	count := min(*podCount, 1+int(cycle.Seconds())**rate/podgen.WritesPerPod)
 	inParallel(count, func(n int) {
 		old := l.oldest + n
-		for stage := range terminating {
+		for stage := range podgen.Terminating {
 			awaitTurn()
 			l.put(old+*podCount, stage)
 		}
 		awaitTurn()
-		l.put(old, terminating)
+		l.put(old, podgen.Terminating)
 		awaitTurn()
-		l.swap(old, clientv3.OpDelete(podKey(old)))
+		l.swap(old, clientv3.OpDelete(podgen.Key(old)))
 		l.revisions.Delete(old)
 	})
 	l.oldest += count
@@ -98,14 +97,14 @@ func (l *load) runCycle() {
 	})
 }
 
-func (l *load) put(pod int, s stage) {
-	value := binary.BigEndian.AppendUint64(l.pods.value(pod, s), uint64(time.Now().UnixNano()))
-	l.swap(pod, clientv3.OpPut(podKey(pod), string(value)))
+func (l *load) put(pod int, s podgen.Stage) {
+	value := binary.BigEndian.AppendUint64(l.pods.Value(pod, s), uint64(time.Now().UnixNano()))
+	l.swap(pod, clientv3.OpPut(podgen.Key(pod), string(value)))
 }
 
 // swap sends the transaction with which kube-apiserver changes an object.
 func (l *load) swap(pod int, change clientv3.Op) {
-	key := podKey(pod)
+	key := podgen.Key(pod)
 	revision, _ := l.revisions.LoadOrStore(pod, int64(0))
 	isUnchanged := clientv3.Compare(clientv3.ModRevision(key), "=", revision)
 	response := must.Get(l.clients[0].Txn(background).If(isUnchanged).Then(change).Else(clientv3.OpGet(key)).Commit())
@@ -118,7 +117,7 @@ func (l *load) startWatchers() {
 	for range apiServers {
 		client := l.cluster.Connect()
 		l.clients = append(l.clients, client)
-		responses := client.Watch(background, podPrefix, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())
+		responses := client.Watch(background, podgen.Prefix, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())
 		<-responses
 		go func() {
 			for response := range responses {
@@ -158,7 +157,7 @@ func (l *load) compact(revision int64) {
 
 func (l *load) list() {
 	listed := 0
-	for chunk := range must.Get(l.clients[0].GetStream(background, podPrefix, clientv3.WithPrefix())) {
+	for chunk := range must.Get(l.clients[0].GetStream(background, podgen.Prefix, clientv3.WithPrefix())) {
 		must.Do(chunk.Err())
 		listed += len(chunk.Kvs)
 	}

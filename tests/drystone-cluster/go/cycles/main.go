@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"drystone/load/internal/must"
+	"drystone/load/internal/podgen"
 	"drystone/load/internal/process"
 )
 
@@ -26,7 +27,7 @@ var (
 	runs      = flag.Int("runs", 5, "runs of each server, in turns; the median is printed")
 	servers   = flag.String("servers", "etcd,drystone", "programs to compare")
 	churnTime = flag.Duration("churn", 0, "run the churn test for this long instead")
-	objects   = flag.String("objects", "../../../crates/drystone-bench/src/pods/objects.pb.gz", "the pod templates")
+	objects   = flag.String("objects", podgen.TemplatesPath, "the pod templates")
 )
 
 const (
@@ -55,16 +56,16 @@ func main() {
 	must.Hold(*churnTime == 0 || *churnTime >= 3**cycle, "-churn needs at least three cycles")
 	defer process.KillAll()
 
-	templates := readTemplates(*objects)
+	templates := podgen.ReadTemplates(*objects)
 	if *churnTime > 0 {
 		churn(templates)
 		return
 	}
-	compare("pods", generator{templates: templates})
-	compare("encrypted pods", generator{templates: templates, isEncrypted: true})
+	compare("pods", podgen.Generator{Templates: templates})
+	compare("encrypted pods", podgen.Generator{Templates: templates, IsEncrypted: true})
 }
 
-func compare(title string, pods generator) {
+func compare(title string, pods podgen.Generator) {
 	programs := strings.Split(*servers, ",")
 	results := map[string][][]float64{}
 	for run := range *runs {
@@ -90,7 +91,7 @@ func compare(title string, pods generator) {
 }
 
 // measure returns a figure for each row.
-func measure(program string, pods generator) []float64 {
+func measure(program string, pods podgen.Generator) []float64 {
 	s := startServer(program)
 	defer s.stop()
 	l := newLoad(s.cluster, pods)
@@ -121,10 +122,10 @@ func measure(program string, pods generator) []float64 {
 	}
 }
 
-func churn(templates []template) {
+func churn(templates []podgen.Template) {
 	s := startServer("drystone")
 	defer s.stop()
-	l := newLoad(s.cluster, generator{templates: templates})
+	l := newLoad(s.cluster, podgen.Generator{Templates: templates})
 	defer l.close()
 	l.fill()
 

@@ -1,8 +1,5 @@
-//go:build linux
-
-package main
-
-// Derives the stages of a pod's life from the running pods that ../pods has saved.
+// Package podgen derives the stages of a pod's life from the running pods that ../../pods has saved.
+package podgen
 
 import (
 	"bytes"
@@ -19,26 +16,32 @@ import (
 	"drystone/load/internal/must"
 )
 
-type stage int
+type Stage int
 
 const (
-	pending stage = iota
-	scheduled
-	starting
-	running
-	ready
-	terminating
+	Pending Stage = iota
+	Scheduled
+	Starting
+	Running
+	Ready
+	Terminating
 )
 
+// WritesPerPod counts one write per stage, and the deletion.
+const WritesPerPod = int(Terminating) + 2
+
+// TemplatesPath is relative to the root of this module.
+const TemplatesPath = "../../../crates/drystone-bench/src/pods/objects.pb.gz"
+
 const (
-	podPrefix = "/registry/pods/"
-	magic     = "k8s\x00"
-	replicas  = 50
+	Prefix   = "/registry/pods/"
+	magic    = "k8s\x00"
+	replicas = 50
 	// So many workloads roll out at the same time.
 	rollouts = 20
 )
 
-// Scopes and forms of a template's variables: see ../pods/template.go.
+// Scopes and forms of a template's variables: see ../../pods/template.go.
 const (
 	perWorkload = 0
 	perUpdate   = 3
@@ -93,10 +96,10 @@ func without(message []byte, isRemoved func(field) bool, path ...protowire.Numbe
 	return out
 }
 
-// template has the text, the length of the key in it, and then the variables.
-type template []field
+// Template has the text, the length of the key in it, and then the variables.
+type Template []field
 
-func readTemplates(path string) (templates []template) {
+func ReadTemplates(path string) (templates []Template) {
 	unzipped := must.Get(gzip.NewReader(bytes.NewReader(must.Get(os.ReadFile(path)))))
 	for _, f := range fields(must.Get(io.ReadAll(unzipped))) {
 		if f.number == 1 {
@@ -107,7 +110,7 @@ func readTemplates(path string) (templates []template) {
 }
 
 // fill returns a running pod with its own names, IDs and times.
-func (t template) fill(pod int, s stage) []byte {
+func (t Template) fill(pod int, s Stage) []byte {
 	text := slices.Clone(t[0].content)
 	for index, variable := range t[2:] {
 		parts := fields(variable.content)
@@ -117,7 +120,7 @@ func (t template) fill(pod int, s stage) []byte {
 		case perWorkload:
 			owner = workloadOf(pod)
 		case perUpdate:
-			owner = pod*writesPerPod + int(s)
+			owner = pod*WritesPerPod + int(s)
 		}
 
 		for _, place := range places {
@@ -136,34 +139,34 @@ func (t template) fill(pod int, s stage) []byte {
 
 func workloadOf(pod int) int { return pod/(replicas*rollouts)*rollouts + pod%rollouts }
 
-func podKey(pod int) string {
+func Key(pod int) string {
 	workload := uint32(workloadOf(pod)) * 2654435761
-	return fmt.Sprintf("%steam-%02d/app-%08x-%08x", podPrefix, workload%97, workload, uint32(pod)*2654435761)
+	return fmt.Sprintf("%steam-%02d/app-%08x-%08x", Prefix, workload%97, workload, uint32(pod)*2654435761)
 }
 
-type generator struct {
-	templates   []template
-	isEncrypted bool
+type Generator struct {
+	Templates   []Template
+	IsEncrypted bool
 }
 
-func (g generator) value(pod int, s stage) []byte {
-	object := g.templates[workloadOf(pod)%len(g.templates)].fill(pod, s)
+func (g Generator) Value(pod int, s Stage) []byte {
+	object := g.Templates[workloadOf(pod)%len(g.Templates)].fill(pod, s)
 	remove := func(part protowire.Number, isRemoved func(field) bool) {
 		object = without(object, isRemoved, unknownRaw, part)
 	}
-	if s < scheduled {
+	if s < Scheduled {
 		remove(podSpec, func(f field) bool { return f.number == specNodeName })
 	}
-	if s < starting {
+	if s < Starting {
 		remove(podStatus, func(f field) bool { return f.number != statusPhase })
 		remove(podMetadata, func(f field) bool {
 			return f.number == metadataManagedFields && bytes.Contains(f.content, []byte(`"f:status"`))
 		})
-	} else if s < running {
+	} else if s < Running {
 		remove(podStatus, func(f field) bool { return f.number == statusContainerStatuses })
 	}
 
-	if g.isEncrypted {
+	if g.IsEncrypted {
 		// To a store, ciphertext is random bytes.
 		must.Get(cryptorand.Read(object))
 		return append([]byte("k8s:enc:aesgcm:v1:key1:"), object...)
