@@ -29,6 +29,9 @@ pub(crate) struct Args {
     /// The number of rolling restarts.
     #[arg(long, default_value_t = 10)]
     restarts: u32,
+    /// How far back `restore-kubeadm` restores. The scenario waits for that long.
+    #[arg(long, value_name = "DURATION", default_value = "10m")]
+    restore_age: String,
     /// How many scenarios may share a cluster at the same time.
     #[arg(long, default_value_t = 2)]
     parallel: u32,
@@ -52,6 +55,7 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
     let run_scenarios = |step: Step| {
         let step = step
             .arg(format!("-existing={}", args.kubeconfig.is_some()))
+            .arg(format!("-restore-age={}", args.restore_age))
             .args(&format!("-restarts={} -parallel={}", args.restarts, args.parallel));
         args.scenarios.iter().fold(step, Step::arg).run()
     };

@@ -98,6 +98,7 @@ kind: InitConfiguration
 localAPIEndpoint: {advertiseAddress: 10.0.0.1}
 nodeRegistration: {taints: [], imagePullPolicy: Never}
 skipPhases: [preflight, addon, show-join-command]
+patches: {directory: "${2-}"}
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration

@@ -32,6 +32,8 @@ var (
 	parallel = flag.Int("parallel", 2, "how many scenarios may run at the same time")
 	child    = flag.String("child", "", "run this scenario in this process")
 
+	restoreAge = flag.Duration("restore-age", 10*time.Minute, "how far back restore-kubeadm restores")
+
 	repository = must.Get(os.Getwd())
 	work       = os.Getenv("WORK")
 )
@@ -63,6 +65,7 @@ var scenarios = []scenario{
 	{"drain", threeNodes, checkDrain},
 	{"guide-kubeadm", ownNodes, checkKubeadmGuide},
 	{"guide-container", ownNodes, checkContainerGuide},
+	{"restore-kubeadm", ownNodes, checkKubeadmRestore},
 }
 
 // runsAlone reports whether the scenario would disturb others by changing the nodes.
@@ -72,8 +75,8 @@ func (s scenario) directory() string { return filepath.Join(work, "logs", s.name
 
 func main() {
 	flag.Parse()
-	if work == "" || *parallel < 1 || *restarts < 1 {
-		log.Fatal("WORK must be set, and -parallel and -restarts must be at least 1")
+	if work == "" || *parallel < 1 || *restarts < 1 || *restoreAge <= 0 {
+		log.Fatal("WORK must be set, and -parallel, -restarts and -restore-age must be positive")
 	}
 
 	switch {
@@ -146,9 +149,10 @@ func runAll(chosen []scenario) {
 }
 
 func runChild(s scenario) error {
-	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout+*restoreAge)
 	defer cancel()
-	cmd := process.Command(ctx, "/proc/self/exe", "-child="+s.name, fmt.Sprint("-restarts=", *restarts))
+	cmd := process.Command(ctx, "/proc/self/exe", "-child="+s.name, fmt.Sprint("-restarts=", *restarts),
+		fmt.Sprint("-restore-age=", *restoreAge))
 	cmd.Stderr = os.Stderr
 	return cmd.Run()
 }
