@@ -54,6 +54,7 @@ var scenarios = []scenario{
 	{"chart-lost-password", oneNode, checkLostPassword},
 	{"chart-upgrade", oneNode, checkUpgradeFromPrevious},
 	{"chart-recovery", oneNode, checkRecovery},
+	{"chart-commands", oneNode, checkOperatorCommands},
 	{"chart-failed-install", oneNode, checkFailedInstall},
 	{"chart-no-post-hooks", oneNode, checkInstallWithoutPostHooks},
 	{"chart-too-few-nodes", oneNode, checkTooFewNodes},
