@@ -55,6 +55,11 @@ pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
             format!("the backup is {} minutes behind: see the leader's log", age / 60),
         ));
     }
+    let is_older = |member: &&Member| member.report.is_some() && details(member).is_none();
+    let older = labels(survey.members.iter().filter(is_older));
+    if !older.is_empty() {
+        found.push((Severity::Warning, format!("only basic checks are possible for members that run etcd or an older release: {older}")));
+    }
     found.extend(mismatched_settings(survey).map(|text| (Severity::Warning, text)));
 
     found.sort_by_key(|(severity, _)| std::cmp::Reverse(*severity));

@@ -1,13 +1,22 @@
 //! `utl recover`: which survivor continues alone after a permanent loss of quorum.
 
 use crate::quorum::{has_quorum, majority};
-use crate::survey::{details, labels, voters};
+use crate::survey::{RUNS_APART, details, labels, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 
 /// The survivor with the most complete log, by Raft's own comparison. The surveyor wins a tie.
 pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
     if has_quorum(survey) {
         return Err("the cluster has a quorum, so it needs no recovery. Replace a lost member with `drystone ctl member replace NAME`".to_owned());
+    }
+
+    // This member may have missed a replacement or an earlier recovery.
+    if let Some(other) = survey.members.iter().find(|member| member.error.starts_with(RUNS_APART)) {
+        return Err(format!(
+            "{} may have newer data: {}. Run this command there, or stop that member to give up its data",
+            labels([other]),
+            other.error
+        ));
     }
 
     let running = Vec::from_iter(voters(survey).filter(|voter| voter.report.is_some()));

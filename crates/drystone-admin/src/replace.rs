@@ -25,6 +25,14 @@ pub fn succeeds(replacement: &Member, old: u64) -> bool {
     replacement.id == successor(old, will_vote(replacement))
 }
 
+/// [`succeeds`], also if replacements in between were removed before they started.
+pub fn descends_from(replacement: &Member, old: u64) -> bool {
+    const GENERATIONS_MAX: usize = 16;
+    std::iter::successors(Some(old), |id| Some(successor(*id, false)))
+        .take(GENERATIONS_MAX)
+        .any(|id| succeeds(replacement, id))
+}
+
 /// Whether this is a replacement that has not started yet. Other learners get their names when they start.
 pub fn is_awaited(member: &Member) -> bool {
     member.is_learner && !member.name.is_empty() && !has_started(member)
@@ -114,6 +122,13 @@ pub fn next_step(
     if old.name.is_empty() {
         return Err(
             "it has never started. Start it, or use `member update` or `member remove`".to_owned()
+        );
+    }
+
+    if old.report.as_ref().is_some_and(|report| report.details.is_none()) {
+        return Err(
+            "it runs an older release, which cannot rejoin by itself. Upgrade it, or stop it first"
+                .to_owned(),
         );
     }
 

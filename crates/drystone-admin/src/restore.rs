@@ -59,7 +59,8 @@ pub struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    fn is_same(&self, other: Option<&drystone_api::adminpb::Source>) -> bool {
+    /// Whether `other` describes the same data as this source.
+    pub fn is_same(&self, other: Option<&drystone_api::adminpb::Source>) -> bool {
         let own = &self.source.description;
         other.is_some_and(|it| {
             (it.fingerprint, it.revision, it.keys) == (own.fingerprint, own.revision, own.keys)
@@ -125,6 +126,12 @@ impl Restore<'_> {
         Ok(usize::try_from(chunk_bytes).expect("it is small"))
     }
 
+    /// The operator has not approved overwriting the result of another restore.
+    fn require_no_switch(&self, now: &Restores) -> Result<(), String> {
+        let [before, now] = [self.state, now].map(|state| state.last.as_ref().map(|last| last.id));
+        if before == now { Ok(()) } else { Err(Refusal::Overtaken.to_string()) }
+    }
+
     /// Copies what is still missing, and waits until the members have verified it. Clients notice nothing. Returns
     /// the ID of the restore, which is `new_id` unless it is resumed.
     pub async fn stage(
@@ -134,7 +141,7 @@ impl Restore<'_> {
         chunk_bytes: usize,
     ) -> Result<u64, String> {
         if let (Some(other), None) = (&self.state.staged, self.resumed()) {
-            step(target, other.id, Action::Cancel(Empty {})).await?;
+            self.require_no_switch(&step(target, other.id, Action::Cancel(Empty {})).await?)?;
         }
 
         let id = self.resumed().map_or(new_id, |staged| staged.id);
@@ -145,6 +152,7 @@ impl Restore<'_> {
         }));
         while let Some(action) = next {
             let state = step(target, id, action).await?;
+            self.require_no_switch(&state)?;
             let staged = state
                 .staged
                 .filter(|staged| staged.id == id)

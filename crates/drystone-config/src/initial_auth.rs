@@ -90,6 +90,16 @@ fn read_role((name, fields): (Text, Node)) -> Result<(Text, Role), String> {
             _ => return Err(unknown(&key, "read, write, readwrite or privileges")),
         };
         *list = value.into_list(&key)?;
+
+        // The file applies only once, so a prefix that silently matches nothing would be hard to notice.
+        if let Some(odd) = list
+            .iter()
+            .find(|it| it.text.ends_with('*') || it.text.contains(", ") || it.text.contains(",/"))
+        {
+            return Err(
+                odd.error("write a list in brackets and a prefix without `*`, such as [/a/, /b/]")
+            );
+        }
     }
     Ok((name, role))
 }
@@ -165,6 +175,7 @@ mod tests {
             ("\nusers:\n- root", "line 2: users must contain"),
             ("users:\n  root:\n    password: #x", "line 3: password needs a text"),
             ("users:\n  root:\n    password: !a b", "line 3: put a value"),
+            ("roles:\n  r:\n    read: /a/, /b/", "line 3: write a list"),
             ("tenants:\n  shop:", "line 2: the tenant shop needs a quota"),
             ("users:\n\u{a0} root:", "line 2: replace the invisible"),
             ("[[[[[[[[[[[[]]]]]]]]]]]]", "line 1: the nesting"),

@@ -5,6 +5,7 @@
 //! it ends with 0. If `NOTIFY_SOCKET` is set, the service manager is notified once clients are
 //! served.
 
+use crate::bootstrap::successor::{ASK_TIMEOUT, QUICK_TIMEOUT};
 use crate::membership::priority::follow_flag;
 use crate::{Server, bootstrap, repair};
 use drystone_config::{Config, Parsed, ProcessConfig, parse_process, variables, write_text};
@@ -129,7 +130,8 @@ fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) ->
         ended,
         Ok(StopReason::Removed | StopReason::Superseded | StopReason::Replaced) | Err(_)
     ) {
-        match make_way_for_successor(&config) {
+        let timeout = if ended.is_ok() { ASK_TIMEOUT } else { QUICK_TIMEOUT };
+        match make_way_for_successor(&config, timeout) {
             Ok(true) => ended = Ok(StopReason::Replaced),
             Ok(false) => {}
             Err(error) => tracing::error!(
@@ -163,11 +165,11 @@ fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) ->
 }
 
 /// The member's own runtimes have ended by now, and with them everything that used its files.
-fn make_way_for_successor(config: &Config) -> anyhow::Result<bool> {
+fn make_way_for_successor(config: &Config, timeout: Duration) -> anyhow::Result<bool> {
     Builder::new_current_thread()
         .enable_all()
         .build()?
-        .block_on(bootstrap::successor::make_way(config))
+        .block_on(bootstrap::successor::make_way(config, timeout))
 }
 
 async fn run_until_stopped(

@@ -6,6 +6,7 @@ mod report;
 use crate::member::cluster::{Cluster, explain};
 use crate::member::reader::Reader;
 use crate::member::transport::parse_urls;
+use drystone_admin::survey::RUNS_APART;
 use drystone_api::adminpb as pb;
 use drystone_config::Listeners;
 use drystone_machine::Member;
@@ -113,11 +114,11 @@ impl Surveyor {
             ));
         }
         if report.member_id != member.id {
-            return Err(format!("the process at {url} is another member, {:x}", report.member_id));
+            return Err(format!("{RUNS_APART}with the member ID {:x}", report.member_id));
         }
         let has_named_lineage = self.cluster.histories.peers.get(member.member_id()).is_some();
         match self.cluster.refuses(member.member_id()).filter(|_| has_named_lineage) {
-            Some(mismatch) => Err(explain(mismatch).to_owned()),
+            Some(mismatch) => Err(format!("{RUNS_APART}{}", explain(mismatch))),
             None => Ok(report),
         }
     }

@@ -16,8 +16,8 @@ survivor with the newest data. That member restarts once, as a cluster of one, a
 
 Example:
   drystone utl recover --data-dir /var/lib/drystone/default
-  drystone ctl member replace m2
-  drystone ctl member replace m3";
+  drystone ctl member replace m2 --wait     # and start m2 meanwhile
+  drystone ctl member replace m3 --wait";
 
 /// A large store takes minutes to load.
 const RESTART_MAX: Duration = Duration::from_secs(600);

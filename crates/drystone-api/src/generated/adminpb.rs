@@ -102,8 +102,10 @@ pub struct Details {
     pub backup_age_seconds: ::core::option::Option<u64>,
     /// By the purpose of the certificate. Negative once it has expired.
     #[prost(btree_map = "string, int64", tag = "13")]
-    pub certificate_seconds_left:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, i64>,
+    pub certificate_seconds_left: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        i64,
+    >,
     /// The flags that should be equal on all members.
     #[prost(btree_map = "string, string", tag = "14")]
     pub settings: ::prost::alloc::collections::BTreeMap<
@@ -325,10 +327,10 @@ pub mod admin_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Every method can be retried.
     #[derive(Debug, Clone)]
     pub struct AdminClient<T> {
@@ -368,13 +370,14 @@ pub mod admin_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             AdminClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -414,9 +417,14 @@ pub mod admin_client {
             &mut self,
             request: impl tonic::IntoRequest<super::SurveyRequest>,
         ) -> std::result::Result<tonic::Response<super::ClusterSurvey>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/adminpb.Admin/Survey");
             let mut req = request.into_request();
@@ -427,10 +435,18 @@ pub mod admin_client {
         pub async fn replace(
             &mut self,
             request: impl tonic::IntoRequest<super::ReplaceRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReplaceResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/adminpb.Admin/Replace");
             let mut req = request.into_request();
@@ -440,28 +456,46 @@ pub mod admin_client {
         pub async fn describe_restores(
             &mut self,
             request: impl tonic::IntoRequest<super::DescribeRestoresRequest>,
-        ) -> std::result::Result<tonic::Response<super::RestoresDescription>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::RestoresDescription>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/adminpb.Admin/DescribeRestores");
+            let path = http::uri::PathAndQuery::from_static(
+                "/adminpb.Admin/DescribeRestores",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("adminpb.Admin", "DescribeRestores"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("adminpb.Admin", "DescribeRestores"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn advance_restore(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreStep>,
         ) -> std::result::Result<tonic::Response<super::Restores>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/adminpb.Admin/AdvanceRestore");
+            let path = http::uri::PathAndQuery::from_static(
+                "/adminpb.Admin/AdvanceRestore",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("adminpb.Admin", "AdvanceRestore"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("adminpb.Admin", "AdvanceRestore"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -475,7 +509,7 @@ pub mod admin_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
-        clippy::double_must_use
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AdminServer.
@@ -494,7 +528,10 @@ pub mod admin_server {
         async fn describe_restores(
             &self,
             request: tonic::Request<super::DescribeRestoresRequest>,
-        ) -> std::result::Result<tonic::Response<super::RestoresDescription>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RestoresDescription>,
+            tonic::Status,
+        >;
         async fn advance_restore(
             &self,
             request: tonic::Request<super::RestoreStep>,
@@ -522,7 +559,10 @@ pub mod admin_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -577,15 +617,21 @@ pub mod admin_server {
                 "/adminpb.Admin/Survey" => {
                     #[allow(non_camel_case_types)]
                     struct SurveySvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::SurveyRequest> for SurveySvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::SurveyRequest>
+                    for SurveySvc<T> {
                         type Response = super::ClusterSurvey;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SurveyRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Admin>::survey(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::survey(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -614,15 +660,21 @@ pub mod admin_server {
                 "/adminpb.Admin/Replace" => {
                     #[allow(non_camel_case_types)]
                     struct ReplaceSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::ReplaceRequest> for ReplaceSvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::ReplaceRequest>
+                    for ReplaceSvc<T> {
                         type Response = super::ReplaceResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ReplaceRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Admin>::replace(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::replace(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -651,11 +703,15 @@ pub mod admin_server {
                 "/adminpb.Admin/DescribeRestores" => {
                     #[allow(non_camel_case_types)]
                     struct DescribeRestoresSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::DescribeRestoresRequest>
-                        for DescribeRestoresSvc<T>
-                    {
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<super::DescribeRestoresRequest>
+                    for DescribeRestoresSvc<T> {
                         type Response = super::RestoresDescription;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DescribeRestoresRequest>,
@@ -692,16 +748,21 @@ pub mod admin_server {
                 "/adminpb.Admin/AdvanceRestore" => {
                     #[allow(non_camel_case_types)]
                     struct AdvanceRestoreSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::RestoreStep> for AdvanceRestoreSvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::RestoreStep>
+                    for AdvanceRestoreSvc<T> {
                         type Response = super::Restores;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RestoreStep>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Admin>::advance_restore(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::advance_restore(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -727,16 +788,25 @@ pub mod admin_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }

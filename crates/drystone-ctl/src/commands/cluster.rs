@@ -47,6 +47,15 @@ impl<'a, 'b> Task<'a, 'b> {
         Ok(Admin { client, progress: self.progress.clone() })
     }
 
+    /// Endpoints of several clusters would leave it to chance which one is changed.
+    async fn connect_for_change(&mut self) -> Result<Admin, Failure> {
+        let endpoints = self.context.endpoints(&self.settings).await?;
+        if endpoints.len() > 1 {
+            self.wait(status::refuse_split(&self.settings.clone(), endpoints)).await?;
+        }
+        self.connect().await
+    }
+
     /// Shows the progress of `work`, and ends it at a signal.
     async fn wait<T, E: Into<Failure>>(
         &mut self,

@@ -8,7 +8,7 @@ use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
 use anyhow::{Context as _, bail};
-use drystone_admin::replace::{is_awaited, succeeds, will_vote};
+use drystone_admin::replace::{descends_from, is_awaited, will_vote};
 use drystone_admin::survey::has_urls;
 use drystone_api::adminpb::{Member, Report};
 use drystone_config::Config;
@@ -22,16 +22,25 @@ use futures::future::join_all;
 use prost::Message as _;
 use std::time::Duration;
 
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+/// For a start that most likely has nothing to do with a replacement, and whose peers may be down.
+pub(crate) const QUICK_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a member that has begun to join looks for its entry.
+const ATTEMPTS_MAX: usize = 10;
+const PAUSE: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A replacement with this member's name and address that has not started, and its cluster.
-async fn find(config: &Config, layout: &Layout) -> Option<(Member, ClusterInfo)> {
+async fn find(
+    config: &Config,
+    layout: &Layout,
+    timeout: Duration,
+) -> Option<(Member, ClusterInfo)> {
     let mut urls = [other_urls(config), parse_urls(&layout.peer_urls())].concat();
     urls.sort_by_key(ToString::to_string);
     urls.dedup();
     urls.first()?;
-    let fetch = Fetch::new(crate::tls::dialer(config).ok()?, ASK_TIMEOUT);
+    let fetch = Fetch::new(crate::tls::dialer(config).ok()?, timeout);
     let responses = join_all(urls.iter().map(|url| fetch.members(url))).await;
 
     let own_entry = |info: ClusterInfo| {
@@ -55,10 +64,26 @@ async fn find_for(
     config: &Config,
     layout: &Layout,
     old: Identity,
+    timeout: Duration,
 ) -> Option<(Member, ClusterInfo)> {
-    find(config, layout)
+    find(config, layout, timeout)
         .await
-        .filter(|(new, info)| info.cluster == old.cluster && succeeds(new, old.member.0))
+        .filter(|(new, info)| info.cluster == old.cluster && descends_from(new, old.member.0))
+}
+
+/// A member that has already set its data aside does not give up after one slow response.
+async fn find_at_startup(config: &Config, layout: &Layout) -> Option<(Member, ClusterInfo)> {
+    if !matches!(layout.rejoining(), Ok(Some(note)) if note.old.is_none()) {
+        return find(config, layout, QUICK_TIMEOUT).await;
+    }
+
+    for _ in 0..ATTEMPTS_MAX {
+        if let Some(found) = find(config, layout, ASK_TIMEOUT).await {
+            return Some(found);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    None
 }
 
 /// Makes the member ask for its promotion, also after a restart. It has no old ID, unlike the note of `--auto-join`.
@@ -80,9 +105,9 @@ pub(super) fn write_note(
 
 /// For a member without data: the replacement to start as, if the cluster is waiting for one.
 pub(super) async fn take_over(config: &Config, layout: &Layout) -> anyhow::Result<Option<Joining>> {
-    let Some((new, info)) = find(config, layout).await else { return Ok(None) };
+    let Some((new, info)) = find_at_startup(config, layout).await else { return Ok(None) };
 
-    let fetch = Fetch::new(crate::tls::dialer(config)?, CHECK_INTERVAL);
+    let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
     let programs = check_versions(&fetch, &info, MemberId(new.id)).await?;
     write_note(layout, info.cluster, new.id, will_vote(&new))?;
     tracing::info!(cluster = %info.cluster, member = %MemberId(new.id), "joining as a replacement");
@@ -105,7 +130,9 @@ pub(crate) async fn until_replaced(cluster: &Cluster) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         if !cluster.has_leader()
-            && find_for(&cluster.config, &cluster.layout, cluster.identity()).await.is_some()
+            && find_for(&cluster.config, &cluster.layout, cluster.identity(), ASK_TIMEOUT)
+                .await
+                .is_some()
         {
             return;
         }
@@ -122,12 +149,12 @@ pub(crate) async fn wait_for_addition(cluster: &Cluster) {
 
     // The other member's proposal has a timeout.
     while join_all(urls.iter().map(replaced_by)).await.contains(&Some(cluster.member.0)) {
-        tokio::time::sleep(ASK_TIMEOUT).await;
+        tokio::time::sleep(PAUSE).await;
     }
 }
 
 /// Empties the data directory of a stopped member if it has been replaced. The old log and store are kept.
-pub(crate) async fn make_way(config: &Config) -> anyhow::Result<bool> {
+pub(crate) async fn make_way(config: &Config, timeout: Duration) -> anyhow::Result<bool> {
     let layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
     let fingerprint = layout.fingerprint();
     let Ok(Some(identity)) = layout.identity() else { return Ok(false) };
@@ -135,7 +162,7 @@ pub(crate) async fn make_way(config: &Config) -> anyhow::Result<bool> {
     if crate::tls::prepare(&mut config).is_err() {
         return Ok(false);
     }
-    let Some((new, info)) = find_for(&config, &layout, identity.owner).await else {
+    let Some((new, info)) = find_for(&config, &layout, identity.owner, timeout).await else {
         return Ok(false);
     };
 

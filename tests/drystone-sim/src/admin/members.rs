@@ -134,6 +134,10 @@ impl World {
             let report = pb::Report {
                 is_current: has_quorum,
                 leader: has_quorum.into(),
+                details: Some(pb::Details {
+                    reachable: self.used_ids.iter().copied().collect(),
+                    ..Default::default()
+                }),
                 ..Default::default()
             };
             pb::Member { report: runs.then_some(report), ..member.into() }

@@ -96,7 +96,7 @@ pub(crate) async fn replace(context: &mut Context<'_>) -> Result<Exit, Failure> 
     };
 
     let mut task = Task::new(context)?;
-    let mut admin = task.connect().await?;
+    let mut admin = task.connect_for_change().await?;
     let survey = task.wait(survey_once(&admin.client)).await?;
     let old = resolve(&survey, &name)?;
     let name = label(old);

@@ -9,7 +9,7 @@ use drystone_auth::{ROOT, password_matches};
 use drystone_client::Credentials;
 use drystone_go::format_bytes;
 
-pub(super) const EFFECT_ON_CLIENTS: &str = "Watchers will have to list again. Live leases keep their keys, so locks keep their holders.\n\
+pub(super) const EFFECT_ON_CLIENTS: &str = "Watches and waits for a lock end with a compaction error. Live leases keep their keys, so locks keep their holders.\n\
     The current state is kept for `drystone ctl cluster rollback`.";
 
 /// A costlier hash would take minutes to check.
@@ -67,6 +67,11 @@ impl Plan<'_> {
                 "An interrupted restore or rollback has already taken effect, at revision {}.",
                 last.revision
             ));
+        }
+        if let Some(last) =
+            state.last.as_ref().filter(|last| self.restore.is_same(last.source.as_ref()))
+        {
+            lines.push(format!("Warning: this source was already restored at revision {}. Restoring it again undoes the writes since.", last.revision));
         }
         lines
     }

@@ -14,8 +14,8 @@ use drystone_inspect::{Backup, Progress, format_time, now_ms, snapshot_records};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-const BACKUP_FLAGS: [&str; 5] =
-    ["to-time", "to-revision", "backup-key-file", "backup-cluster", "backup-timeline"];
+const BACKUP_FLAGS: [&str; 6] =
+    ["to-time", "to-revision", "to-index", "backup-key-file", "backup-cluster", "backup-timeline"];
 
 enum Location {
     Snapshot(PathBuf),
@@ -23,11 +23,21 @@ enum Location {
     Backup(Backup, Option<String>),
 }
 
+impl Location {
+    /// A database has whole sectors, and a snapshot adds its SHA-256.
+    fn objection(&self) -> Option<String> {
+        let Self::Snapshot(path) = self else { return None };
+        path.metadata().ok()?.len().is_multiple_of(512).then(|| {
+            "the file has no checksum, so corruption would go unnoticed. Use a file from `snapshot save`".to_owned()
+        })
+    }
+}
+
 pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let location = locate(context)?;
     let keeps_users = context.flags.bool("keep-users");
     let mut task = Task::new(context)?;
-    let admin = task.connect().await?;
+    let admin = task.connect_for_change().await?;
 
     // Reading a backup can take minutes, so the cluster is described again afterwards.
     let cluster = task.wait(admin.describe()).await?;
@@ -49,7 +59,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         keeps_users,
     };
     let mut lines = plan.lines();
-    if let Some(objection) = plan.objection() {
+    for objection in plan.objection().into_iter().chain(location.objection()) {
         if !task.context.flags.bool("force") {
             task.context.err(lines.join("\n"));
             return Err(format!("{objection}, or accept this with --force").into());
@@ -109,12 +119,15 @@ fn locate(context: &Context<'_>) -> Result<Location, Failure> {
 
     // An empty variable in a script must not stand for the newest state.
     let given = |flag| flags.changed(flag).then(|| flags.text(flag).to_owned());
-    let point = match (given("to-time"), given("to-revision")) {
-        (None, None) => None,
-        (Some(time), None) => Some(format!("--to-time={}", format_time(read_time(&time)?))),
-        (None, Some(revision)) => Some(format!("--to-revision={revision}")),
-        (Some(_), Some(_)) => {
-            return Err(Failure::arguments("give either --to-time or --to-revision"));
+    let point = match (given("to-time"), given("to-revision"), given("to-index")) {
+        (None, None, None) => None,
+        (Some(time), None, None) => Some(format!("--to-time={}", format_time(read_time(&time)?))),
+        (None, Some(revision), None) => Some(format!("--to-revision={revision}")),
+        (None, None, Some(index)) => Some(format!("--to-index={index}")),
+        _ => {
+            return Err(Failure::arguments(
+                "give only one of --to-time, --to-revision and --to-index",
+            ));
         }
     };
 

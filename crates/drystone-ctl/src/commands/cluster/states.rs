@@ -71,7 +71,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
         .transpose()?;
     let keeps_users = context.flags.bool("keep-users");
     let mut task = Task::new(context)?;
-    let admin = task.connect().await?;
+    let admin = task.connect_for_change().await?;
     let cluster = task.wait(admin.describe()).await?;
     let state = cluster.restores.unwrap_or_default();
 
@@ -99,7 +99,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
         if keeps_users { "stay as they are" } else { "go back too; --keep-users prevents that" };
     let plan = [
         format!("Roll the cluster back to the state {}.", describe_kept(kept)),
-        format!("Users, roles and tenants {users}."),
+        format!("Users, passwords, roles and tenants {users}."),
         EFFECT_ON_CLIENTS.to_owned(),
     ];
     if !task.approve(&plan).await? {
@@ -118,7 +118,7 @@ pub(crate) async fn drop_state(context: &mut Context<'_>) -> Result<Exit, Failur
         "give a previous state from `cluster status`, `staged` for an unfinished restore, or `all`",
     )?;
     let mut task = Task::new(context)?;
-    let admin = task.connect().await?;
+    let admin = task.connect_for_change().await?;
     let state = task.wait(admin.describe()).await?.restores.unwrap_or_default();
 
     let (staged, kept) = match name.as_str() {

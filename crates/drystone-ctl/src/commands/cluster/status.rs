@@ -16,7 +16,7 @@ use drystone_go::format_bytes;
 use serde_json::{Value, json};
 use std::path::Path;
 
-const NO_RESPONSE: &str = "the state of the cluster is unknown. Without a quorum, passwords do not work and a restarted \
+const NO_RESPONSE: &str = "the state of the cluster is unknown, for the reasons below. Without a quorum, passwords do not work and a restarted \
     member serves no clients. In that case, run `drystone ctl cluster status --data-dir DIR` on a member's machine";
 
 /// The response of one endpoint.
@@ -34,10 +34,7 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
         vec![(data_dir.clone(), local::ask(Path::new(&data_dir), local::Request::Survey).await)]
     };
 
-    let healthy =
-        |survey: &&ClusterSurvey| survey.members.iter().filter(|it| problem(it).is_none()).count();
-    let surveys = responses.iter().filter_map(|(_, survey)| survey.as_ref().ok());
-    let best = surveys.max_by_key(|survey| (healthy(survey), survey.feature_level));
+    let best = healthiest(&responses);
     let mut found =
         best.map_or_else(|| vec![(Severity::Critical, NO_RESPONSE.to_owned())], findings);
     found.extend(responses.iter().filter_map(|response| check_endpoint(best, response)));
@@ -48,6 +45,26 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
     lines.extend(found.iter().map(|(severity, text)| format!("{severity:?}: {text}")));
     task.finish(&lines.join("\n"), &to_json(best, &found))?;
     Ok(Exit(found.first().map_or(0, |(severity, _)| *severity as u8)))
+}
+
+fn healthiest(responses: &[Response]) -> Option<&ClusterSurvey> {
+    let healthy =
+        |survey: &ClusterSurvey| survey.members.iter().filter(|it| problem(it).is_none()).count();
+    let surveys = responses.iter().filter_map(|(_, survey)| survey.as_ref().ok());
+    surveys.max_by_key(|survey| (healthy(survey), survey.feature_level))
+}
+
+pub(super) async fn refuse_split(
+    settings: &Settings,
+    endpoints: Vec<String>,
+) -> Result<(), Failure> {
+    let responses = ask_each(settings, endpoints).await?;
+    let mut found =
+        responses.iter().filter_map(|response| check_endpoint(healthiest(&responses), response));
+    let split = found.find(|(severity, _)| *severity == Severity::Critical);
+    split.map_or(Ok(()), |(_, text)| {
+        Err(format!("--endpoints must name one cluster: {text}").into())
+    })
 }
 
 /// Each endpoint is asked, because they may not belong to one cluster.

@@ -5,6 +5,9 @@
 //! * A live lease keeps its clock and exactly the keys that it has.
 //! * The key of a lock or an election never comes back, and neither does a key that a live lease has given up.
 //! * The other keys of ended leases come back for one TTL, under lease IDs that nobody knows.
+//!
+//! The leases of a lost cluster have not ended, and their holders may rely on them for one more TTL. So a lock from
+//! another cluster does come back for that long, unless somebody holds it here.
 
 use crate::machine::{Machine, MachineError};
 use crate::restore::TABLES;
@@ -57,14 +60,15 @@ impl Incoming {
         })
     }
 
-    /// Whether this is the key of a lock or an election, which ends with the lease ID that its client knew.
-    fn is_in_a_queue(&self, pair: &KeyValue) -> bool {
+    /// The name of the lock or election, if the key ends with the lease ID that its client knew.
+    fn queue_of<'a>(&self, pair: &'a KeyValue) -> Option<&'a [u8]> {
         let owner = Tenant {
             id: self.owners.get(&LeaseId(pair.lease)).copied().unwrap_or(0),
             ..Tenant::default()
         };
-        pair.key
-            .ends_with(format!("{:x}", owner.translate_lease(pair.lease).unsigned_abs()).as_bytes())
+        pair.key.strip_suffix(
+            format!("{:x}", owner.translate_lease(pair.lease).unsigned_abs()).as_bytes(),
+        )
     }
 }
 
@@ -86,9 +90,11 @@ impl Machine {
         };
         let mut next = self.take_standby_store(switch.kept_revision)?;
 
+        // Only a source from another cluster needs a minimum revision.
+        let is_foreign = switch.min_revision > 0;
         next.succeed(&mut self.batch, &self.store);
         let leased_keys =
-            self.merge_leased_keys(&mut next, &incoming, (id >> 1).cast_signed(), now)?;
+            self.merge_leased_keys(&mut next, &incoming, is_foreign, (id >> 1).cast_signed(), now)?;
 
         self.keep_live_state(switch.time_ms)?;
         self.delete_standby_records(standby_id)?;
@@ -170,6 +176,7 @@ impl Machine {
         &mut self,
         next: &mut Store,
         incoming: &Incoming,
+        is_foreign: bool,
         salt: i64,
         now: Duration,
     ) -> Result<u64, MachineError> {
@@ -181,7 +188,10 @@ impl Machine {
 
             let pair = next.pair(&key)?.expect("the index has it");
             let old = LeaseId(pair.lease);
-            let is_released = self.lessor.exists(old) || incoming.is_in_a_queue(&pair);
+            let is_released = self.lessor.exists(old)
+                || incoming
+                    .queue_of(&pair)
+                    .is_some_and(|queue| !is_foreign || self.store.has_keys(queue));
             let lease = if is_released && !mutant!("machine.restore_revives_locks") {
                 None
             } else {

@@ -87,6 +87,8 @@ fn a_restarted_survivor_recovers_once_and_the_others_come_back() {
 
     // One has lost its disk, and the other still has its data.
     site.ok("rm -r d2");
+    // That data is two replacements old.
+    site.ok("ctl member replace m3 -y; ctl member remove m3");
     for n in [2, 3] {
         site.ok(&format!("ctl member replace m{n} -y"));
         site.start(n, "");
@@ -103,6 +105,7 @@ fn status_finds_mismatched_settings_and_a_member_that_bootstrapped_alone() {
     let mut site = Site::init(3);
     site.start(1, "");
     site.start(2, "--max-txn-ops 7");
+    site.ok("ctl put k v");
     site.start(3, &format!("--initial-cluster m3=https://{}:3380", site.host));
 
     drystone_process::awaited(|| {
@@ -112,5 +115,23 @@ fn status_finds_mismatched_settings_and_a_member_that_bootstrapped_alone() {
             .iter()
             .all(|it| text.contains(it));
         (is_found && output.status.code() == Some(2)).then_some(()).ok_or(text)
+    });
+    site.fails("ctl cluster drop all -y", "must name one cluster");
+}
+
+#[test]
+fn a_survivor_that_missed_a_replacement_is_not_recovered_beside_the_newer_one() {
+    let mut site = Site::started(4, "");
+    site.kill(4);
+    site.wait_for_voters(3);
+    site.ok("ctl member replace m1 -y --wait-timeout 2m; first; ctl put late v");
+    (2..=3).for_each(|n| site.kill(n));
+
+    site.start(4, "");
+    drystone_process::awaited(|| {
+        let error =
+            String::from_utf8(site.run("drystone utl recover --data-dir d4 --dry-run").stderr)
+                .unwrap();
+        error.contains("m1 may have newer data").then_some(()).ok_or(error)
     });
 }

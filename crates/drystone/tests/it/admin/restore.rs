@@ -111,7 +111,8 @@ fn the_backup_and_the_audit_log_continue_and_a_total_loss_is_restored_the_same_w
     assert_eq!(site.contents(), "a 1");
 
     // A replay from this image needs the state that was only kept at the time.
-    site.ok("drystone utl backup image file://$PWD/backup; ctl cluster rollback -y; ctl put c 3");
+    site.ok("drystone utl backup image file://$PWD/backup; ctl cluster rollback -y; ctl put c 3
+        id=$(ctl lease grant 600 | cut -d' ' -f2); ctl put lock/$id held --lease $id");
     wait_for_backup(&site);
     assert_eq!(site.ok("ls backup/* | wc -l").trim(), "1");
     let operations = site.ok(r#"grep -o '"cluster_r[a-z_]*"\|"gap"' audit.json | xargs"#);
@@ -124,7 +125,8 @@ fn the_backup_and_the_audit_log_continue_and_a_total_loss_is_restored_the_same_w
     assert!(
         site.ok("ctl cluster restore file://$PWD/backup -y 2>&1").contains("from another cluster")
     );
-    assert_eq!(site.contents(), "a 1 b 2 c 3");
+    // The holder of the lock may not have noticed the loss yet.
+    assert_eq!(site.ok("ctl get '' --prefix --print-value-only"), "1\n2\n3\nheld\n");
     assert!(revision(&site) > 1_000_000_000);
 }
 
@@ -136,6 +138,7 @@ fn a_bad_source_is_refused_before_anything_changes() {
     site.kill(1);
     site.start(1, "--quota-backend-bytes 40000");
     site.ok("ctl put k closed; ctl snapshot save closed.db; ctl user add alice:pw; ctl user grant-role alice root");
+    site.ok("head -c -32 closed.db > bare.db");
     let before = revision(&site);
 
     for (arguments, message) in [
@@ -143,6 +146,7 @@ fn a_bad_source_is_refused_before_anything_changes() {
         ("cut.db", "cannot read cut.db"),
         ("d1", "is a data directory"),
         ("closed.db --to-time 5m", "needs a continuous backup"),
+        ("bare.db", "has no checksum"),
         ("empty.db", "has no keys"),
         ("big.db", "exceeds the quota of m1"),
         ("open.db", "open to every client"),
