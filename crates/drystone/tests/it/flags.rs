@@ -241,7 +241,9 @@ fn good_values_are_taken_in_every_way_or_refused_with_a_reason() {
             };
             let shown = match row.kind {
                 Kind::Duration if way == Way::File => format!("{}ns", nanoseconds(row.good)),
-                _ if ["discovery-password", "discovery-token"].contains(&row.name) => {
+                _ if ["join-password", "discovery-password", "discovery-token"]
+                    .contains(&row.name) =>
+                {
                     "(not shown)".to_owned()
                 }
                 _ => row.good.to_owned(),
