@@ -96,6 +96,8 @@ impl Site {
     }
 
     fn status(&self) -> Value {
+        // Tests poll this, and each survey costs the members several TLS handshakes.
+        std::thread::sleep(std::time::Duration::from_millis(200));
         let first = self.running.keys().next().unwrap();
         serde_json::from_slice(
             &self.run(&format!("ctl cluster status -w json --data-dir d{first}")).stdout,

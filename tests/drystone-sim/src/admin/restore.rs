@@ -13,6 +13,7 @@ use drystone_admin::source::Source;
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{self as pb, Empty, RestoreStep, Switch};
 use drystone_machine::command::Command;
+use drystone_machine::restore::check_step;
 use futures::FutureExt as _;
 use rand::Rng as _;
 use rand::rngs::StdRng;
@@ -58,7 +59,11 @@ pub(super) fn run(seed: u64, trace: &mut impl FnMut(fmt::Arguments<'_>)) -> Resu
         let outcome = site.operate(source, &mut random).now_or_never().expect("nothing waits");
 
         let mut world = site.0.borrow_mut();
-        trace(format_args!("restore: {outcome:?} at revision {}", world.cluster.revision()));
+        trace(format_args!(
+            "restore: {outcome:?} after {:?}, with {:?}",
+            world.sent.last(),
+            world.cluster.machine().restores()
+        ));
         world.broken.take().map_or(outcome, Err)?;
         world.cluster.check_restore()?;
     }
@@ -232,7 +237,8 @@ impl Site {
 
     fn checked<T>(&self, work: impl FnOnce(&mut World) -> Result<T, Broken>) -> Result<T, String> {
         let world = &mut *self.0.borrow_mut();
-        work(world).map_err(|broken| world.broken.get_or_insert(broken).1.clone())
+        let outcome = world.broken.clone().map_or_else(|| work(world), Err);
+        outcome.map_err(|broken| world.broken.get_or_insert(broken).1.clone())
     }
 }
 
@@ -246,10 +252,14 @@ impl Target for Site {
             } else {
                 20
             });
+            let machine = world.cluster.machine();
+            let refusal = check_step(&step, machine.restores(), machine.membership()).err();
             world.sent.push(step);
 
             Ok(match (is_accepted, dies) {
-                (false, _) => Err("refused".to_owned()),
+                (false, _) => {
+                    Err(refusal.map_or("a record is invalid".to_owned(), |it| it.to_string()))
+                }
                 (true, true) => Err(DIED.to_owned()),
                 (true, false) => Ok(world.cluster.machine().restores().clone()),
             })
