@@ -88,6 +88,7 @@ const TOOLS: &[&str] = &[
     "drystone-bench",
     "drystone-console",
     "drystone-ctl",
+    "drystone-init",
     "drystone-inspect",
     "drystone-proxy",
     "drystone-utl",
@@ -107,13 +108,14 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("protobuf", &[]),
     ("rustls", &["drystone-tls"]),
     ("tokio-rustls", &["drystone-tls"]),
-    ("rcgen", &["drystone-tls"]),
+    ("rcgen", &["drystone-init", "drystone-tls"]),
     ("hickory-resolver", &["drystone-client", "drystone-tls"]),
     (
         "tokio",
         &[
             "drystone",
             "drystone-access",
+            "drystone-admin",
             "drystone-go",
             "drystone-tls",
             "drystone-archive",

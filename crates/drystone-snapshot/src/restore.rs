@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
 /// Bytes that are written at a time.
-pub(crate) const BATCH_BYTES: usize = 4 << 20;
+const BATCH_BYTES: usize = 4 << 20;
 /// The mark of the last requested compaction.
 const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 /// The mark of the last completed compaction.

@@ -1,6 +1,5 @@
 //! The extra bucket in which a backup's base image has the standby states of online restores. etcd ignores it.
 
-use crate::restore::BATCH_BYTES;
 use crate::{Error, SnapshotFile};
 use drystone_backend::own::OwnRecord;
 use drystone_backend::{Backend, Batch, Read, Table};
@@ -10,6 +9,7 @@ use std::io::Write;
 use std::ops::{Bound, ControlFlow};
 
 const BUCKET: &[u8] = b"standby";
+const BATCH_BYTES: usize = 4 << 20;
 
 /// Each key begins with the position of its table here. The record that hides the standby revisions comes before them.
 const TABLES: [Table; 2] = [Table::Meta, Table::Key];

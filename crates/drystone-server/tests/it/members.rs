@@ -160,17 +160,19 @@ async fn a_learner_joins_is_promoted_and_the_leader_is_removed() {
     assert!(learner.is_learner && learner.name.is_empty());
     assert_eq!(added.members.len(), 4);
     assert!(added.members.windows(2).all(|pair| pair[0].id < pair[1].id));
-    // With different URLs the id differs even within the same second.
-    let urls = vec![fourth.peer.clone(), "http://127.0.0.1:1".to_owned()];
-    let again = pb::MemberAddRequest { peer_ur_ls: urls, is_learner: true };
-    let again = cluster.member_add(again).await.unwrap_err();
-    assert_eq!(again.message(), "etcdserver: Peer URLs already exists");
 
     // The leader may apply the change later than the member that has answered.
     for member in &members {
         let list = pb::MemberListRequest { linearizable: true };
         member.cluster().await.member_list(list).await.unwrap();
     }
+
+    // With different URLs the id differs even within the same second.
+    let urls = vec![fourth.peer.clone(), "http://127.0.0.1:1".to_owned()];
+    let again = pb::MemberAddRequest { peer_ur_ls: urls, is_learner: true };
+    let again = cluster.member_add(again).await.unwrap_err();
+    assert_eq!(again.message(), "etcdserver: Peer URLs already exists");
+
     let promote = pb::MemberPromoteRequest { id: learner.id };
     for member in &members {
         // Followers forward the request to the leader, so that every member returns the same

@@ -1,6 +1,6 @@
 //! What `cluster restore` tells the operator before it changes anything.
 
-use super::states::describe_staged;
+use super::states::{EFFECT_ON_CLIENTS, describe_staged};
 use crate::commands::inspect::keys;
 use drystone_admin::restore::Restore;
 use drystone_admin::survey::{label, problem};
@@ -8,9 +8,6 @@ use drystone_api::adminpb::{ClusterSurvey, RestoresDescription};
 use drystone_auth::{ROOT, password_matches};
 use drystone_client::Credentials;
 use drystone_go::format_bytes;
-
-pub(super) const EFFECT_ON_CLIENTS: &str = "Watches and waits for a lock end with a compaction error. Live leases keep their keys, so locks keep their holders.\n\
-    The current state is kept for `drystone ctl cluster rollback`.";
 
 /// A costlier hash would take minutes to check.
 const BCRYPT_COST_MAX: u32 = 18;

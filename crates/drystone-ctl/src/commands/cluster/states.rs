@@ -2,7 +2,6 @@
 
 use super::Task;
 use super::admin::Admin;
-use super::plan::EFFECT_ON_CLIENTS;
 use crate::commands::exact_args;
 use crate::commands::inspect::keys;
 use crate::context::Context;
@@ -13,6 +12,9 @@ use drystone_api::adminpb::{Empty, Kept, Restores, Staged, Switch, Switched};
 use drystone_go::format_bytes;
 use drystone_inspect::{format_time, now_ms};
 use serde_json::json;
+
+pub(super) const EFFECT_ON_CLIENTS: &str = "Watches and waits for a lock end with a compaction error. Live leases keep their keys, so locks keep their holders.\n\
+    The current state is kept for `drystone ctl cluster rollback`.";
 
 pub(super) fn describe_kept(kept: &Kept) -> String {
     format!(
