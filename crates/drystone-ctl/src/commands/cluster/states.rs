@@ -43,6 +43,13 @@ fn find_kept<'a>(state: &'a Restores, name: &str) -> Result<&'a Kept, String> {
     })
 }
 
+/// Whether `name` is the state that the last restore or rollback kept, and is already gone. Any other
+/// unknown number may be a typo, or belong to another cluster.
+fn was_dropped(state: &Restores, name: &str) -> bool {
+    state.last.as_ref().is_some_and(|last| last.kept_revision.to_string() == name)
+        && find_kept(state, name).is_err()
+}
+
 /// Prints the result of a restore or a rollback. From then on, the same restore counts as a new one.
 pub(super) async fn conclude(
     task: &mut Task<'_, '_>,
@@ -126,7 +133,7 @@ pub(crate) async fn drop_state(context: &mut Context<'_>) -> Result<Exit, Failur
     let (staged, kept) = match name.as_str() {
         "all" => (state.staged.as_ref(), &state.kept[..]),
         "staged" => (state.staged.as_ref(), &[][..]),
-        name if state.kept.is_empty() && name.parse::<i64>().is_ok() => (None, &[][..]),
+        name if was_dropped(&state, name) => (None, &[][..]),
         name => (None, std::slice::from_ref(find_kept(&state, name)?)),
     };
     let cancels = staged.map(|it| {

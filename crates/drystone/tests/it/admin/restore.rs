@@ -184,4 +184,5 @@ fn tenants_keep_their_locks_and_a_dropped_state_can_be_erased() {
 
     site.fails("ctl migrate reopen --to 3.7", "cluster drop");
     site.ok("ctl cluster drop all -y; ctl defrag; ! grep -rq Zq7xKw93PfLm d1/member/store");
+    site.fails("ctl cluster drop 999 -y", "keeps no previous state");
 }
