@@ -1,7 +1,7 @@
 //! What `cluster status` reports as wrong.
 
 use crate::quorum::{failures_tolerated, has_quorum};
-use crate::survey::{details, label, labels, problem, voters};
+use crate::survey::{details, label, labels, problem, runs_older_release, voters};
 use drystone_api::adminpb::{ClusterSurvey, Details, Member};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,8 +55,7 @@ pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
             format!("the backup is {} minutes behind: see the leader's log", age / 60),
         ));
     }
-    let is_older = |member: &&Member| member.report.is_some() && details(member).is_none();
-    let older = labels(survey.members.iter().filter(is_older));
+    let older = labels(survey.members.iter().filter(|member| runs_older_release(member)));
     if !older.is_empty() {
         found.push((Severity::Warning, format!("only basic checks are possible for members that run etcd or an older release: {older}")));
     }

@@ -1,7 +1,7 @@
 //! `utl recover`: which survivor continues alone after a permanent loss of quorum.
 
 use crate::quorum::{has_quorum, majority};
-use crate::survey::{RUNS_APART, details, labels, voters};
+use crate::survey::{RUNS_APART, details, labels, runs_older_release, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 
 /// The survivor with the most complete log, by Raft's own comparison. The surveyor wins a tie.
@@ -28,9 +28,7 @@ pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
         ));
     }
 
-    if let Some(older) =
-        survey.members.iter().find(|member| member.report.is_some() && details(member).is_none())
-    {
+    if let Some(older) = survey.members.iter().find(|member| runs_older_release(member)) {
         return Err(format!(
             "{} runs an older release, so its data cannot be compared. Upgrade it, or stop it to give up its data",
             labels([older])

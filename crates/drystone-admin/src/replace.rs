@@ -4,7 +4,9 @@
 //! operator wants it to start over.
 
 use crate::quorum::{has_quorum, majority, require_others};
-use crate::survey::{find, has_started, has_urls, label, labels, not_found, voters};
+use crate::survey::{
+    find, has_started, has_urls, label, labels, not_found, runs_older_release, voters,
+};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use drystone_probe::mutant;
 
@@ -125,7 +127,7 @@ pub fn next_step(
         );
     }
 
-    if old.report.as_ref().is_some_and(|report| report.details.is_none()) {
+    if runs_older_release(old) {
         return Err(
             "it runs an older release, which cannot rejoin by itself. Upgrade it, or stop it first"
                 .to_owned(),

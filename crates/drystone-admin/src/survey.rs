@@ -80,3 +80,8 @@ pub fn from_member_list(member: drystone_api::etcdserverpb::Member) -> Member {
         ..Member::default()
     }
 }
+
+/// Whether the member responds without [`details`], as etcd and Drystone 0.2 do.
+pub(crate) fn runs_older_release(member: &Member) -> bool {
+    member.report.is_some() && details(member).is_none()
+}
