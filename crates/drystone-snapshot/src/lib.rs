@@ -56,3 +56,6 @@ pub use export::Export;
 pub use file::SnapshotFile;
 pub use restore::{Progress, RestoreOptions, copy, restore};
 pub use status::{Status, status, status_of_store};
+
+/// Bytes that are written at a time.
+const BATCH_BYTES: usize = 4 << 20;

@@ -1,7 +1,7 @@
 //! Copies a snapshot into a new store.
 
-use crate::Error;
 use crate::export::{STORAGE_VERSION, without_checkpoint};
+use crate::{BATCH_BYTES, Error};
 use bytes::Bytes;
 use drystone_backend::own::{OWN_PREFIX, OnRestore, OwnRecord, TENANCY_PREFIX, meta_records};
 use drystone_backend::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, Batch, Read, Table};
@@ -10,8 +10,6 @@ use drystone_types::{Applied, Revision};
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
-/// Bytes that are written at a time.
-const BATCH_BYTES: usize = 4 << 20;
 /// The mark of the last requested compaction.
 const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 /// The mark of the last completed compaction.

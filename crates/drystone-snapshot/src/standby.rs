@@ -1,6 +1,6 @@
 //! The extra bucket in which a backup's base image has the standby states of online restores. etcd ignores it.
 
-use crate::{Error, SnapshotFile};
+use crate::{BATCH_BYTES, Error, SnapshotFile};
 use drystone_backend::own::OwnRecord;
 use drystone_backend::{Backend, Batch, Read, Table};
 use drystone_bolt::Writer;
@@ -9,7 +9,6 @@ use std::io::Write;
 use std::ops::{Bound, ControlFlow};
 
 const BUCKET: &[u8] = b"standby";
-const BATCH_BYTES: usize = 4 << 20;
 
 /// Each key begins with the position of its table here. The record that hides the standby revisions comes before them.
 const TABLES: [Table; 2] = [Table::Meta, Table::Key];
