@@ -1,8 +1,10 @@
 //! `utl recover`: which survivor continues alone after a permanent loss of quorum.
 
 use crate::quorum::{has_quorum, majority};
-use crate::survey::{RUNS_APART, details, labels, runs_older_release, voters};
+use crate::survey::{details, labels, runs_older_release, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
+use drystone_machine::FeatureLevel;
+use drystone_machine::restore::check_level;
 
 /// The survivor with the most complete log, by Raft's own comparison. The surveyor wins a tie.
 pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
@@ -11,7 +13,7 @@ pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
     }
 
     // This member may have missed a replacement or an earlier recovery.
-    if let Some(other) = survey.members.iter().find(|member| member.error.starts_with(RUNS_APART)) {
+    if let Some(other) = survey.members.iter().find(|member| member.runs_apart) {
         return Err(format!(
             "{} may have newer data: {}. Run this command there, or stop that member to give up its data",
             labels([other]),
@@ -45,4 +47,9 @@ pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
         .filter(|member| rank(member).is_some())
         .max_by_key(|member| rank(member));
     best.ok_or_else(|| "no survivor has intact data. Start an empty cluster, and run `drystone ctl cluster restore`".to_owned())
+}
+
+/// Whether a recovery raises the revision. Members of older releases could not follow that.
+pub fn skips_revisions(survey: &ClusterSurvey) -> bool {
+    check_level(FeatureLevel(survey.feature_level), survey.is_mixed).is_ok()
 }

@@ -90,14 +90,7 @@ pub fn next_step(
     let peer_urls =
         if peer_urls.is_empty() { &new.unwrap_or(old).peer_urls } else { peer_urls }.to_vec();
     let others = || survey.members.iter().filter(|it| it.id != old.id && !is_new(it));
-    if let Some(other) =
-        others().find(|other| other.peer_urls.iter().any(|url| peer_urls.contains(url)))
-    {
-        return Err(format!(
-            "{} already has that peer URL. Give another one with --peer-urls",
-            label(other)
-        ));
-    }
+    check_address(old, &peer_urls, &Vec::from_iter(others()))?;
 
     if let Some(new) = new {
         return match (has_urls(new, &peer_urls), is_awaited(new)) {
@@ -156,4 +149,22 @@ pub fn next_step(
         require_others(survey, present, majority(voters(survey).count() - 1))?;
     }
     Ok(Step::Remove)
+}
+
+fn check_address(old: &Member, peer_urls: &[String], others: &[&Member]) -> Result<(), String> {
+    let is_taken = |it: &&&Member| {
+        it.peer_urls.iter().chain(&it.client_urls).any(|url| peer_urls.contains(url))
+    };
+    if let Some(other) = others.iter().find(is_taken) {
+        return Err(format!(
+            "{} already has that URL. Give another one with --peer-urls",
+            label(other)
+        ));
+    }
+
+    let is_secure = |urls: &[String]| urls.iter().all(|url| url.starts_with("https://"));
+    if others.iter().chain([&old]).all(|it| is_secure(&it.peer_urls)) && !is_secure(peer_urls) {
+        return Err("the members use TLS, so --peer-urls must begin with https://".to_owned());
+    }
+    Ok(())
 }

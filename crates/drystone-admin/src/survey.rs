@@ -2,9 +2,6 @@
 
 use drystone_api::adminpb::{ClusterSurvey, Details, Member};
 
-/// Begins the error for a process of this cluster that responds, but has another member ID or lineage.
-pub const RUNS_APART: &str = "it is running, but ";
-
 /// A member's name, or its ID until it has one.
 pub fn label(member: &Member) -> String {
     if member.name.is_empty() {

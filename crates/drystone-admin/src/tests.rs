@@ -22,7 +22,7 @@ fn cluster(states: &str) -> ClusterSurvey {
             client_urls: vec![format!("http://m{id}:2379")],
             is_learner: state == 'l',
             report: (state != 'd').then_some(report),
-            error: String::new(),
+            ..Member::default()
         }
     };
     ClusterSurvey {

@@ -279,6 +279,7 @@ fn effect(entry: &Entry) -> Effect {
     let of_cluster = |change: &ClusterChange| match change {
         // It compacts all keys as far as any tenant was compacted.
         ClusterChange::ReopenMigration { discards_tenancy: true, .. } => Effect::Writes,
+        ClusterChange::SkipRevisions(_) => Effect::Jumps,
         ClusterChange::ReopenMigration { .. }
         | ClusterChange::FinishMigration { .. }
         | ClusterChange::RaiseLevel { .. }

@@ -123,7 +123,7 @@ fn of_cluster(change: &ClusterChange) -> Option<Operation> {
             with("migration_reopen", json!({"discard_tenants": discards_tenancy}))
         }
         ClusterChange::RaiseLevel { level, .. } => with("feature_level", json!({"level": level.0})),
-        ClusterChange::InitHistory(_) => None,
+        ClusterChange::InitHistory(_) | ClusterChange::SkipRevisions(_) => None,
         ClusterChange::ReplaceHistory(_) => plain("force_new_cluster"),
         ClusterChange::SetPriority(set) => {
             with("member_priority", json!({"member": hex(set.member), "priority": set.priority}))

@@ -65,7 +65,7 @@ impl Connections {
         result
     }
 
-    fn errors(&self) -> Vec<String> {
+    pub(crate) fn errors(&self) -> Vec<String> {
         let mut errors: Vec<String> =
             self.0.lock().iter().filter_map(Transport::connection_errors).flatten().collect();
         errors.sort();

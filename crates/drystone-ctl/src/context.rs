@@ -399,6 +399,11 @@ impl Settings {
         self
     }
 
+    /// Collects connection errors in `connections`, and does not log them.
+    pub(crate) fn reporting_to(self, connections: Connections) -> Settings {
+        Settings { connections, ..self }
+    }
+
     /// With a token in place of a password: a learner takes no login.
     pub(crate) fn with_token(mut self, token: Option<String>) -> Settings {
         self.config.credentials = token.map_or(Credentials::None, Credentials::Token);

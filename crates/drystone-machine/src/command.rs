@@ -96,6 +96,8 @@ pub enum ClusterChange {
     InitHistory(HistoryId),
     /// Replaces the history ID after `--force-new-cluster`.
     ReplaceHistory(HistoryId),
+    /// Skips to at least this revision and compacts there, because clients may have seen writes that a recovery has lost.
+    SkipRevisions(i64),
     SetPriority(SetPriority),
 }
 
@@ -219,6 +221,7 @@ impl Command {
                 Some(ClusterChange::RaiseLevel { .. }) => "FeatureLevelSet",
                 Some(ClusterChange::InitHistory(_)) => "HistoryIdSet",
                 Some(ClusterChange::ReplaceHistory(_)) => "ForceNewCluster",
+                Some(ClusterChange::SkipRevisions(_)) => "RevisionSkip",
                 Some(ClusterChange::SetPriority(_)) => "MemberPrioritySet",
             },
             Self::ClusterVersion(_) => "ClusterVersionSet",

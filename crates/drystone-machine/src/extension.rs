@@ -46,6 +46,9 @@ pub(crate) struct Extension {
     /// With `auth_status`: a step of an online restore.
     #[prost(message, optional, boxed, tag = "60013")]
     pub(crate) restore: Option<Box<RestoreStep>>,
+    /// With `cluster_member_attr_set`: the revision to skip to after a recovery.
+    #[prost(int64, tag = "60014")]
+    pub(crate) recovered_revision: i64,
 }
 
 /// Sets the leader priority of a member.

@@ -5,7 +5,7 @@
 
 use crate::{FeatureLevel, Membership};
 use drystone_api::adminpb::restore_step::Action;
-use drystone_api::adminpb::{Chunk, Record, RestoreStep, Restores, Staged};
+use drystone_api::adminpb::{Account, Chunk, Record, RestoreStep, Restores, Staged};
 use drystone_api::mvccpb::KeyValue;
 use drystone_backend::own::{TENANCY_PREFIX, records, standby_prefix};
 use drystone_backend::{BackendError, Read, Table};
@@ -160,6 +160,22 @@ pub fn is_complete(staged: &Staged) -> bool {
 /// Whether the store has any state besides the live one.
 pub fn has_standby(state: &Restores) -> bool {
     state.staged.is_some() || !state.kept.is_empty()
+}
+
+/// A user as a kept state has it.
+pub fn kept_user(
+    store: &dyn Read,
+    state: i64,
+    name: &str,
+) -> Result<Option<Account>, BackendError> {
+    let key = [&standby_prefix(state, Table::AuthUsers), name.as_bytes()].concat();
+    let user = store
+        .get(Table::Meta, &key)?
+        .and_then(|record| drystone_api::authpb::User::decode(record).ok());
+    Ok(user.map(|user| Account {
+        is_root: user.roles.iter().any(|role| role == drystone_auth::ROOT),
+        password_hash: user.password,
+    }))
 }
 
 /// The revisions for the keys of a restore. There is at least one, so that the first identifies it.

@@ -7,6 +7,7 @@ use crate::{ForceError, Forced, ForcedFrom, force_alone};
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_backend::Backend;
+use drystone_machine::command::{ClusterChange, Command};
 use drystone_machine::{
     EntrySettings, HistoryId, Machine, MachineConfig, MachineError, Membership,
 };
@@ -181,6 +182,18 @@ pub fn force(
     own: MemberId,
     peer_urls: &[String],
     history: HistoryId,
+    log: (&mut Wal, &mut Recovered),
+    machine: &Machine,
+) -> Result<Forced, ResumeError> {
+    force_with(own, peer_urls, vec![ClusterChange::ReplaceHistory(history)], log, machine)
+}
+
+/// [`force`] with other `changes` in its last entry.
+#[doc(hidden)]
+pub fn force_with(
+    own: MemberId,
+    peer_urls: &[String],
+    changes: Vec<ClusterChange>,
     (wal, log): (&mut Wal, &mut Recovered),
     machine: &Machine,
 ) -> Result<Forced, ResumeError> {
@@ -199,9 +212,9 @@ pub fn force(
     let set = ClusterMemberAttrSetRequest { member_id: own.0, member_attributes: Some(attributes) };
     // etcd panics on an entry without a header.
     let header = Some(drystone_machine::header(0, None));
-    let request =
-        InternalRaftRequest { header, cluster_member_attr_set: Some(set), ..Default::default() };
-    let data = [request.encode_to_vec(), history.replace()].concat().into();
+    let mut request = InternalRaftRequest { header, ..Default::default() };
+    let extension = Command::Publish(set, changes).put_into(&mut request);
+    let data = [request.encode_to_vec(), extension].concat().into();
     let HardState { term, commit, .. } = &mut forced.hard_state;
     *commit = commit.next();
     forced.entries.push(Entry { term: *term, index: *commit, kind: EntryKind::Normal, data });

@@ -6,7 +6,6 @@ mod report;
 use crate::member::cluster::{Cluster, explain};
 use crate::member::reader::Reader;
 use crate::member::transport::parse_urls;
-use drystone_admin::survey::RUNS_APART;
 use drystone_api::adminpb as pb;
 use drystone_config::Listeners;
 use drystone_machine::Member;
@@ -24,6 +23,25 @@ use tokio::time::timeout;
 const READ_MAX: Duration = Duration::from_secs(2);
 /// Below the default timeout of `ctl`, so that a hung member is reported and does not fail the command.
 const RESPONSE_MAX: Duration = Duration::from_secs(3);
+
+/// Why a member has no report.
+#[derive(Clone, Default)]
+struct NoReport {
+    error: String,
+    runs_apart: bool,
+}
+
+impl NoReport {
+    fn apart(reason: impl std::fmt::Display) -> Self {
+        Self { error: format!("it is running, but {reason}"), runs_apart: true }
+    }
+}
+
+impl From<String> for NoReport {
+    fn from(error: String) -> Self {
+        Self { error, runs_apart: false }
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Surveyor {
@@ -58,11 +76,8 @@ impl Surveyor {
                 .position(|it| it.id == member.id)
                 .map(|at| responses[at].clone())
                 .transpose();
-            pb::Member {
-                report: response.clone().unwrap_or_default(),
-                error: response.err().unwrap_or_default(),
-                ..member.into()
-            }
+            let NoReport { error, runs_apart } = response.clone().err().unwrap_or_default();
+            pb::Member { report: response.unwrap_or_default(), error, runs_apart, ..member.into() }
         };
         let alarms = std::collections::BTreeSet::from_iter(
             view.alarms.list(None).map(|(_, alarm)| alarm.name().to_owned()),
@@ -79,7 +94,7 @@ impl Surveyor {
         }
     }
 
-    async fn ask(&self, member: &Member) -> Result<pb::Report, String> {
+    async fn ask(&self, member: &Member) -> Result<pb::Report, NoReport> {
         if member.member_id() == self.cluster.member {
             return Ok(self.report().await);
         }
@@ -89,10 +104,10 @@ impl Surveyor {
         responses
             .into_iter()
             .reduce(Result::or)
-            .unwrap_or_else(|| Err("it has no valid peer URL".to_owned()))
+            .unwrap_or_else(|| Err("it has no valid peer URL".to_owned().into()))
     }
 
-    async fn ask_at(&self, member: &Member, url: &PeerUrl) -> Result<pb::Report, String> {
+    async fn ask_at(&self, member: &Member, url: &PeerUrl) -> Result<pb::Report, NoReport> {
         let fetch = &self.cluster.fetch;
         let request = async {
             match fetch.report(url).await? {
@@ -110,15 +125,14 @@ impl Surveyor {
             return Err(format!(
                 "the process at {url} belongs to another cluster, {:x}. If it was first started with the wrong \
                  settings, stop it and move its data directory away",
-                report.cluster_id
-            ));
+                report.cluster_id ).into());
         }
         if report.member_id != member.id {
-            return Err(format!("{RUNS_APART}with the member ID {:x}", report.member_id));
+            return Err(NoReport::apart(format!("with the member ID {:x}", report.member_id)));
         }
         let has_named_lineage = self.cluster.histories.peers.get(member.member_id()).is_some();
         match self.cluster.refuses(member.member_id()).filter(|_| has_named_lineage) {
-            Some(mismatch) => Err(format!("{RUNS_APART}{}", explain(mismatch))),
+            Some(mismatch) => Err(NoReport::apart(explain(mismatch))),
             None => Ok(report),
         }
     }

@@ -4,7 +4,7 @@ use crate::print::lines;
 use anyhow::{Context as _, Error, bail, ensure};
 use drystone_admin::local::{Request, ask};
 use drystone_admin::quorum::has_quorum;
-use drystone_admin::recover::best_survivor;
+use drystone_admin::recover::{best_survivor, skips_revisions};
 use drystone_admin::survey::{details, label, labels};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use std::path::PathBuf;
@@ -58,9 +58,9 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
     require_local(&ask(Request::Recover)?)?;
     let began = Instant::now();
     let mut printed = began;
-    loop {
+    let recovered = loop {
         match ask(Request::Survey).ok().filter(has_quorum) {
-            Some(now) if now.members.len() == 1 => break,
+            Some(now) if now.members.len() == 1 => break now,
             Some(_) => {
                 bail!("the cluster has regained its quorum by itself, so nothing was changed")
             }
@@ -75,7 +75,7 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
             printed = Instant::now();
         }
         std::thread::sleep(POLL_INTERVAL);
-    }
+    };
 
     let others =
         survey.members.iter().filter(|member| member.id != best.id && !member.name.is_empty());
@@ -83,10 +83,19 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
         others.map(|member| format!("  drystone ctl member replace {}\n", label(member))),
     );
     Ok(lines(&format!(
-        "Recovered: {} serves alone. Restart clients that cache keys, such as API servers: they may have seen lost writes.\n\
+        "Recovered: {} serves alone. {}\n\
          Replace and start the other members, one at a time:\n{commands}",
-        label(best)
+        label(best),
+        effect_on_clients(&recovered)
     ))?)
+}
+
+fn effect_on_clients(survey: &ClusterSurvey) -> &'static str {
+    if skips_revisions(survey) {
+        "Clients need no restart."
+    } else {
+        "Restart clients that cache keys, such as API servers: they may have seen lost writes."
+    }
 }
 
 fn require_local(survey: &ClusterSurvey) -> anyhow::Result<()> {
@@ -114,10 +123,15 @@ fn describe(member: &Member) -> String {
 fn plan(survey: &ClusterSurvey, best: &Member) -> anyhow::Result<String> {
     let details = details(best).context("the best survivor has reported its log")?;
     let others = || survey.members.iter().filter(|member| member.id != best.id);
+    let skip = if skips_revisions(survey) {
+        "The revision jumps forward and history is compacted, so watchers list again.\n"
+    } else {
+        ""
+    };
     Ok(format!(
         "\nRestart {name} as a cluster of one, and remove {}.\n\
          All writes up to revision {} are kept, and so are {} later log entries. Writes that never reached {name} are lost.\n\
-         Make sure that the unreachable members ({}) are really down. If they are only cut off, you get two clusters.\n",
+         {skip}Make sure that the unreachable members ({}) are really down. If they are only cut off, you get two clusters.\n",
         labels(others()),
         details.revision,
         details.last_index.saturating_sub(details.applied_index),

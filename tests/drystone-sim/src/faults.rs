@@ -726,6 +726,12 @@ pub const MUTANTS: &[Mutant] = &[
         "tenants: a full tenant cannot renew a key",
     ),
     mutant(
+        "machine.recovery_reuses_revisions",
+        None,
+        "A recovery does not skip the revisions of lost writes.",
+        "admin: a watcher continues without listing again",
+    ),
+    mutant(
         "mvcc.restore_keeps_watchers",
         None,
         "A restore compacts one revision too little.",

@@ -41,6 +41,9 @@ pub struct Member {
     /// Why it did not respond, or why the process at its address is not part of this cluster.
     #[prost(string, tag = "7")]
     pub error: ::prost::alloc::string::String,
+    /// The process at its address belongs to this cluster, but has another member ID or history.
+    #[prost(bool, tag = "8")]
+    pub runs_apart: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Members {
@@ -224,8 +227,14 @@ pub struct Switched {
     #[prost(int64, tag = "8")]
     pub rolled_back_to: i64,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DescribeRestoresRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeRestoresRequest {
+    /// Optional: a user to look up in a kept state.
+    #[prost(int64, tag = "1")]
+    pub kept_revision: i64,
+    #[prost(string, tag = "2")]
+    pub user: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoresDescription {
     #[prost(message, optional, tag = "1")]
@@ -245,6 +254,16 @@ pub struct RestoresDescription {
     pub caller: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "8")]
     pub tenants: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Unset if the kept state has no such user.
+    #[prost(message, optional, tag = "9")]
+    pub kept_user: ::core::option::Option<Account>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Account {
+    #[prost(bool, tag = "1")]
+    pub is_root: bool,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub password_hash: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreStep {

@@ -1,6 +1,7 @@
 //! `cluster …`, `member replace` and `member can-stop`: what they share. `drystone-admin` makes the decisions.
 
 mod admin;
+mod lockout;
 mod members;
 mod plan;
 mod restore;
@@ -10,7 +11,7 @@ mod status;
 pub(crate) use members::{can_stop, replace};
 pub(crate) use restore::restore;
 pub(crate) use states::{drop_state, rollback};
-pub(crate) use status::status;
+pub(crate) use status::{healthy_endpoints, status};
 
 use super::inspect::Waiter;
 use crate::context::{Context, Limit, Settings};
@@ -51,7 +52,7 @@ impl<'a, 'b> Task<'a, 'b> {
     async fn connect_for_change(&mut self) -> Result<Admin, Failure> {
         let endpoints = self.context.endpoints(&self.settings).await?;
         if endpoints.len() > 1 {
-            self.wait(status::refuse_split(&self.settings.clone(), endpoints)).await?;
+            self.wait(healthy_endpoints(&self.settings.clone(), endpoints)).await?;
         }
         self.connect().await
     }
@@ -81,6 +82,21 @@ impl<'a, 'b> Task<'a, 'b> {
 
     fn is_json(&self) -> bool {
         self.settings.printer.format == Format::Json
+    }
+
+    /// Fails with the objection, unless `--force` turns it into a warning in the plan.
+    fn require_force(
+        &mut self,
+        plan: &mut Vec<String>,
+        objection: Option<String>,
+    ) -> Result<(), Failure> {
+        let Some(objection) = objection else { return Ok(()) };
+        if !self.context.flags.bool("force") {
+            self.context.err(plan.join("\n"));
+            return Err(format!("{objection}, or accept this with --force").into());
+        }
+        plan.push(format!("Warning: {objection}."));
+        Ok(())
     }
 
     /// Shows the plan, and asks for confirmation. Returns false after a dry run.

@@ -43,7 +43,15 @@ async fn download(
     settings: &Settings,
     path: &Path,
 ) -> Result<String, Failure> {
-    let endpoints = context.endpoints(settings).await?;
+    let mut endpoints = context.endpoints(settings).await?;
+    // The variable is set once for all commands. A list in the flag is refused, as in etcdctl.
+    if endpoints.len() > 1
+        && context.io.env.contains_key("ETCDCTL_ENDPOINTS")
+        && let Some(healthy) =
+            super::cluster::healthy_endpoints(settings, endpoints.clone()).await?.pop()
+    {
+        endpoints = vec![healthy];
+    }
     if endpoints.len() > 1 {
         let endpoints = endpoints.join(" ");
         return Err(Failure::new(

@@ -36,12 +36,13 @@ The members copy the data while they serve, and then switch together. The previo
 cluster (see `drystone init --start-over`) and restore into it.
 
 Examples:
-  ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 drystone ctl snapshot save snapshot.db
+  drystone ctl snapshot save snapshot.db
   drystone ctl cluster restore snapshot.db
   drystone ctl cluster restore s3://backups/prod --to-time 10m",
         &[
             Flag::text("to-time", "", "time in the backup, such as 10m or 2026-01-31T12:00:00Z; by default the newest"),
-            Flag::text("to-revision", "", "revision in the backup"),Flag::text("to-index", "", "last log entry in the backup"),
+            Flag::text("to-revision", "", "revision in the backup"),
+            Flag::text("to-index", "", "last log entry in the backup"),
             Flag::new("backup-key-file", Kind::List, "", "the servers' --backup-key-file, and earlier ones"),
             Flag::text("backup-cluster", "", "cluster ID, if the backup has several clusters"),
             Flag::text("backup-timeline", "", "use only this timeline of the backup"),
@@ -58,7 +59,7 @@ Examples:
         "Go back to the state before the last restore
 
 To choose another previous state, give its number from `cluster status`. The state that you leave is kept too.",
-        &[KEEP_USERS, Flag::bool("force", "roll back even if that turns authentication off"), DRY_RUN, YES],
+        &[KEEP_USERS, Flag::bool("force", "roll back even if that locks you out or turns authentication off"), DRY_RUN, YES],
         Action::ClusterRollback,
     ),
     leaf(

@@ -223,7 +223,7 @@ impl Layout {
         let path = self.member.join(SUPERSEDED);
         if let Some(peer) = read(&path, |json| json["peer"].as_str().map(str::to_owned))? {
             bail!(
-                "the member at {peer} was restarted with --force-new-cluster and runs the cluster without \
+                "the member at {peer} was recovered (`utl recover` or --force-new-cluster) and runs the cluster without \
                  this one, which may have writes that it lacks. Choose the data to keep. To keep this member's, \
                  stop that cluster, move its data directories away, and delete {}. To keep that cluster's, \
                  move this data directory away and use `member add`",

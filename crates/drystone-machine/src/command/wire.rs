@@ -114,6 +114,7 @@ fn cluster_changes(fields: Extension) -> Vec<ClusterChange> {
         first_history,
         new_history,
         priority,
+        recovered_revision,
         ttl_seconds_min: _,
         tenancy: _,
         transfer: _,
@@ -132,6 +133,7 @@ fn cluster_changes(fields: Extension) -> Vec<ClusterChange> {
         (level.0 > 0).then_some(ClusterChange::RaiseLevel { level, supported_by }),
         history(first_history).map(ClusterChange::InitHistory),
         history(new_history).map(ClusterChange::ReplaceHistory),
+        (recovered_revision > 0).then_some(ClusterChange::SkipRevisions(recovered_revision)),
         priority.map(ClusterChange::SetPriority),
     ];
     changes.into_iter().flatten().collect()
@@ -203,6 +205,9 @@ impl ClusterChange {
             Self::RaiseLevel { level, supported_by } => level.raise(ids(supported_by)),
             Self::InitHistory(id) => id.set_first(),
             Self::ReplaceHistory(id) => id.replace(),
+            Self::SkipRevisions(recovered_revision) => {
+                Extension { recovered_revision, ..Extension::default() }.encode_to_vec()
+            }
             Self::SetPriority(set) => {
                 Extension { priority: Some(set), ..Extension::default() }.encode_to_vec()
             }

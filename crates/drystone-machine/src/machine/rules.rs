@@ -69,6 +69,7 @@ impl Machine {
                 current >= FeatureLevel::HISTORY_ID && cluster.history() == HistoryId::NONE
             }
             ClusterChange::ReplaceHistory(_) => current >= FeatureLevel::HISTORY_ID,
+            ClusterChange::SkipRevisions(_) => current >= FeatureLevel::ONLINE_RESTORE,
             ClusterChange::SetPriority(set) => {
                 current >= FeatureLevel::LEADER_PRIORITIES
                     && cluster.member(MemberId(set.member)).is_some()
@@ -99,6 +100,10 @@ impl Machine {
             ClusterChange::InitHistory(id) | ClusterChange::ReplaceHistory(id) => {
                 mark!("machine.history_id_set");
                 self.membership.set_history(id, &mut self.batch);
+            }
+            ClusterChange::SkipRevisions(_) if mutant!("machine.recovery_reuses_revisions") => {}
+            ClusterChange::SkipRevisions(revision) => {
+                self.store.skip_and_compact(&mut self.batch, revision)
             }
             ClusterChange::SetPriority(set) => self.membership.set_priority(set, &mut self.batch),
         }

@@ -141,12 +141,8 @@ impl Store {
         min_revision: i64,
     ) -> Result<(), Error> {
         self.stage(out, &[])?;
-        // A watcher that is up to date waits for the next revision, and may start at the compacted one.
-        let step = if mutant!("mvcc.restore_keeps_watchers") { 1 } else { 2 };
-        self.raise_revision(out, min_revision.max(self.revision + step));
-
         out.delete(Table::Meta, crate::FINISHED_COMPACT);
-        self.compact(out, self.revision).expect("a standby state was never compacted");
+        self.skip_and_compact(out, min_revision);
         if !mutant!("mvcc.restored_history_hashed") {
             self.sweeper.has_gaps_below(self.revision);
         }
@@ -154,6 +150,14 @@ impl Store {
         *self.shared.quotas.lock() = Quotas::load(records)?;
         self.resume_prefixes();
         Ok(())
+    }
+
+    /// Moves to at least `min_revision` and compacts there, so that every watcher has to list again.
+    pub fn skip_and_compact(&mut self, out: &mut Batch, min_revision: i64) {
+        // A watcher that is up to date waits for the next revision, and may start at the compacted one.
+        let step = if mutant!("mvcc.restore_keeps_watchers") { 1 } else { 2 };
+        self.raise_revision(out, min_revision.max(self.revision + step));
+        self.compact(out, self.revision).expect("the revision is new");
     }
 
     /// The deletes for the first `budget` or so records of `orphans`, which no state owns. They leave that set. The

@@ -325,18 +325,12 @@ fn begin(
     layout.sync_stores()?;
     start::prepare_log(identity.origin, &mut applier, (&mut wal, &mut recovered))?;
     if config.force_new_cluster {
-        let own = identity.owner.member;
-        let urls = &config.initial_advertise_peer_urls;
-        let history = drystone_machine::HistoryId(rand::random());
-        let forced =
-            start::force(own, urls, history, (&mut wal, &mut recovered), applier.machine())
-                .context("--force-new-cluster")?;
-        tracing::warn!(
-            member = %own,
-            changes = forced.entries.len(),
-            "forcing restart member: the cluster is this member alone; start it without \
-             --force-new-cluster from now on"
-        );
+        crate::membership::force::continue_alone(
+            config,
+            identity.owner.member,
+            (&mut wal, &mut recovered),
+            applier.machine(),
+        )?;
     }
     layout.set_forced(config.force_new_cluster && !crate::member::restart::is_forced())?;
 

@@ -29,6 +29,7 @@ pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 const ATTEMPTS_MAX: usize = 10;
 const PAUSE: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const ADDITION_MAX: Duration = Duration::from_secs(120);
 
 /// A replacement with this member's name and address that has not started, and its cluster.
 async fn find(
@@ -73,13 +74,13 @@ async fn find_for(
 
 /// A member that has already set its data aside does not give up after one slow response.
 async fn find_at_startup(config: &Config, layout: &Layout) -> Option<(Member, ClusterInfo)> {
-    if !matches!(layout.rejoining(), Ok(Some(note)) if note.old.is_none()) {
+    let Some(note) = layout.rejoining().ok().flatten().filter(|note| note.old.is_none()) else {
         return find(config, layout, QUICK_TIMEOUT).await;
-    }
+    };
 
     for _ in 0..ATTEMPTS_MAX {
         if let Some(found) = find(config, layout, ASK_TIMEOUT).await {
-            return Some(found);
+            return Some(found).filter(|(_, info)| info.cluster == note.cluster);
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -147,10 +148,13 @@ pub(crate) async fn wait_for_addition(cluster: &Cluster) {
         Some(Report::decode(fetch.report(url).await.ok()??).ok()?.details?.replacing)
     };
 
-    // The other member's proposal has a timeout.
-    while join_all(urls.iter().map(replaced_by)).await.contains(&Some(cluster.member.0)) {
-        tokio::time::sleep(PAUSE).await;
-    }
+    let added = async {
+        while join_all(urls.iter().map(replaced_by)).await.contains(&Some(cluster.member.0)) {
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    // If it gives up, its next start finds the successor.
+    let _ = tokio::time::timeout(ADDITION_MAX, added).await;
 }
 
 /// Empties the data directory of a stopped member if it has been replaced. The old log and store are kept.

@@ -1,25 +1,57 @@
-//! Keeps `--force-new-cluster` from breaking up a cluster that still has a quorum.
+//! `--force-new-cluster`, and the checks that keep it from breaking up a cluster that still has a quorum.
 //!
 //! The flag exists for clusters whose members are gone, so a peer that does not respond counts as down.
 
 use crate::member::transport::parse_urls;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
+use drystone_admin::restore::revision_after_loss;
 use drystone_config::Config;
 use drystone_datadir::Layout;
-use drystone_machine::Membership;
+use drystone_machine::command::ClusterChange;
+use drystone_machine::{HistoryId, Machine, Membership};
 use drystone_peer::{Fetch, MemberInfo, PeerUrl};
 use drystone_types::MemberId;
-use drystone_wal::Identity;
+use drystone_wal::{Identity, Recovered, Wal};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, UdpSocket};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use tokio::runtime::Handle;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The member list of each peer that still counts this member in, by peer URL.
 type Responses = BTreeMap<String, Vec<MemberInfo>>;
+
+/// Appends the entries that make this member a cluster of one.
+pub(crate) fn continue_alone(
+    config: &Config,
+    own: MemberId,
+    log: (&mut Wal, &mut Recovered),
+    machine: &Machine,
+) -> anyhow::Result<()> {
+    let mut changes = vec![ClusterChange::ReplaceHistory(HistoryId(rand::random()))];
+    // The flag keeps the revision, as in etcd. Only `utl recover` raises it.
+    let is_by_command = crate::member::restart::is_forced();
+    if is_by_command {
+        let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis().try_into()?;
+        changes.push(ClusterChange::SkipRevisions(revision_after_loss(
+            machine.reader().snapshot().revision(),
+            now_ms,
+        )));
+    }
+
+    let urls = &config.initial_advertise_peer_urls;
+    let forced = drystone_member::start::force_with(own, urls, changes, log, machine)
+        .context("--force-new-cluster")?;
+    tracing::warn!(
+        member = %own,
+        changes = forced.entries.len(),
+        "forcing restart member: the cluster is this member alone{}",
+        if is_by_command { "" } else { "; start it without --force-new-cluster from now on" }
+    );
+    Ok(())
+}
 
 /// Fails if a normal start would make this member part of a running majority. Call it from a blocking task.
 pub(crate) fn refuse_live_quorum(

@@ -10,7 +10,7 @@ use drystone_api::adminpb::{self as pb, admin_server::Admin};
 use drystone_api::errors::EtcdError;
 use drystone_auth::Privilege;
 use drystone_machine::command::Command;
-use drystone_machine::restore::{REQUEST_SLACK_BYTES, Refusal, check_step};
+use drystone_machine::restore::{REQUEST_SLACK_BYTES, Refusal, check_step, kept_user};
 use drystone_types::MemberId;
 use prost::Message as _;
 use std::sync::Arc;
@@ -81,15 +81,25 @@ impl Admin for AdminService {
         &self,
         request: Request<pb::DescribeRestoresRequest>,
     ) -> Reply<pb::RestoresDescription> {
-        let (_, authority) = self.authorize_linearizably(request).await?;
+        let (request, authority) = self.authorize_linearizably(request).await?;
         crate::membership::level::raise_now(&self.proposer).await;
 
         let cluster = &self.proposer.cluster;
         let keys = self.proposer.reader.snapshot(&authority)?;
         let restores = Some(cluster.view().restores.clone());
+        let store = cluster.view().backend(&authority).clone();
+        let lookup = tokio::task::spawn_blocking(move || {
+            kept_user(&*store, request.kept_revision, &request.user)
+        });
+        let kept_user = lookup
+            .await
+            .map_err(|_| EtcdError::Stopped)?
+            .map_err(|error| Status::internal(error.to_string()))?;
+
         let auth = cluster.auth();
         Ok(Response::new(pb::RestoresDescription {
             restores,
+            kept_user,
             cluster_id: cluster.id.0,
             history_id: cluster.membership().history().0,
             revision: keys.revision(),

@@ -104,6 +104,9 @@ fn describe_cluster(change: &ClusterChange) -> String {
         ClusterChange::RaiseLevel { level, .. } => format!("raise feature level to {level}"),
         ClusterChange::InitHistory(id) => format!("initialize history ID {id}"),
         ClusterChange::ReplaceHistory(id) => format!("force new cluster with history ID {id}"),
+        ClusterChange::SkipRevisions(revision) => {
+            format!("skip to revision {revision} and compact")
+        }
         ClusterChange::SetPriority(set) => {
             format!("set priority of member {:x} to {}", set.member, set.priority)
         }

@@ -12,7 +12,7 @@ use drystone_admin::restore::{Restore, Target, step, switch};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{self as pb, Empty, RestoreStep, Switch};
-use drystone_machine::command::Command;
+use drystone_machine::command::{ClusterChange, Command};
 use drystone_machine::restore::check_step;
 use futures::FutureExt as _;
 use rand::Rng as _;
@@ -92,6 +92,7 @@ impl World {
             1 => self.cluster.install_snapshot(member)?,
             2..6 => self.cluster.catch_up(member)?,
             6..12 => self.cluster.sweep(member, &mut self.random)?,
+            12 if self.random.percent(20) => self.skip_lost_revisions()?,
             _ => {}
         }
         equal("a restart or a sweep changes nothing", &member, State::of(&self.cluster)?, before)?;
@@ -105,6 +106,18 @@ impl World {
             self.apply(&old)?;
         }
         Ok(())
+    }
+
+    /// The last entry of `utl recover`, which can come at any step of a restore.
+    fn skip_lost_revisions(&mut self) -> Result<(), Broken> {
+        let seen_by_clients = self.cluster.revision() + self.random.random_range(0..50);
+        let skip = ClusterChange::SkipRevisions(seen_by_clients + 2);
+        self.cluster
+            .command("root", Command::Publish(Default::default(), vec![skip]))?
+            .map_err(failed)?;
+
+        let relists = self.cluster.snapshot(0).compacted() > seen_by_clients + 1;
+        equal("every watcher lists again after a recovery", &seen_by_clients, relists, true)
     }
 
     /// Returns whether the cluster has accepted the step.

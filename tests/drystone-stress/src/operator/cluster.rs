@@ -101,8 +101,8 @@ pub(super) struct Operator {
     pub(super) history: u32,
     /// The member whose file was damaged by the last step that changed anything.
     pub(super) just_damaged: Option<usize>,
-    /// Whether an online restore was begun, so that history may be compacted and other states kept.
-    pub(super) has_restored_online: bool,
+    /// Whether an online restore or `utl recover` was run, so that history may be compacted and other states kept.
+    pub(super) has_skipped_revisions: bool,
     begun: Instant,
     /// What was done so far.
     journal: Vec<String>,
@@ -132,7 +132,7 @@ impl Operator {
             backup: Backup::default(),
             history: 0,
             just_damaged: None,
-            has_restored_online: false,
+            has_skipped_revisions: false,
             begun,
             journal: Vec::new(),
             setup,
@@ -351,7 +351,8 @@ impl Operator {
         // what is left once the cluster has replaced the member.
         let before = node.store_bytes;
         let kept = files::kept_bytes(&node.data_dir());
-        let least = if self.has_restored_online { LIVE_BYTES.min(before / 4) } else { before / 4 };
+        let least =
+            if self.has_skipped_revisions { LIVE_BYTES.min(before / 4) } else { before / 4 };
         if kept < least && !node.had_disk_fault && !self.setup.options.auto_join {
             let error = anyhow!("{kept} of {before} bytes of its store are left when {exit}");
             return Err(Property::LastCopy.broken_by(error));

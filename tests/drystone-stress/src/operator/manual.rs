@@ -341,7 +341,7 @@ impl Operator {
     pub(super) async fn visit_etcd(&mut self, n: usize, life: Duration) -> anyhow::Result<()> {
         let etcd = self.setup.etcd.clone().context("there is no etcd")?;
         let minor = etcd.version().split('.').take(2).collect::<Vec<_>>().join(".");
-        if self.has_restored_online {
+        if self.has_skipped_revisions {
             // etcd cannot keep staged or previous states.
             self.ctl(&self.members(), &["cluster", "drop", "all", "--yes"]).await?;
         }

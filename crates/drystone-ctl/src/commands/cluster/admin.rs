@@ -11,9 +11,6 @@ use std::time::Duration;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Ends the errors that may go away by themselves.
-pub(super) const UNAVAILABLE: &str = "Check --endpoints, and that the cluster has a quorum";
-
 pub(super) struct Admin {
     pub(super) client: Client,
     pub(super) progress: Progress,
@@ -28,7 +25,7 @@ macro_rules! call {
     };
 }
 
-fn explain(error: impl Into<drystone_inspect::Error>) -> String {
+pub(super) fn explain(error: impl Into<drystone_inspect::Error>) -> String {
     match error.into() {
         drystone_inspect::Error::Call(Error::Server {
             code: Code::FailedPrecondition,
@@ -43,7 +40,7 @@ fn explain(error: impl Into<drystone_inspect::Error>) -> String {
                     "This needs the role root. `cluster status` and `member can-stop` also accept the monitor privilege"
                 }
                 (Code::InvalidArgument, _) => return error.to_string(),
-                _ => UNAVAILABLE,
+                _ => "Check --endpoints, and that the cluster has a quorum",
             };
             format!("{error}. {advice}")
         }
@@ -53,7 +50,18 @@ fn explain(error: impl Into<drystone_inspect::Error>) -> String {
 
 impl Admin {
     pub(super) async fn describe(&self) -> Result<pb::RestoresDescription, String> {
-        call!(self.client, describe_restores, pb::DescribeRestoresRequest {}).await.map_err(explain)
+        call!(self.client, describe_restores, pb::DescribeRestoresRequest::default())
+            .await
+            .map_err(explain)
+    }
+
+    pub(super) async fn kept_user(
+        &self,
+        kept_revision: i64,
+        user: &str,
+    ) -> Result<Option<pb::Account>, String> {
+        let request = pb::DescribeRestoresRequest { kept_revision, user: user.to_owned() };
+        Ok(call!(self.client, describe_restores, request).await.map_err(explain)?.kept_user)
     }
 
     pub(super) async fn replace(&self, request: pb::ReplaceRequest) -> Result<u64, String> {
@@ -71,9 +79,11 @@ impl Target for Admin {
 
     async fn survey(&self) -> Result<pb::ClusterSurvey, String> {
         // A survey needs no quorum, but a restore must not wait forever without one.
-        persistently(|| call!(self.client, describe_restores, pb::DescribeRestoresRequest {}))
-            .await
-            .map_err(explain)?;
+        persistently(|| {
+            call!(self.client, describe_restores, pb::DescribeRestoresRequest::default())
+        })
+        .await
+        .map_err(explain)?;
         persistently(|| call!(self.client, survey, pb::SurveyRequest {})).await.map_err(explain)
     }
 
@@ -88,11 +98,13 @@ impl Target for Admin {
 
 /// One attempt, which also works for etcd and Drystone 0.2: an upgrade begins with those.
 pub(super) async fn survey_once(client: &Client) -> Result<pb::ClusterSurvey, String> {
+    try_survey(client).await.map_err(explain)
+}
+
+pub(super) async fn try_survey(client: &Client) -> Result<pb::ClusterSurvey, Error> {
     match call!(client, survey, pb::SurveyRequest {}).await {
-        Err(error) if error.code() == Code::Unimplemented => {
-            survey_by_etcd_api(client).await.map_err(explain)
-        }
-        outcome => outcome.map_err(explain),
+        Err(error) if error.code() == Code::Unimplemented => survey_by_etcd_api(client).await,
+        outcome => outcome,
     }
 }
 

@@ -1,7 +1,7 @@
 //! `member can-stop` and `member replace`.
 
 use super::Task;
-use super::admin::{Admin, POLL_INTERVAL, survey_once};
+use super::admin::{Admin, POLL_INTERVAL, explain, survey_once, try_survey};
 use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -9,6 +9,7 @@ use drystone_admin::replace::{Step, next_step, resolve, will_vote};
 use drystone_admin::survey::{find, has_urls, label, not_found, problem};
 use drystone_admin::{local, quorum};
 use drystone_api::adminpb::{ClusterSurvey, Member, ReplaceRequest};
+use drystone_client::ErrorKind;
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
@@ -55,12 +56,18 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
     let admin = if data_dir.is_empty() { Some(task.connect().await?) } else { None };
     let check = || async {
         let survey = match &admin {
-            Some(admin) => match survey_once(&admin.client).await {
+            Some(admin) => match try_survey(&admin.client).await {
                 // A member that has just been restarted may be the only endpoint.
-                Err(reason) if reason.ends_with(super::admin::UNAVAILABLE) => {
-                    return Ok(Err(reason));
+                Err(error)
+                    if error.is_deadline()
+                        || matches!(
+                            error.kind(),
+                            ErrorKind::Unavailable | ErrorKind::Indeterminate
+                        ) =>
+                {
+                    return Ok(Err(explain(error)));
                 }
-                outcome => outcome?,
+                outcome => outcome.map_err(explain)?,
             },
             None => local::ask(Path::new(&data_dir), local::Request::Survey).await?,
         };

@@ -1,16 +1,14 @@
 //! What `cluster restore` tells the operator before it changes anything.
 
+use super::lockout::Caller;
 use super::states::{EFFECT_ON_CLIENTS, describe_staged};
 use crate::commands::inspect::keys;
 use drystone_admin::restore::Restore;
 use drystone_admin::survey::{label, problem};
-use drystone_api::adminpb::{ClusterSurvey, RestoresDescription};
-use drystone_auth::{ROOT, password_matches};
+use drystone_api::adminpb::{Account, ClusterSurvey, RestoresDescription};
+use drystone_auth::ROOT;
 use drystone_client::Credentials;
 use drystone_go::format_bytes;
-
-/// A costlier hash would take minutes to check.
-const BCRYPT_COST_MAX: u32 = 18;
 
 pub(super) struct Plan<'a> {
     pub(super) restore: &'a Restore<'a>,
@@ -106,29 +104,13 @@ impl Plan<'_> {
         if self.restore.source.description.keys == 0 {
             return Some("the source has no keys. Check that it is the right one".to_owned());
         }
-        let problem = self.auth_problem().filter(|_| !self.keeps_users)?;
-        Some(format!("{problem}. Add --keep-users to keep the current users"))
-    }
 
-    fn auth_problem(&self) -> Option<String> {
         let auth = &self.restore.source.auth;
-        if !auth.is_enabled() {
-            return self.cluster.is_auth_enabled.then(|| "the source has authentication off, so the cluster would be open to every client".to_owned());
-        }
-
-        let (name, password) = match self.credentials {
-            Credentials::Password { user, password } => (user, Some(password)),
-            _ => (&self.cluster.caller, None),
-        };
-        let reason = match auth.user(name) {
-            _ if name.is_empty() => "it has authentication on, and you gave no --user with a root password from the source".to_owned(),
-            None => format!("it has no user {name}"),
-            Some(user) if !user.has_role(ROOT) => format!("{name} does not have the role root there"),
-            Some(user) if password.is_some_and(|it| !password_matches(it.as_bytes(), user.password_hash(), BCRYPT_COST_MAX)) => {
-                format!("{name} has another password there")
-            }
-            Some(_) => return None,
-        };
-        Some(format!("the source would lock you out: {reason}"))
+        let caller = Caller::new(self.credentials, self.cluster);
+        let account = auth.user(caller.name).map(|user| Account {
+            is_root: user.has_role(ROOT),
+            password_hash: user.password_hash().to_vec().into(),
+        });
+        caller.objection("the source", auth.is_enabled(), account).filter(|_| !self.keeps_users)
     }
 }

@@ -45,7 +45,14 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let cluster = task.wait(admin.describe()).await?;
     let restore = Restore { source: &source, state: &cluster.restores.clone().unwrap_or_default() };
     if let Some(done) = restore.already_switched() {
-        return conclude(&mut task, &admin, "Already restored by an interrupted run", done).await;
+        return conclude(
+            &mut task,
+            &admin,
+            "Already restored by an interrupted run",
+            done,
+            Some(restore.state),
+        )
+        .await;
     }
 
     let survey = task.wait(admin.survey()).await?;
@@ -59,13 +66,8 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         keeps_users,
     };
     let mut lines = plan.lines();
-    for objection in plan.objection().into_iter().chain(location.objection()) {
-        if !task.context.flags.bool("force") {
-            task.context.err(lines.join("\n"));
-            return Err(format!("{objection}, or accept this with --force").into());
-        }
-        lines.push(format!("Warning: {objection}."));
-    }
+    task.require_force(&mut lines, plan.objection())?;
+    task.require_force(&mut lines, location.objection())?;
     if !task.approve(&lines).await? {
         return Ok(Exit::SUCCESS);
     }
@@ -95,7 +97,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         after: format!("The cluster may have switched. {again}: it will not switch twice.\n"),
         ..failure
     })?;
-    conclude(&mut task, &admin, "Restored", &done).await
+    conclude(&mut task, &admin, "Restored", &done, None).await
 }
 
 fn locate(context: &Context<'_>) -> Result<Location, Failure> {

@@ -2,6 +2,7 @@
 
 use super::Task;
 use super::admin::Admin;
+use super::lockout::Caller;
 use crate::commands::exact_args;
 use crate::commands::inspect::keys;
 use crate::context::Context;
@@ -51,20 +52,26 @@ fn was_dropped(state: &Restores, name: &str) -> bool {
 }
 
 /// Prints the result of a restore or a rollback. From then on, the same restore counts as a new one.
+/// For the result of an earlier run, `since` shows whether its previous state has been dropped.
 pub(super) async fn conclude(
     task: &mut Task<'_, '_>,
     admin: &Admin,
     verb: &str,
     done: &Switched,
+    since: Option<&Restores>,
 ) -> Result<Exit, Failure> {
     let Switched { revision, kept_revision: kept, leased_keys, .. } = done;
-    let text = format!(
-        "{verb} at revision {revision}, with {}. Live leases kept {}.\n\
-         To go back, run `drystone ctl cluster rollback {kept}`.\n\
-         To free the disk space of the previous state, run `drystone ctl cluster drop {kept}`.",
+    let mut text = format!(
+        "{verb} at revision {revision}, with {}. Live leases kept {}.",
         keys(done.keys),
         keys(*leased_keys)
     );
+    if !since.is_some_and(|state| was_dropped(state, &kept.to_string())) {
+        text += &format!(
+            "\nTo go back, run `drystone ctl cluster rollback {kept}`.\n\
+             To free the disk space of the previous state, run `drystone ctl cluster drop {kept}`."
+        );
+    }
     let exit = task.finish(&text, &json!({"revision": revision, "keys": done.keys, "leased_keys": leased_keys, "previous_state": kept}))?;
 
     // The restored users may not include the caller.
@@ -82,35 +89,33 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let mut task = Task::new(context)?;
     let admin = task.connect_for_change().await?;
     let cluster = task.wait(admin.describe()).await?;
-    let state = cluster.restores.unwrap_or_default();
+    let state = cluster.restores.clone().unwrap_or_default();
 
     // A second run must not undo the first.
     let last = state.last.clone().unwrap_or_default();
     let is_repeated = last.source.is_none()
         && given.as_ref().is_none_or(|[name]| *name == last.rolled_back_to.to_string());
     if state.last.is_some() && is_repeated {
-        return conclude(&mut task, &admin, "Already rolled back", &last).await;
+        return conclude(&mut task, &admin, "Already rolled back", &last, Some(&state)).await;
     }
 
     let [name] = given.unwrap_or_else(|| [last.kept_revision.to_string()]);
     let kept = find_kept(&state, &name)?;
-    if cluster.is_auth_enabled
-        && !kept.is_auth_enabled
-        && !keeps_users
-        && !task.context.flags.bool("force")
-    {
-        let text = "that state has authentication off, so the cluster would be open to every client. Add --keep-users to \
-                    keep the current users, or accept this with --force";
-        return Err(text.to_owned().into());
-    }
-
     let users =
         if keeps_users { "stay as they are" } else { "go back too; --keep-users prevents that" };
-    let plan = [
+    let mut plan = vec![
         format!("Roll the cluster back to the state {}.", describe_kept(kept)),
         format!("Users, passwords, roles and tenants {users}."),
         EFFECT_ON_CLIENTS.to_owned(),
     ];
+    if !keeps_users {
+        let caller = Caller::new(&admin.client.config().credentials, &cluster);
+        let account = task.wait(admin.kept_user(kept.revision, caller.name)).await?;
+        task.require_force(
+            &mut plan,
+            caller.objection("that state", kept.is_auth_enabled, account),
+        )?;
+    }
     if !task.approve(&plan).await? {
         return Ok(Exit::SUCCESS);
     }
@@ -118,7 +123,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let request =
         Switch { kept_revision: kept.revision, min_revision: 0, keeps_users, time_ms: now_ms() };
     let done = task.wait(switch(&admin, rand::random(), request)).await?;
-    conclude(&mut task, &admin, "Rolled back", &done).await
+    conclude(&mut task, &admin, "Rolled back", &done, None).await
 }
 
 pub(crate) async fn drop_state(context: &mut Context<'_>) -> Result<Exit, Failure> {

@@ -5,6 +5,7 @@ use super::admin::survey_once;
 use super::states::{describe_kept, describe_staged};
 use crate::commands::exact_args;
 use crate::commands::inspect::columns;
+use crate::connections::Connections;
 use crate::context::{Context, Settings};
 use crate::exit::{Exit, Failure};
 use drystone_admin::findings::{Finding, Severity, backup_age_seconds, findings};
@@ -54,26 +55,34 @@ fn healthiest(responses: &[Response]) -> Option<&ClusterSurvey> {
     surveys.max_by_key(|survey| (healthy(survey), survey.feature_level))
 }
 
-pub(super) async fn refuse_split(
+/// The endpoints whose members are up to date. Fails if they belong to several clusters.
+pub(crate) async fn healthy_endpoints(
     settings: &Settings,
     endpoints: Vec<String>,
-) -> Result<(), Failure> {
+) -> Result<Vec<String>, Failure> {
     let responses = ask_each(settings, endpoints).await?;
     let mut found =
         responses.iter().filter_map(|response| check_endpoint(healthiest(&responses), response));
-    let split = found.find(|(severity, _)| *severity == Severity::Critical);
-    split.map_or(Ok(()), |(_, text)| {
-        Err(format!("--endpoints must name one cluster: {text}").into())
-    })
+    if let Some((_, text)) = found.find(|(severity, _)| *severity == Severity::Critical) {
+        return Err(format!("--endpoints must name one cluster: {text}").into());
+    }
+
+    let is_healthy = |survey: &ClusterSurvey| {
+        voters(survey).any(|it| it.id == survey.surveyor && problem(it).is_none())
+    };
+    let healthy = responses.into_iter().filter(|(_, survey)| survey.as_ref().is_ok_and(is_healthy));
+    Ok(healthy.map(|(endpoint, _)| endpoint).collect())
 }
 
 /// Each endpoint is asked, because they may not belong to one cluster.
 async fn ask_each(settings: &Settings, endpoints: Vec<String>) -> Result<Vec<Response>, Failure> {
-    let settings = &settings.clone().without_retries();
+    let settings = &settings.clone().without_retries().reporting_to(Connections::default());
     // A learner takes no login, but accepts a token from another member.
     let token = &settings.client(&endpoints).await.ok().and_then(|client| client.token());
 
     let responses = endpoints.iter().map(|endpoint| async move {
+        let connections = Connections::default();
+        let settings = settings.clone().reporting_to(connections.clone());
         let one = std::slice::from_ref(endpoint);
         let client = match settings.client(one).await {
             Err(_) if token.is_some() => {
@@ -81,10 +90,10 @@ async fn ask_each(settings: &Settings, endpoints: Vec<String>) -> Result<Vec<Res
             }
             client => client,
         };
-        (
-            endpoint.clone(),
-            async { survey_once(&client.map_err(|failure| failure.message)?).await }.await,
-        )
+        let survey = async { survey_once(&client.map_err(|failure| failure.message)?).await }.await;
+
+        // A connection error says more than the timeout that it causes.
+        (endpoint.clone(), survey.map_err(|error| connections.errors().pop().unwrap_or(error)))
     });
     Ok(futures::future::join_all(responses).await)
 }

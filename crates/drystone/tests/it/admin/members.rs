@@ -53,6 +53,16 @@ fn a_lost_member_is_replaced_at_a_new_address_and_guards_the_others_meanwhile() 
     site.wait_for_voters(2);
 
     assert_eq!(site.run("ctl cluster status").status.code(), Some(1));
+    assert_eq!(site.run("ctl cluster status").stderr, b"");
+    site.ok("ctl snapshot save s.db");
+    site.fails(
+        &format!("ctl member replace m3 -y --peer-urls http://{}:4380", site.host),
+        "the members use TLS",
+    );
+    site.fails(
+        &format!("ctl member replace m3 -y --peer-urls https://{}", site.address(1)),
+        "m1 already has that URL",
+    );
     site.fails("ctl member can-stop m1", "m3 is unreachable");
     site.fails("ctl member replace m1 -y", "m3 is unreachable");
     site.fails("drystone utl recover --data-dir d1 -y", "has a quorum");
@@ -83,6 +93,8 @@ fn a_restarted_survivor_recovers_once_and_the_others_come_back() {
     });
     assert_eq!(site.run("ctl cluster status --data-dir d1").status.code(), Some(2));
     site.ok("drystone utl recover --data-dir d1 --dry-run; drystone utl recover --data-dir d1 -y");
+    // A client may have seen later revisions on the lost members.
+    site.fails("first; timeout 60 drystone ctl watch k --rev 5000000", "compacted");
     assert_eq!(site.contents(), "k v");
 
     // One has lost its disk, and the other still has its data.

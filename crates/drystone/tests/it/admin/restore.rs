@@ -186,3 +186,27 @@ fn tenants_keep_their_locks_and_a_dropped_state_can_be_erased() {
     site.ok("ctl cluster drop all -y; ctl defrag; ! grep -rq Zq7xKw93PfLm d1/member/store");
     site.fails("ctl cluster drop 999 -y", "keeps no previous state");
 }
+
+#[test]
+fn a_rollback_does_not_lock_its_caller_out() {
+    let site = Site::started(1, "");
+    site.ok("ctl put k old; ctl user add alice:one; ctl user grant-role alice root; ctl snapshot save s.db
+        ctl put k new; ctl user add bob:pw; ctl cluster restore s.db -y
+        echo two | ctl user passwd alice --interactive=false
+        for user in bob carol; do ctl user add $user:pw; ctl user grant-role $user root; done");
+
+    for (login, reason) in [
+        ("alice:two", "alice has a different password"),
+        ("bob:pw", "bob does not have the role root"),
+        ("carol:pw", "it has no user carol"),
+    ] {
+        site.fails(&format!("ctl cluster rollback -y --user {login}"), reason);
+        site.ok(&format!("ctl cluster rollback --dry-run --keep-users --user {login}"));
+    }
+    assert_eq!(site.contents(), "k old");
+
+    // The same password with a new salt is no reason to refuse.
+    site.ok("echo one | ctl user passwd alice --interactive=false; ctl cluster rollback -y --user alice:one");
+    assert_eq!(site.contents(), "k new");
+    assert!(!site.ok("ctl cluster drop all -y; ctl cluster rollback -y").contains("To go back"));
+}

@@ -36,6 +36,25 @@ impl Ledger {
         Ok(())
     }
 
+    /// Notes that `utl recover` has kept the writes up to `oldest` or later, and has then skipped to `revision`.
+    pub(crate) fn recover(
+        &mut self,
+        oldest: i64,
+        revision: i64,
+        pairs: &[KeyValue],
+    ) -> anyhow::Result<()> {
+        ensure!(
+            revision > self.newest + 1,
+            "revision {revision} follows the acknowledged {}",
+            self.newest
+        );
+
+        let kept = pairs.iter().map(|pair| pair.mod_revision).fold(oldest, i64::max);
+        self.go_back(kept);
+        self.skip(kept + 1..=revision)?;
+        self.check(revision, pairs, oldest)
+    }
+
     pub(super) fn gap_at(&self, revision: i64) -> Option<&RangeInclusive<i64>> {
         self.gaps.iter().find(|gap| gap.contains(&revision))
     }

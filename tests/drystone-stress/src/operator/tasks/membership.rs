@@ -2,6 +2,7 @@
 
 use crate::operator::cluster::Operator;
 use crate::operator::files;
+use crate::operator::ledger::everything;
 use crate::operator::node::{Membership, free_address};
 use crate::operator::plan::{Condition, Kill, Who};
 use crate::operator::property::Property;
@@ -212,8 +213,12 @@ impl Operator {
         self.expect_success(&args).await?;
         self.kill_at_once(&others).await?;
 
-        self.clients.set_restored_from(best, Some(applied));
-        let revision = self.until_it_serves(best).await?;
+        let read =
+            async |it: &mut Operator| Ok(it.clients.of(best).range(everything(false)).await?);
+        let state = self.until("the recovered keys", read).await?;
+        let revision = state.header.unwrap_or_default().revision;
+        self.clients.with_ledger(|ledger| ledger.recover(applied, revision, &state.kvs))?;
+        self.has_skipped_revisions = true;
         self.begin_history(revision);
         self.expect_refusal(&args, "has a quorum").await
     }

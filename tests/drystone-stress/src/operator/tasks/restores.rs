@@ -137,7 +137,7 @@ impl Operator {
         let watch = self.open_idle_watch().await?;
 
         self.clients.hold_reads();
-        self.has_restored_online = true;
+        self.has_skipped_revisions = true;
         let outcome = self.invoke(&attempt.args, kill).await?;
         if kill.is_none() {
             self.note(outcome.to_string());
@@ -260,7 +260,7 @@ impl Operator {
 
 async fn describe(client: &Client) -> anyhow::Result<Restores> {
     let description = client
-        .read_with("admin", DescribeRestoresRequest {}, |to, request| async {
+        .read_with("admin", DescribeRestoresRequest::default(), |to, request| async {
             AdminClient::new(to).describe_restores(request).await
         })
         .await?;

@@ -1,0 +1,59 @@
+//! Finds out whether the users of another state would lock the caller out, or open the cluster to everyone.
+
+use drystone_api::adminpb::{Account, RestoresDescription};
+use drystone_auth::password_matches;
+use drystone_client::Credentials;
+
+/// A costlier hash would take minutes to check.
+const BCRYPT_COST_MAX: u32 = 18;
+
+pub(super) struct Caller<'a> {
+    pub(super) name: &'a str,
+    password: Option<&'a str>,
+    is_auth_enabled: bool,
+}
+
+impl<'a> Caller<'a> {
+    pub(super) fn new(credentials: &'a Credentials, cluster: &'a RestoresDescription) -> Self {
+        let (name, password) = match credentials {
+            Credentials::Password { user, password } => (user, Some(password.as_str())),
+            _ => (&cluster.caller, None),
+        };
+        Self { name, password, is_auth_enabled: cluster.is_auth_enabled }
+    }
+
+    /// Why switching to `state` needs `--force`. `account` is the caller's user in that state.
+    pub(super) fn objection(
+        &self,
+        state: &str,
+        has_auth: bool,
+        account: Option<Account>,
+    ) -> Option<String> {
+        let problem = match (self.is_auth_enabled, has_auth) {
+            (false, false) => return None,
+            (true, false) => {
+                "has authentication off, so the cluster would be open to every client".to_owned()
+            }
+            (_, true) => format!("would lock you out: {}", self.lockout(account)?),
+        };
+        Some(format!("{state} {problem}. Add --keep-users to keep the current users"))
+    }
+
+    fn lockout(&self, account: Option<Account>) -> Option<String> {
+        let name = self.name;
+        if name.is_empty() {
+            return Some(
+                "it has authentication on, and you gave no --user with its root password"
+                    .to_owned(),
+            );
+        }
+        let Some(account) = account else { return Some(format!("it has no user {name}")) };
+        if !account.is_root {
+            return Some(format!("{name} does not have the role root there"));
+        }
+
+        let matches =
+            password_matches(self.password?.as_bytes(), &account.password_hash, BCRYPT_COST_MAX);
+        (!matches).then(|| format!("{name} has a different password there"))
+    }
+}
