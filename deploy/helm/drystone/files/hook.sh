@@ -96,6 +96,7 @@ remove_surplus() {
 
 # The StatefulSet replaces pods from the last to the first, and waits only for those it has replaced.
 # So a pod that is down stays down while every later one restarts.
+# Not `member can-stop`: it needs a login, and this upgrade may be what corrects the password.
 restart_keeps_quorum() {
     local n serving=0 voters=$REPLICAS down=()
     for ((n = REPLICAS - 1; n >= 0; n--)); do

@@ -75,6 +75,8 @@ move_removed_data() {
     rm -rf "$removed" && mv "$data" "$removed" || exit
 }
 
+# Not --join: it adds and promotes in one process, which could outrun a scale-down and leave a voter
+# without a pod. It also needs root's password to replace a lost volume.
 add_as_learner() {
     ((own < REPLICAS)) || fail "$POD does not join: the release has replicas=$REPLICAS"
     if [[ -e $identity ]]; then

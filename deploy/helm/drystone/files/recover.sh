@@ -1,5 +1,6 @@
 #!/bin/bash
 # `recover.sh [RESTORE FLAGS]` makes a new cluster from the data of this pod, which must be stopped.
+# It is for 0.2.0 images, which have no `drystone utl recover`, so it must use no later command.
 #
 # It runs only when half of the pods or more report an empty volume, so that the old cluster can
 # never have a quorum again. The new cluster has another id, so pods with old data cannot join it

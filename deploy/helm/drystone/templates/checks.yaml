@@ -54,12 +54,12 @@
     {{- range prepend (.restore.args | default list) $origin }}
       {{- /* The values with which the release was restored may stay. */}}
       {{- if not (has (replace "$" "$$" .) ($container.args | default list)) }}
-        {{- fail (printf "nothing would be restored, because %s has volumes already: restore under another release name, or remove the values of restore to go on with these volumes" $name) }}
+        {{- fail (printf "nothing would be restored, because %s has volumes already: restore under another release name, or remove the restore values to keep these volumes. To restore in place, run `drystone ctl cluster restore` in a pod" $name) }}
       {{- end }}
     {{- end }}
   {{- end }}
 
-  {{- $managed := "^--(name|(data|wal)-dir|config-file|force-new-cluster|auto-join|strict-reconfig-check|(initial-cluster|discovery)[-a-z]*|[-a-z]+-urls)(=|$)" }}
+  {{- $managed := "^--(name|(data|wal)-dir|config-file|force-new-cluster|(auto-)?join|strict-reconfig-check|(initial-cluster|discovery)[-a-z]*|[-a-z]+-urls)(=|$)" }}
   {{- range .extraArgs }}
     {{- if or (regexMatch $managed .) (regexMatch "^--backup-url(=|$)" .) }}
       {{- fail (printf "extraArgs cannot have %s: the chart manages directories, URLs and membership" .) }}

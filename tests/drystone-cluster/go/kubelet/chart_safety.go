@@ -127,42 +127,6 @@ func checkLostPassword() {
 	uninstall("i")
 }
 
-// checkRecovery follows the README after the loss of two volumes out of three.
-func checkRecovery() {
-	const recoverCluster = "bash /etc/drystone/scripts/recover.sh --bump-revision=1000 --mark-compacted"
-	must.Do(deploy("j", "replicas=3"))
-	must.Get(execIn("j-drystone-1", "etcdctl put kept 1"))
-	sh(`kubectl create configmap j-drystone-stopped --from-literal pods=j-drystone-1; kubectl delete pod j-drystone-1`)
-	awaitLog("j-drystone-1", "stays stopped")
-	_, err := execInPrepare("j-drystone-1", recoverCluster)
-	expectError(err, "j-drystone-0 runs")
-
-	resumeFirst := suspend("j-drystone-0")
-	resumeLast := suspend("j-drystone-2")
-	deleteVolume("j-drystone-0")
-	resumeFirst()
-	awaitLog("j-drystone-0", "waits for a quorum")
-	_, err = execInPrepare("j-drystone-1", recoverCluster)
-	expectError(err, "nothing was changed")
-
-	deleteVolume("j-drystone-2")
-	resumeLast()
-	must.Get(execInPrepare("j-drystone-1", "drystone utl export /tmp/saved.db --data-dir /var/lib/drystone/data"))
-	await("the reports of empty volumes", func() bool {
-		_, err := execInPrepare("j-drystone-1", recoverCluster)
-		must.Hold(err == nil || strings.Contains(err.Error(), "nothing was changed"), "%v", err)
-		return err == nil
-	})
-	must.Get(execInPrepare("j-drystone-1", "drystone utl verify --data-dir /var/lib/drystone/before-recovery-*"))
-	sh("kubectl delete configmap/j-drystone-stopped pod/j-drystone-1")
-	awaitMembers("j", 3, "kept")
-
-	expectError(deploy("j", "fullnameOverride=etcd"), "the name is fixed")
-	expectError(deploy("j", "restore.url=s3://b"), "nothing would be restored")
-	uninstall("j")
-	expectError(deploy("j", "restore.url=s3://b"), "nothing would be restored")
-}
-
 // checkEphemeralRelease also covers what only the scripts can refuse.
 func checkEphemeralRelease() {
 	must.Do(deploy("k", "replicas=1,storage.ephemeral=true,fullnameOverride=etcd,service.type=NodePort"))

@@ -34,6 +34,7 @@ func checkBadValues() {
 		"backup.retention=7d":             "retention",
 		"backup.url=file:///a":            "all members share",
 		"autoCompaction.mode=revision":    "must be a number",
+		"extraArgs={--join=http://a}":     "extraArgs cannot",
 		"extraArgs={--force-new-cluster}": "extraArgs cannot",
 		"storage.ephemeral=true":          "needs replicas=1",
 		"fullnameOverride=a.b":            "fullnameOverride",
