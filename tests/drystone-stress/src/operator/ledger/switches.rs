@@ -59,6 +59,12 @@ impl Ledger {
         self.gaps.iter().find(|gap| gap.contains(&revision))
     }
 
+    /// Jumps over the gaps, because a recovery skips billions of revisions.
+    fn unskipped_after(&self, start: i64) -> impl Iterator<Item = i64> {
+        let next = |at: &i64| Some(self.gap_at(at + 1).map_or(at + 1, |gap| *gap.end()));
+        std::iter::successors(next(&start), next).filter(|at| self.gap_at(*at).is_none())
+    }
+
     /// The last switch up to `revision`, with its keys. The empty store counts as the first.
     pub(super) fn base(&self, revision: i64) -> (i64, &[KeyValue]) {
         match self.switches.range(..=revision).next_back() {
@@ -91,7 +97,7 @@ impl Ledger {
         let mut version = first.map_or(0, |it| it.version);
         let mut unseen = 0;
 
-        for at in (start + 1..=source).filter(|at| self.gap_at(*at).is_none()) {
+        for at in self.unskipped_after(start).take_while(|at| *at <= source) {
             match self.writes.get(&at) {
                 Some(other) if other % KEYS == number % KEYS => {
                     may_be_last = *other == number;
