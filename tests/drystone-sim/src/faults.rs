@@ -336,6 +336,12 @@ pub const MUTANTS: &[Mutant] = &[
         "tenants: an answer is not that of the private store",
     ),
     mutant(
+        "machine.recovery_reuses_revisions",
+        None,
+        "A recovery does not skip the revisions of lost writes.",
+        "admin: a watcher continues without listing again",
+    ),
+    mutant(
         "machine.removed_forgotten_after_reopening",
         None,
         "A restarted member does not know any more who was removed.",
@@ -724,12 +730,6 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A full prefix refuses an update like a new key.",
         "tenants: a full tenant cannot renew a key",
-    ),
-    mutant(
-        "machine.recovery_reuses_revisions",
-        None,
-        "A recovery does not skip the revisions of lost writes.",
-        "admin: a watcher continues without listing again",
     ),
     mutant(
         "mvcc.restore_keeps_watchers",
