@@ -86,12 +86,13 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
         "Recovered: {} serves alone. {}\n\
          Replace and start the other members, one at a time:\n{commands}",
         label(best),
-        effect_on_clients(&recovered)
+        effect_on_clients(&survey, &recovered)
     ))?)
 }
 
-fn effect_on_clients(survey: &ClusterSurvey) -> &'static str {
-    if skips_revisions(survey) {
+fn effect_on_clients(before: &ClusterSurvey, after: &ClusterSurvey) -> &'static str {
+    // Once it is alone, the survivor raises its feature level. That is too late for the jump.
+    if skips_revisions(before) && skips_revisions(after) {
         "Clients need no restart."
     } else {
         "Restart clients that cache keys, such as API servers: they may have seen lost writes."
