@@ -219,6 +219,7 @@ impl Operator {
         let revision = state.header.unwrap_or_default().revision;
         self.clients.with_ledger(|ledger| ledger.recover(applied, revision, &state.kvs))?;
         self.has_skipped_revisions = true;
+        self.until_it_serves(best).await?;
         self.begin_history(revision);
         self.expect_refusal(&args, "has a quorum").await
     }
