@@ -38,6 +38,7 @@ pub(crate) fn outside(root: &Path) -> anyhow::Result<()> {
     let outside = Outside { root, url: format!("file://{}", root.display()) };
     // A new target directory: in a used one, cargo installs what it built from an earlier commit.
     Step::cargo(folder.path())
+        .env("CARGO_PROFILE_DEV_OPT_LEVEL", "0")
         .args("install --locked --debug --target-dir target --root . drystone --git")
         .arg(&outside.url)
         .run()?;
