@@ -115,6 +115,11 @@ fn cpu(common: &Common) -> Result<Vec<f64>, Error> {
 /// Parses a command line (the first argument is the program's name), runs it on a runtime of its
 /// own and prints the report: the implementation of `main`.
 pub fn run_process(args: impl IntoIterator<Item = OsString>) -> ExitCode {
+    run_command_line(args.into_iter().collect())
+}
+
+/// Not generic, because otherwise each program that calls it would compile all the workloads again.
+fn run_command_line(args: Vec<OsString>) -> ExitCode {
     let bench = match Bench::try_parse_from(args) {
         Ok(bench) => bench,
         Err(error) => {

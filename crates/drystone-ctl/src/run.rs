@@ -4,6 +4,8 @@ use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::os::unix::ffi::OsStringExt;
 
+use futures::future::LocalBoxFuture;
+
 use crate::cli::{self, Action, Command, ParseError, Resolved, Values};
 use crate::commands;
 use crate::completion;
@@ -18,18 +20,21 @@ use crate::tree::{ROOT, UI};
 ///
 /// Errors are printed on `io.stderr` and determine the exit code.
 pub async fn run(program: &str, args: impl IntoIterator<Item = OsString>, io: &mut Io) -> Exit {
-    run_with_progress(&ROOT, program, args, io, false).await
+    run_with_progress(&ROOT, program, to_bytes(args), io, false).await
+}
+
+fn to_bytes(args: impl IntoIterator<Item = OsString>) -> Vec<Vec<u8>> {
+    args.into_iter().map(OsStringExt::into_vec).collect()
 }
 
 /// [`run`], with progress on `io.stderr` if that is a terminal.
 async fn run_with_progress(
     root: &'static Command,
     program: &str,
-    args: impl IntoIterator<Item = OsString>,
+    args: Vec<Vec<u8>>,
     io: &mut Io,
     shows_progress: bool,
 ) -> Exit {
-    let args: Vec<Vec<u8>> = args.into_iter().map(OsStringExt::into_vec).collect();
     let failure = match dispatch(root, program, &args, io, shows_progress).await {
         Ok(exit) => return exit,
         Err(failure) => failure,
@@ -45,20 +50,17 @@ async fn run_with_progress(
 
 /// [`run`] with the process's streams and its own runtime, for `main`.
 pub fn run_process(program: &str, args: impl IntoIterator<Item = OsString>) -> Exit {
-    run_tree(&ROOT, program, args)
+    run_tree(&ROOT, program, to_bytes(args))
 }
 
 /// The same for `drystone ui`, which has the global flags and variables too. It fails without the
 /// feature `console`.
 pub fn run_ui_process(program: &str, args: impl IntoIterator<Item = OsString>) -> Exit {
-    run_tree(&UI, program, args)
+    run_tree(&UI, program, to_bytes(args))
 }
 
-fn run_tree(
-    root: &'static Command,
-    program: &str,
-    args: impl IntoIterator<Item = OsString>,
-) -> Exit {
+/// Not generic, because otherwise each program that calls it would compile all the commands again.
+fn run_tree(root: &'static Command, program: &str, args: Vec<Vec<u8>>) -> Exit {
     let mut io = Io::process();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {
@@ -75,6 +77,15 @@ fn run_tree(
             Exit::ERROR
         }
     }
+}
+
+/// Behind a trait object, the commands are compiled once, in this crate, and the futures of the callers stay small.
+#[inline(never)]
+fn start<'a>(
+    action: Action,
+    context: &'a mut Context<'_>,
+) -> LocalBoxFuture<'a, Result<Exit, Failure>> {
+    Box::pin(commands::run(action, context))
 }
 
 async fn dispatch(
@@ -119,8 +130,7 @@ async fn dispatch(
             let stderr = SharedWriter::share(&mut io.stderr);
             let mut context =
                 Context { io, flags, shows_progress, connections: connections.clone() };
-            // Boxed, so that the futures of the callers stay small.
-            let command = Box::pin(commands::run(action, &mut context));
+            let command = start(action, &mut context);
             let result = connections.log_errors(stderr.clone(), command).await;
             io.stderr = stderr.take();
             result

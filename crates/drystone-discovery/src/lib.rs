@@ -13,6 +13,7 @@ use drystone_config::{
     Bootstrap, ClusterState, Config, check_members, check_unique_urls, format_members, own_urls,
 };
 use drystone_member::Founding;
+use std::pin::Pin;
 
 /// Sets the members of the cluster in `config` by the configured discovery, and checks that this
 /// member is among them. Only for a member without a log: later starts ignore these flags.
@@ -20,6 +21,18 @@ use drystone_member::Founding;
 /// # Errors
 /// Discovery failed, or the list is invalid. The texts are etcd's.
 pub async fn find_members(config: &mut Config) -> anyhow::Result<()> {
+    boxed_search(config).await
+}
+
+/// An async body is compiled again by each crate that awaits it. This is compiled only here.
+#[inline(never)]
+fn boxed_search(
+    config: &mut Config,
+) -> Pin<Box<dyn Future<Output = anyhow::Result<()>> + Send + '_>> {
+    Box::pin(search(config))
+}
+
+async fn search(config: &mut Config) -> anyhow::Result<()> {
     match config.bootstrap.clone() {
         Bootstrap::Listed { .. } => {
             check_members(config)?;

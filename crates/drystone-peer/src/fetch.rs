@@ -18,6 +18,7 @@ use crate::{
 use bytes::Bytes;
 use drystone_go::origin::{self, Origin};
 use drystone_types::{ClusterId, MemberId};
+use futures::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::response::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
@@ -465,13 +466,14 @@ impl Fetch {
         timeout(after, call).await.map_err(|_| CallError::ReadTimeout { after })?
     }
 
-    /// Waits as long as the member keeps sending.
-    async fn send_without_timeout(
-        &self,
-        url: &PeerUrl,
+    /// Waits as long as the member keeps sending. Boxed, so that it is compiled once and not for each caller.
+    #[inline(never)]
+    fn send_without_timeout<'a>(
+        &'a self,
+        url: &'a PeerUrl,
         outgoing: OutgoingRequest,
-    ) -> Result<(Parts, Bytes), CallError> {
-        exchange(&mut self.connect(url).await?, outgoing).await
+    ) -> BoxFuture<'a, Result<(Parts, Bytes), CallError>> {
+        Box::pin(async move { exchange(&mut self.connect(url).await?, outgoing).await })
     }
 
     async fn connect(&self, url: &PeerUrl) -> Result<Connection, CallError> {

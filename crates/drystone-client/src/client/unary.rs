@@ -6,6 +6,7 @@ use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use futures::future::BoxFuture;
 
 use super::{Client, Repeat};
 use crate::Error;
@@ -17,17 +18,23 @@ macro_rules! unary {
             $(
                 $(#[$doc])*
                 pub async fn $name(&self, request: pb::$request) -> Result<pb::$response, Error> {
-                    let bytes_max = self.inner.config.response_bytes_max;
-                    let method = stringify!($name);
-                    let repeat = Repeat::$repeat;
-                    self.call(method, repeat, request, move |transport, request| async move {
-                        $service::new(transport)
-                            .max_decoding_message_size(bytes_max)
-                            .max_encoding_message_size(usize::MAX)
-                            .$name(request)
-                            .await
-                    })
-                    .await
+                    // An async body is compiled again by each crate that awaits it. This is compiled only here.
+                    #[inline(never)]
+                    fn start(
+                        client: &Client,
+                        request: pb::$request,
+                    ) -> BoxFuture<'_, Result<pb::$response, Error>> {
+                        let bytes_max = client.inner.config.response_bytes_max;
+                        let attempt = move |transport, request| async move {
+                            $service::new(transport)
+                                .max_decoding_message_size(bytes_max)
+                                .max_encoding_message_size(usize::MAX)
+                                .$name(request)
+                                .await
+                        };
+                        Box::pin(client.call(stringify!($name), Repeat::$repeat, request, attempt))
+                    }
+                    start(self, request).await
                 }
             )*
         }
