@@ -104,6 +104,8 @@ struct Queue {
     /// Set while the writer is in a round.
     round_began: Option<Instant>,
     is_closed: bool,
+    /// The writer has released its files.
+    has_ended: bool,
 }
 
 impl Queue {
@@ -164,7 +166,12 @@ impl AuditLog {
 
         let path = file.path.clone();
         let writer = Writer::new(shared.clone(), saved, file, position_file, rotation)?;
-        std::thread::Builder::new().name("audit".to_owned()).spawn(move || writer.run())?;
+        let for_writer = shared.clone();
+        std::thread::Builder::new().name("audit".to_owned()).spawn(move || {
+            writer.run();
+            for_writer.queue.lock().has_ended = true;
+            for_writer.progressed.notify_all();
+        })?;
         Ok(Self { id: saved.id, path, shared })
     }
 
@@ -186,19 +193,35 @@ impl AuditLog {
         Search::open(&self.path, request, is_behind)
     }
 
-    /// Writes the queued lines, and ends the thread. Blocks.
+    /// Writes the queued lines, and waits until the thread has released the files. Blocks, but gives up if the disk
+    /// hangs.
     pub fn close(&self) {
+        let deadline = Instant::now() + CLOSE_WAIT_MAX;
+        let mut queue = self.shared.queue.lock();
+        if queue.is_closed {
+            return;
+        }
+
         // A disk that has failed gets one more try.
-        self.shared.queue.lock().is_failing = false;
-        self.sync(CLOSE_WAIT_MAX);
-        self.shared.queue.lock().is_closed = true;
+        queue.is_failing = false;
+        let index = queue.queued.index;
+        self.shared.wait_until(&mut queue, CLOSE_WAIT_MAX, |queue| queue.synced.index >= index);
+
+        queue.is_closed = true;
         self.shared.has_work.notify_one();
+        self.shared.progressed.wait_while_until(&mut queue, |queue| !queue.has_ended, deadline);
     }
 
     fn sync(&self, limit: Duration) -> bool {
         let mut queue = self.shared.queue.lock();
         let index = queue.queued.index;
         self.shared.wait_until(&mut queue, limit, |queue| queue.synced.index >= index)
+    }
+}
+
+impl Drop for AuditLog {
+    fn drop(&mut self) {
+        self.close();
     }
 }
 

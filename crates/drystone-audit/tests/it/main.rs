@@ -88,14 +88,9 @@ impl Site {
             last_index: LogIndex(self.log.len().min(self.logged_at_start) as u64),
             seed: self.starts,
         };
-        // The thread of the last run releases the file when it ends.
-        let file = (0..6_000).find_map(|_| {
-            TrailFile::open(&self.path())
-                .inspect_err(|_| std::thread::sleep(Duration::from_millis(10)))
-                .ok()
-        });
+        let file = TrailFile::open(&self.path()).unwrap();
         let gauges = Gauges { failing: Gauge::noop(), gap_seconds: Gauge::noop() };
-        let audit = Arc::new(AuditLog::open(file.unwrap(), self.rotation, member, gauges).unwrap());
+        let audit = Arc::new(AuditLog::open(file, self.rotation, member, gauges).unwrap());
         machine.audit_with(audit.clone());
         machine.apply(&self.log, Duration::ZERO).unwrap();
         (machine, audit)
@@ -138,6 +133,15 @@ fn a_crash_at_any_byte_leaves_each_line_once() {
             assert!(fs::read(site.path()).unwrap() == whole, "cut at {cut}");
         }
     }
+}
+
+#[test]
+fn a_dropped_log_writes_its_lines_and_releases_its_file() {
+    let mut site = Site::new();
+    site.put("a");
+    drop(site.start(0));
+    assert_eq!(site.column("operation"), json!(["put"]));
+    TrailFile::open(&site.path()).unwrap();
 }
 
 #[test]
