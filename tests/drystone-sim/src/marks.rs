@@ -65,6 +65,7 @@ pub const MARKS: &[&str] = &[
     "member.append_in_parts",
     "member.expired_lease_ended_meanwhile",
     "member.first_entry_dropped",
+    "member.forwarded_change_kept",
     "member.handed_over_by_priority",
     "member.leader_command_came_late",
     "member.leader_stepped_down",

@@ -11,6 +11,7 @@ use crate::node::{Append, Effects, Leadership, Node};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_machine::{Answer, Change};
+use drystone_probe::mark;
 use drystone_raft::{
     ApplyConfChangeError, ConfChange, LeadError, Message, MessageKind, ProposeError, SnapshotMeta,
     StepError,
@@ -413,6 +414,16 @@ impl<C: Replies> ConsensusLoop<C> {
             // instead.
             Err(StepError::Propose(ProposeError::NoLeader | ProposeError::Transferring)) => {
                 forwarded.into_iter().for_each(|message| self.park_forwarded(message));
+                Ok(())
+            }
+            // A follower can apply a change before its leader does, and send the next one at once. But if the
+            // earlier change is not even committed, the follower checked its quorum against an outdated membership.
+            Err(StepError::Propose(ProposeError::ConfChangePending))
+                if forwarded.as_ref().is_some_and(|it| it.entries.len() == 1)
+                    && !self.node.replica().has_uncommitted_conf_change() =>
+            {
+                mark!("member.forwarded_change_kept");
+                forwarded.into_iter().for_each(|message| self.failover.keep_forwarded(message));
                 Ok(())
             }
             Err(error @ (StepError::SecondProcess { .. } | StepError::UnknownLeader { .. })) => {

@@ -226,6 +226,41 @@ fn a_proposal_waits_for_a_leader_as_long_as_its_caller_does() {
 }
 
 #[test]
+fn a_forwarded_change_waits_until_the_leader_has_applied_the_committed_one_before_it() {
+    let (mut consensus, mut recorder) = (consensus(&["a"]), Recorder::default());
+    let leader = consensus.node().status().id;
+    let mut rounds = |consensus: &mut ConsensusLoop<_>, applied| {
+        for _ in 0..5 {
+            let progress =
+                Progress { persisted: recorder.persisted, applied, ..Progress::default() };
+            let now = consensus.next_tick();
+            consensus.finish_round(now, progress, |_| true).carry_out(&mut recorder);
+        }
+        Vec::from_iter(recorder.proposed.iter().map(|it| ConfChange::decode(it).unwrap().id))
+    };
+    let change = |id| ConfChange { id, ..ConfChange::default() };
+    let forward = |consensus: &mut ConsensusLoop<_>, id| {
+        let mut message = Message::new(MessageKind::Propose, OTHER, leader, Term(0));
+        let data = change(id).encode();
+        message.entries = vec![Entry { kind: EntryKind::ConfChange, data, ..Entry::default() }];
+        consensus.take(Input::Peer(message)).unwrap();
+    };
+    let founded = consensus.node().committed();
+    rounds(&mut consensus, founded);
+
+    // The sender of the second cannot have known of the first.
+    forward(&mut consensus, 1);
+    forward(&mut consensus, 2);
+    assert_eq!(rounds(&mut consensus, founded), [1]);
+    forward(&mut consensus, 3);
+    assert_eq!(rounds(&mut consensus, founded), [1]);
+
+    let first = consensus.node().committed();
+    consensus.take(Input::Membership(first, change(1), None)).unwrap();
+    assert_eq!(rounds(&mut consensus, first), [1, 3]);
+}
+
+#[test]
 fn time_in_which_a_member_did_not_run_counts_as_one_tick() {
     let mut consensus = consensus(&["a", "b", "c"]);
     let mut finish = |now| consensus.finish_round(now, Progress::default(), |_| true);

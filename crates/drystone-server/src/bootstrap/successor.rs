@@ -148,9 +148,13 @@ pub(crate) async fn wait_for_addition(cluster: &Cluster) {
     let replaced_by = |url| async move {
         Some(Report::decode(fetch.report(url).await.ok()??).ok()?.details?.replacing)
     };
+    let successor = || find_for(&cluster.config, &cluster.layout, cluster.identity(), ASK_TIMEOUT);
 
+    // One member may still wait for a proposal that was lost, although a retry on another member has succeeded.
     let added = async {
-        while join_all(urls.iter().map(replaced_by)).await.contains(&Some(cluster.member.0)) {
+        while join_all(urls.iter().map(replaced_by)).await.contains(&Some(cluster.member.0))
+            && successor().await.is_none()
+        {
             tokio::time::sleep(PAUSE).await;
         }
     };

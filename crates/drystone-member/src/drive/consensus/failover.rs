@@ -17,7 +17,8 @@ pub(super) struct Failover<C: Replies> {
     /// Reads that have lost their leader, and for how many ticks they have waited for the next.
     reads: Vec<Read<C>>,
     read_ticks: usize,
-    /// Proposals of other members that came while this one was handing its leadership over.
+    /// Proposals of other members that came during a leadership transfer, or before the previous membership change
+    /// was applied.
     forwarded: Vec<Message>,
 }
 
@@ -41,7 +42,7 @@ impl<C: Replies> Failover<C> {
         }
     }
 
-    /// If the transfer fails, the term goes on, and nobody would propose these again.
+    /// Tries the proposal again at the next tick. While the term goes on, nobody else would.
     pub(super) fn keep_forwarded(&mut self, message: Message) {
         if self.forwarded.len() < PARKED_MAX {
             self.forwarded.push(message);
