@@ -350,7 +350,7 @@ impl Server {
                 stop(),
             )),
             tokio::spawn(follow_keys(authorizer.tokens.clone(), stop())),
-            tokio::spawn(cluster.times.clone().save_periodically(stop())),
+            tokio::spawn(cluster.times.clone().save_periodically(cluster.writers.clone(), stop())),
             tokio::spawn(crate::member::recent::record_periodically(
                 cluster.clone(),
                 self.services.observers.sampler.clone(),
@@ -549,6 +549,7 @@ fn end_threads(services: &Services, threads: Threads) {
             tracing::error!("a member thread panicked");
         }
     }
+    services.cluster.writers.close();
     if let Some(audit) = &services.audit {
         audit.close();
     }

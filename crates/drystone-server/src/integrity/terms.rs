@@ -37,7 +37,7 @@ pub(crate) async fn save_periodically(cluster: Arc<Cluster>, mut stop: watch::Re
                 Ok(())
             }
         };
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
+        if let Some(Err(error)) = cluster.writers.run_blocking(save).await {
             tracing::warn!(
                 error = format!("{error:#}"),
                 "failed to save the raft terms of committed entries, which are used to detect \

@@ -4,6 +4,7 @@
 //! a thread of its own, one at a time for each member: a leader that stops applying would give up
 //! its leadership.
 
+use crate::member::cluster::Cluster;
 use crate::member::inputs::ApplyInput;
 use crate::member::snapshots;
 use crossbeam_channel::Sender;
@@ -15,14 +16,17 @@ use std::sync::Arc;
 /// Starts a checkpoint for `to`; [`ApplyInput::SnapshotMade`] follows.
 pub(crate) fn start(
     backend: Arc<dyn Backend>,
-    layout: &Layout,
+    cluster: &Cluster,
     to: MemberId,
     apply: &Sender<ApplyInput>,
 ) {
-    let layout = layout.clone();
+    let layout = cluster.layout.clone();
+    let writers = cluster.writers.clone();
     let done = apply.clone();
     let make = move || {
-        let _ = done.send(ApplyInput::SnapshotMade(to, make(&*backend, &layout, to)));
+        if let Some(made) = writers.run(move || make(&*backend, &layout, to)) {
+            let _ = done.send(ApplyInput::SnapshotMade(to, made));
+        }
     };
     if let Err(error) = std::thread::Builder::new().name("checkpoint".to_owned()).spawn(make) {
         let _ = apply.send(ApplyInput::SnapshotMade(to, Err(error.to_string())));

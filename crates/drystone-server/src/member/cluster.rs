@@ -18,9 +18,11 @@ mod integrity;
 mod lifecycle;
 mod raft;
 mod rates;
+mod writers;
 
 pub(crate) use applied::AppliedStatus;
 pub(crate) use histories::{FORKED, explain};
+pub(crate) use writers::BackgroundWriters;
 
 use crate::member::quarantine::QuarantineState;
 use crate::member::times::Times;
@@ -86,6 +88,7 @@ pub(crate) struct Cluster {
     pub(crate) integrity: Integrity,
     pub(crate) histories: Histories,
     pub(crate) lifecycle: Lifecycle,
+    pub(crate) writers: BackgroundWriters,
     /// The archiver's last report, and when it was made.
     pub(crate) backup_lag: parking_lot::Mutex<(Duration, Duration)>,
     /// By the names of tenants.
@@ -116,6 +119,7 @@ impl Cluster {
             applied: AppliedStatus::of(machine, member),
             durable: DurableStatus::new(machine.applied().index),
             lifecycle: Lifecycle::default(),
+            writers: BackgroundWriters::default(),
             backup_lag: Default::default(),
             tenant_rates: DashMap::new(),
             view: Arc::new(RwLock::new(View::of(machine))),

@@ -11,7 +11,6 @@ use prost::Message as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 
 /// A crash loses the figures since the last save.
 const INTERVALS_PER_SAVE: u64 = 3;
@@ -37,8 +36,8 @@ pub(crate) async fn record_periodically(
         if (number % INTERVALS_PER_SAVE == 0 || !is_running)
             && std::mem::take(&mut has_unsaved_calls)
         {
-            let cluster = cluster.clone();
-            if let Ok(Err(error)) = spawn_blocking(move || save(&cluster)).await {
+            let member = cluster.clone();
+            if let Some(Err(error)) = cluster.writers.run_blocking(move || save(&member)).await {
                 tracing::warn!(%error, "failed to save the last hour of load statistics for the console");
             }
         }

@@ -1,5 +1,6 @@
 //! Files of snapshots for other members, and removal of replaced stores.
 
+use crate::member::cluster::Cluster;
 use drystone_backend::Backend;
 use drystone_datadir::Layout;
 use drystone_types::{LogIndex, MemberId};
@@ -51,15 +52,17 @@ pub(crate) fn remove_outgoing(layout: &Layout, to: MemberId) {
     }
 }
 
-/// Removes a replaced store once it has no readers.
-pub(crate) fn remove_when_idle(old: Arc<dyn Backend>, current: PathBuf, layout: Layout) {
+/// Removes a replaced store once it has no readers. If the member stops first, its next start removes the store.
+pub(crate) fn remove_when_idle(old: Arc<dyn Backend>, current: PathBuf, cluster: &Cluster) {
+    let layout = cluster.layout.clone();
+    let writers = cluster.writers.clone();
     let last = Arc::downgrade(&old);
     drop(old);
     std::thread::spawn(move || {
         while last.strong_count() > 0 {
             std::thread::sleep(IDLE_PAUSE);
         }
-        if let Err(error) = layout.sweep_stores(&current) {
+        if let Some(Err(error)) = writers.run(|| layout.sweep_stores(&current)) {
             tracing::warn!(%error, "failed to remove a replaced store");
         }
     });

@@ -28,6 +28,7 @@ use handover_state::Handover;
 use shortcut::{ApplyShortcut, applying_afterwards};
 use std::error::Error;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -68,6 +69,7 @@ pub(crate) fn run_log(
 ) {
     let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
     let reader = Arc::new(parking_lot::Mutex::new(log.reader()));
+    let mut readers: Vec<JoinHandle<()>> = Vec::new();
     let mut log = LogLoop::new(log, LogLoopConfig::default());
 
     loop {
@@ -86,7 +88,10 @@ pub(crate) fn run_log(
         // After a failed write or sync, the file contents are unknown, so there is no retry.
         let work = consensus.cluster.metrics.log.work.mark();
         let batch = std::iter::once(first).chain(inputs.try_iter());
-        let gathered = log.gather(batch, |wanted| read_back(consensus, &reader, wanted));
+        let gathered = log.gather(batch, |wanted| {
+            readers.retain(|thread| !thread.is_finished());
+            readers.extend(read_back(consensus, &reader, wanted));
+        });
         let appends = gathered.unwrap_or_else(|e| stop(e));
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
 
@@ -110,6 +115,10 @@ pub(crate) fn run_log(
         log.compact().unwrap_or_else(|e| stop(e));
     }
 
+    // A reader keeps the store open, which would prevent a restart in the same process.
+    for thread in readers {
+        let _ = thread.join();
+    }
     if let Err(error) = log.close() {
         tracing::error!(%error, "failed to close the write-ahead log");
     }
@@ -121,7 +130,7 @@ fn read_back(
     consensus: &Arc<Consensus>,
     reader: &Arc<parking_lot::Mutex<LogReader>>,
     wanted: Vec<Applied>,
-) {
+) -> Option<JoinHandle<()>> {
     let receiver = consensus.clone();
     let reader = reader.clone();
     let read = move || {
@@ -129,10 +138,11 @@ fn read_back(
         receiver.send(Input::LogRead(entries));
     };
     let spawned = std::thread::Builder::new().name("log reader".to_owned()).spawn(read);
-    if let Err(error) = spawned {
+    if let Err(error) = &spawned {
         tracing::warn!(%error, "cannot read old WAL entries for a lagging member");
         consensus.send(Input::LogRead(Vec::new()));
     }
+    spawned.ok()
 }
 
 /// The flusher's thread: flushes the store on request, one flush at a time.

@@ -1,5 +1,6 @@
 //! When this member applied its revisions, and the file that keeps that over a restart.
 
+use crate::member::cluster::BackgroundWriters;
 use crate::periodic::sleep_unless_stopped;
 use drystone_datadir::Layout;
 use drystone_mvcc::RevisionTimes;
@@ -71,7 +72,11 @@ impl Times {
     }
 
     /// Saves the times while revisions are written, and when `stop` is set.
-    pub(crate) async fn save_periodically(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn save_periodically(
+        self: Arc<Self>,
+        writers: BackgroundWriters,
+        mut stop: watch::Receiver<bool>,
+    ) {
         let mut saved = 0;
         let mut is_running = true;
         while is_running {
@@ -79,7 +84,7 @@ impl Times {
             let revision = self.revision.load(Ordering::Relaxed);
             let times = self.clone();
             if (std::mem::replace(&mut saved, revision) != revision || !is_running)
-                && let Ok(Err(error)) = tokio::task::spawn_blocking(move || times.save()).await
+                && let Some(Err(error)) = writers.run_blocking(move || times.save()).await
             {
                 tracing::warn!(path = %self.layout.revision_times().display(), %error, "failed to save revision timestamps");
             }

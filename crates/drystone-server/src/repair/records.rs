@@ -12,7 +12,8 @@ pub(super) async fn keep(cluster: &Arc<Cluster>) -> Infallible {
         let changed = cluster.view_changed.notified();
         let is_ready = *ready.borrow_and_update();
         let member = cluster.clone();
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store(&member, is_ready)).await
+        if let Some(Err(error)) =
+            cluster.writers.run_blocking(move || store(&member, is_ready)).await
         {
             tracing::warn!(
                 error = format!("{error:#}"),

@@ -264,12 +264,7 @@ impl ApplyThread {
             ApplyAnswer::Leases(reply, leases) => send(reply, leases),
             ApplyAnswer::MakeSnapshot(to) => {
                 let backend = self.apply.machine().backend().clone();
-                checkpoint::start(
-                    backend,
-                    &self.cluster.layout,
-                    to,
-                    &self.proposer.consensus.apply,
-                );
+                checkpoint::start(backend, &self.cluster, to, &self.proposer.consensus.apply);
             }
             ApplyAnswer::Consensus(input) => {
                 self.proposer.consensus.send(input);
@@ -372,8 +367,7 @@ impl ApplyThread {
         let last = std::mem::replace(&mut *self.cluster.view.write(), view);
         // Dropping the keys may take long, so it is done after the lock is released.
         drop(last);
-        let layout = self.cluster.layout.clone();
-        crate::member::snapshots::remove_when_idle(old, next.to_path_buf(), layout);
+        crate::member::snapshots::remove_when_idle(old, next.to_path_buf(), &self.cluster);
         Ok(())
     }
 
