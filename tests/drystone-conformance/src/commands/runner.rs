@@ -136,8 +136,9 @@ impl Runner {
         let mut command = Command::new(&self.etcdctl);
         command
             .arg(format!("--endpoints={}", endpoints.join(",")))
-            // The default of 5 s is too short for a busy machine. A flag of the case comes later
-            // and wins.
+            // The defaults are too short for a busy machine. The dial timeout also limits a login. A flag of
+            // the case comes later and wins.
+            .arg(format!("--dial-timeout={}s", cluster.limits().command.as_secs()))
             .arg(format!("--command-timeout={}s", cluster.limits().command.as_secs()))
             .args(args)
             // It names the client, which warns of variables that it does not know.

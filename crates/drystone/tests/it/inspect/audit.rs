@@ -321,17 +321,29 @@ async fn a_member_starts_on_a_read_only_disk_and_reports_its_gap_without_another
     for n in 0..30 {
         site.kv.put(format!("{n:02}{}", "k".repeat(1_000_000)), "v").await.unwrap();
     }
+    // The writer empties the queue once, at an unknown time, so the last puts may fit. The lines of this never do.
+    site.kv.delete(Keys::prefix("")).await.unwrap();
     let metrics = "curl -s $ETCDCTL_ENDPOINTS/metrics";
     site.wait_for(&format!("{metrics} | grep -x 'drystone_audit_failing 1'"));
     site.fails("ctl audit --limit 1", 0, "the newest changes are missing");
     disk.remount("rw");
     site.wait_for(
-        r#"grep '"gap".*"after_revision":31\|"after_revision":31.*"gap"' disk/audit.log"#,
+        r#"grep '"gap".*"after_revision":32\|"after_revision":32.*"gap"' disk/audit.log"#,
     );
     site.wait_for(&format!("{metrics} | grep -x 'drystone_audit_failing 0'"));
     site.run(&format!("{metrics} | grep '^drystone_audit_gap_seconds [1-9]'"));
 
+    // Each revision is either a put or part of one gap.
     let lines = parse(&std::fs::read_to_string(path).unwrap());
-    let puts = lines.iter().filter(|line| line["operation"] == "put").count();
-    assert_eq!(lines.last().unwrap()["first_revision"], puts + 2);
+    let mut revisions = Vec::new();
+    for line in &lines {
+        let number = |name: &str| line[name].as_i64().unwrap();
+        match line["operation"].as_str().unwrap() {
+            "put" => revisions.push(number("revision")),
+            "gap" => revisions.extend(number("first_revision")..=number("after_revision")),
+            _ => {}
+        }
+    }
+    assert_eq!(revisions, Vec::from_iter(2..=32));
+    assert_eq!(lines.last().unwrap()["operation"], "gap");
 }

@@ -42,6 +42,14 @@ fn watch(client: &Client, start_revision: i64) -> JoinHandle<Vec<Change>> {
     })
 }
 
+/// Rotates as if a day had passed. `--force` would also override the manual's `minsize`, without which rsyslog can
+/// skip the beginning of a later file.
+fn rotate(site: &Site) {
+    assert!(MANUAL.contains("minsize 1k"));
+    site.wait_for("test $(wc -c < m0/audit.log) -gt 1024");
+    site.run("logrotate --force --state state logrotate.conf");
+}
+
 /// Mass deletions and kills, beside a writer that is busy during each rotation. Returns what a watcher saw.
 async fn work(site: &mut Site, name: &str) -> Vec<Change> {
     let status = site.run("ctl get / -w json");
@@ -60,7 +68,7 @@ async fn work(site: &mut Site, name: &str) -> Vec<Change> {
         let prefix = format!("/{name}/{round}/{}/", "pod".repeat(60));
         site.fill(&prefix, 8).await;
         site.kv.delete(Keys::prefix(prefix)).await.unwrap();
-        site.run("logrotate --force --state state logrotate.conf");
+        rotate(site);
         site.cluster.member_mut(round).restart(Stop::Kill).await.unwrap();
         site.cluster.settle().await.unwrap();
     }
