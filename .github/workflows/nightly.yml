@@ -23,13 +23,13 @@ jobs:
           - name: tests
             run: cargo xtask test --all
           - name: chaos
-            run: cargo xtask chaos --minutes 60
+            run: cargo xtask chaos --release --minutes 60
           - name: operator
-            run: cargo xtask chaos operator --debug --minutes 120 --clusters 4 --keep-going
+            run: cargo xtask chaos operator --minutes 120 --clusters 4 --keep-going
           - name: availability
-            run: cargo xtask chaos operator --debug --compare-etcd --minutes 120 --clusters 4 --keep-going
+            run: cargo xtask chaos operator --compare-etcd --minutes 120 --clusters 4 --keep-going
           - name: mixed clusters
-            run: cargo xtask stress mixed --minutes 60
+            run: cargo xtask stress mixed --release --minutes 60
           - name: failover and repair
             run: >-
               cargo xtask build --release &&

@@ -26,6 +26,7 @@ mod public_items;
 mod release;
 mod rocksdb;
 mod sim;
+mod test_run;
 mod tools;
 mod unpacked;
 mod up;
@@ -49,7 +50,7 @@ enum Verb {
     Up(up::Args),
     /// Check prerequisites and build the binary, without starting it.
     Build {
-        /// Build with optimization.
+        /// Build with full optimization.
         #[arg(long)]
         release: bool,
     },
@@ -86,8 +87,8 @@ enum Verb {
     Outside,
     /// Check that the libraries can be packaged, and that their public APIs stay backward compatible.
     Semver(libraries::SemverArgs),
-    /// Check prerequisites, then run the tests. Use --all to include the slow tests.
-    Test(checks::TestArgs),
+    /// Check prerequisites, then run the tests. Use --quick after an edit, and --all to include the slow tests.
+    Test(test_run::Args),
     /// Run all CI checks: formatting, lints, layers, generated code, docs and tests.
     Ci(checks::CiArgs),
     /// Regenerate code, apply clippy's suggestions, and format the code.
@@ -120,7 +121,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Image => image::run(&root),
         Verb::Outside => libraries::outside(&root),
         Verb::Semver(args) => libraries::semver(&args, &root),
-        Verb::Test(args) => checks::test(&args, &root),
+        Verb::Test(args) => test_run::run(&args, &root),
         Verb::Ci(args) => checks::ci(&args, &root),
         Verb::Features => features::check(&root, features::Scope::Everything),
         Verb::Fix => checks::fix(&root),

@@ -1,7 +1,8 @@
 //! Running other programs, each announced before it starts.
 
 use crate::{rocksdb, unpacked};
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
+use std::io::{Read as _, Seek as _};
 use std::path::Path;
 use std::process::Command;
 
@@ -85,6 +86,23 @@ impl Step {
             bail!("{line}: {status}");
         }
         Ok(())
+    }
+
+    /// As [`Step::run`], but returns what it would print.
+    pub(crate) fn run_buffered(mut self) -> (String, anyhow::Result<()>) {
+        let line = self.args.join(" ");
+        let mut printed = format!("+ {line}\n").into_bytes();
+        let mut run = || {
+            let mut file = tempfile::tempfile()?;
+            let command = self.command.stdout(file.try_clone()?).stderr(file.try_clone()?);
+            let status = command.status().with_context(|| format!("cannot start: {line}"))?;
+            file.rewind()?;
+            file.read_to_end(&mut printed)?;
+            ensure!(status.success(), "{line}: {status}");
+            Ok(())
+        };
+        let outcome = run();
+        (String::from_utf8_lossy(&printed).into_owned(), outcome)
     }
 
     /// Runs the step without announcing it, and returns its standard output.

@@ -16,6 +16,8 @@ pub(crate) struct Arguments {
 
 /// Subcommands of `drystone-stress` that inject faults into disks and networks.
 const NEED_ROOT: [&str; 2] = ["chaos", "frozen-leader"];
+/// Subcommands of `drystone-stress` that measure speed or memory, so that the server and its clients must be fast.
+const MEASURING: [&str; 5] = ["audit", "list", "rejoin", "siege", "snapshot"];
 /// Options of `drystone-conformance` that leave out or change tables, or name the page to write.
 const PARTIAL: [&str; 7] =
     ["--table", "--only", "--write", "--delay", "--path", "--quick", "--size"];
@@ -36,11 +38,12 @@ pub(crate) fn stress(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
     if !is_help && NEED_ROOT.iter().any(|name| arguments.has(name)) {
         prerequisites::chaos(root)?;
     }
-    // Some runs measure the server, so that the clients must be fast too.
-    let release = !is_help && !arguments.has("--debug");
-    let step = arguments.step("--package drystone-stress", release, root);
+    let release = !is_help && arguments.stress_needs_release();
+    let step = program("drystone-stress", release, root)?;
     // `--etcd` tests etcd instead of Drystone.
-    arguments.run(step, is_help || arguments.has("--etcd"), root)
+    let server =
+        if is_help || arguments.has("--etcd") { Server::None } else { Server::of(release) };
+    arguments.run(step, server, root)
 }
 
 /// Runs `cargo xtask conform`: the whole comparison writes the compatibility page.
@@ -54,27 +57,62 @@ pub(crate) fn conform(arguments: &Arguments, root: &Path) -> anyhow::Result<()> 
     }
     let mut arguments = Arguments { all };
     let is_help = arguments.is_help();
-    let release = random.is_some() && !is_help && !arguments.has("--debug");
-    let step = arguments.step("--package drystone-conformance", release, root);
+    let release = !is_help && !arguments.has("--debug");
+    let step = program("drystone-conformance", release && random.is_some(), root)?;
     let subcommand = arguments.all.first().is_some_and(|it| WITHOUT_PAGE.contains(&it.as_str()));
     if !is_help && !subcommand && !PARTIAL.iter().any(|option| arguments.has(option)) {
         let page = root.join("docs/use/compatibility.md");
         // Last, since `habits` has the option too, and must come before it.
         arguments.all.extend(["--write".to_owned(), page.to_string_lossy().into_owned()]);
     }
-    arguments.run(step, is_help, root)
+    arguments.run(step, if is_help { Server::None } else { Server::of(release) }, root)
 }
 
 /// Runs `cargo xtask bench`.
 pub(crate) fn bench(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
     // The program only waits for others: its own optimisation changes nothing.
-    let step = arguments.step("--package drystone-compare", false, root);
-    arguments.run(step, arguments.is_help(), root)
+    let step = program("drystone-compare", false, root)?;
+    let server = if arguments.is_help() {
+        Server::None
+    } else if arguments.has("--instructions") {
+        Server::Counted
+    } else {
+        Server::of(!arguments.has("--debug"))
+    };
+    arguments.run(step, server, root)
+}
+
+/// Builds a program of `tests/`. The step runs it in the caller's working directory, so that relative paths among
+/// the arguments are resolved there.
+fn program(name: &str, release: bool, root: &Path) -> anyhow::Result<Step> {
+    let path = if release {
+        Step::cargo(root).args("build --release --package").arg(name).run()?;
+        up::binary(root, "release").with_file_name(name)
+    } else {
+        up::build_test_program(root, name)?
+    };
+    Ok(Step::new(root, &path.to_string_lossy()).in_callers_folder())
+}
+
+/// The build of the server that a program runs.
+#[derive(Clone, Copy)]
+enum Server {
+    None,
+    Test,
+    Release,
+    /// For counts of instructions.
+    Counted,
+}
+
+impl Server {
+    fn of(release: bool) -> Self {
+        if release { Self::Release } else { Self::Test }
+    }
 }
 
 impl Arguments {
     /// Whether an argument is this one, with or without a value behind `=`.
-    fn has(&self, name: &str) -> bool {
+    pub(crate) fn has(&self, name: &str) -> bool {
         self.all.iter().any(|argument| argument.split('=').next() == Some(name))
     }
 
@@ -84,28 +122,21 @@ impl Arguments {
         help.iter().any(|name| self.has(name)) || self.all.first().is_some_and(|it| it == "help")
     }
 
-    /// A step that runs a program of the workspace in the caller's working directory, so that
-    /// relative paths among the arguments are resolved there.
-    fn step(&self, program: &str, release: bool, root: &Path) -> Step {
-        let step = Step::cargo(root)
-            .in_callers_folder()
-            .args("run --quiet --manifest-path")
-            .arg(root.join("Cargo.toml").to_string_lossy())
-            .args(program);
-        if release { step.arg("--release") } else { step }.arg("--")
+    fn stress_needs_release(&self) -> bool {
+        let subcommand = self.all.iter().find(|argument| !argument.starts_with('-'));
+        let is_measuring = subcommand.is_some_and(|it| MEASURING.contains(&it.as_str()));
+        self.has("--release") || is_measuring && !self.has("--debug")
     }
 
-    /// Builds the server, unless none is needed or the arguments name one, and runs the program.
-    fn run(&self, step: Step, without_server: bool, root: &Path) -> anyhow::Result<()> {
+    /// Builds the server, unless the arguments name one, and runs the program.
+    fn run(&self, step: Step, server: Server, root: &Path) -> anyhow::Result<()> {
         let step = self.all.iter().fold(step, Step::arg);
-        if without_server || self.has("--bin") || self.has("--drystone") {
-            return step.run();
-        }
-        prerequisites::build(root)?;
-        let server = if self.has("--instructions") {
-            up::build_quick(root)?
-        } else {
-            up::build(root, !self.has("--debug"))?
+        let server = match server {
+            _ if self.has("--bin") || self.has("--drystone") => return step.run(),
+            Server::None => return step.run(),
+            Server::Test => up::prepare_and_build(root, false)?,
+            Server::Release => up::prepare_and_build(root, true)?,
+            Server::Counted => prerequisites::build(root).and_then(|()| up::build_quick(root))?,
         };
         step.env("DRYSTONE_BIN", &server.to_string_lossy()).run()
     }
@@ -115,10 +146,24 @@ impl Arguments {
 mod tests {
     use super::Arguments;
 
+    fn arguments(text: &str) -> Arguments {
+        Arguments { all: text.split_whitespace().map(str::to_owned).collect() }
+    }
+
+    #[test]
+    fn only_stress_runs_that_measure_get_a_release_build_by_default() {
+        for text in
+            ["chaos operator", "torture", "list --debug", "--debug list", "chaos --steps list"]
+        {
+            assert!(!arguments(text).stress_needs_release(), "{text}");
+        }
+        for text in ["list", "chaos --release", "--release torture"] {
+            assert!(arguments(text).stress_needs_release(), "{text}");
+        }
+    }
+
     #[test]
     fn arguments_are_found_with_and_without_values() {
-        let arguments =
-            |text: &str| Arguments { all: text.split_whitespace().map(str::to_owned).collect() };
         let stress = arguments("torture --bin=target/x --kills 3");
         assert!(stress.has("--bin") && stress.has("--kills") && !stress.has("--debug"));
         assert!(!stress.is_help());

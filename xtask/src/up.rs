@@ -37,10 +37,10 @@ pub(crate) struct Args {
     /// Number of members to start, all on loopback.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=5))]
     members: u16,
-    /// Build with optimization. The build takes longer, but the server runs as fast as an installed one.
+    /// Build with full optimization. The build takes longer, but the server runs as fast as an installed one.
     #[arg(long)]
     release: bool,
-    /// Build without optimization, which is the default.
+    /// Use the same build as the tests, which is the default.
     #[arg(long, conflicts_with = "release", hide = true)]
     debug: bool,
     /// Directory for the members' data directories.
@@ -121,9 +121,12 @@ pub(crate) fn build_quick(root: &Path) -> anyhow::Result<PathBuf> {
 
 /// Where cargo puts the binary of a profile.
 pub(crate) fn binary(root: &Path, profile: &str) -> PathBuf {
-    let target =
-        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-    root.join(target).join(profile).join("drystone")
+    target(root).join(profile).join("drystone")
+}
+
+/// Cargo's target directory.
+pub(crate) fn target(root: &Path) -> PathBuf {
+    root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
 /// One member of a cluster on loopback.
@@ -144,8 +147,6 @@ impl Local {
     }
 
     fn start(&self, binary: &Path, data_dir: &Path, cluster: &str) -> anyhow::Result<Child> {
-        std::fs::create_dir_all(data_dir)
-            .with_context(|| format!("cannot create {}", data_dir.display()))?;
         Command::new(binary)
             .args(["--name", &self.name])
             .arg("--data-dir")

@@ -8,7 +8,7 @@
 //! the simulation finds the bug.
 //!
 //! # What it is not
-//! These are not metrics or failpoints for a running server. Without `--cfg drystone_sim`, both
+//! These are not metrics or failpoints for a running server. Unless [`ACTIVE`] is true, both
 //! macros compile to nothing and cannot be enabled.
 //!
 //! # The model
@@ -35,8 +35,9 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-/// True when marks are counted and mutants can be activated: built with `--cfg drystone_sim`.
-pub const ACTIVE: bool = cfg!(drystone_sim);
+/// True when marks are counted and mutants can be activated: built with `--cfg drystone_sim`, or with the
+/// `testing` feature and debug assertions.
+pub const ACTIVE: bool = cfg!(any(drystone_sim, all(feature = "testing", debug_assertions)));
 
 thread_local! {
     static MARKS: RefCell<BTreeMap<&'static str, u64>> = const { RefCell::new(BTreeMap::new()) };

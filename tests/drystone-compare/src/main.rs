@@ -82,7 +82,7 @@ struct Args {
     /// Another load generator with the options of `drystone bench`: program and arguments.
     #[arg(long)]
     driver: Option<String>,
-    /// With `cargo xtask`: build the server without optimisation.
+    /// With `cargo xtask`: use the test build of the server.
     #[arg(long)]
     debug: bool,
 }

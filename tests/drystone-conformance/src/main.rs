@@ -18,7 +18,7 @@ use std::time::Duration;
 struct Args {
     #[command(subcommand)]
     subcommand: Option<subcommands::Subcommand>,
-    /// With `cargo xtask`: build without optimisation, which is quicker to build and slower to run.
+    /// With `cargo xtask`: use the test build, which is quicker to build and slower to run.
     #[arg(long, global = true)]
     debug: bool,
     /// Write the page to this file.

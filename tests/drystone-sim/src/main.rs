@@ -75,6 +75,9 @@ struct Common {
     /// Where failing plans are saved.
     #[arg(long, value_name = "DIR", global = true, default_value = "tests/drystone-sim/regress")]
     keep: PathBuf,
+    /// With `cargo xtask`: use a fully optimized build instead of the test build. For long campaigns.
+    #[arg(long, global = true)]
+    release: bool,
 }
 
 #[derive(Subcommand)]

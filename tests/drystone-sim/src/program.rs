@@ -21,7 +21,7 @@ const FINDING_CHARS_MAX: usize = 1_000;
 /// The name of a mutant, from the table.
 pub(crate) fn mutant(name: &str) -> anyhow::Result<&'static str> {
     let mutant = MUTANTS.iter().find(|mutant| mutant.name == name);
-    anyhow::ensure!(drystone_probe::ACTIVE, "mutants need --cfg drystone_sim");
+    anyhow::ensure!(drystone_probe::ACTIVE, "this build has no mutants; run `cargo xtask sim`");
     Ok(mutant.with_context(|| format!("there is no mutant {name}"))?.name)
 }
 

@@ -22,9 +22,13 @@ use tokio::task::spawn_blocking;
 struct Cli {
     #[command(subcommand)]
     run: Run,
-    /// With `cargo xtask`: build without optimisation, which is quicker to build and slower to run.
+    /// With `cargo xtask`: use the test build. This is the default, except for the runs that measure speed or
+    /// memory: audit, list, rejoin, siege and snapshot.
     #[arg(long, global = true)]
     debug: bool,
+    /// With `cargo xtask`: use a release build, which is slower to build and faster to run.
+    #[arg(long, global = true, conflicts_with = "debug")]
+    release: bool,
 }
 
 #[derive(Debug, Subcommand)]

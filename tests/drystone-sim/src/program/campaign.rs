@@ -112,7 +112,7 @@ pub(crate) fn print_counts(counts: &Counts) {
 /// Prints the marks by how rare they are; false if some should have been passed and were not.
 fn print_marks(tally: &Tally) -> bool {
     if !drystone_probe::ACTIVE {
-        println!("marks are counted with --cfg drystone_sim only");
+        println!("this build does not count marks; run `cargo xtask sim`");
         return true;
     }
     let mut marks: Vec<_> = tally.marks.iter().collect();

@@ -47,7 +47,7 @@ struct Hunt {
 
 /// Activates each mutant in turn; true if all are found and nothing is found without.
 pub(crate) fn run(options: &Options, jobs: usize) -> anyhow::Result<bool> {
-    anyhow::ensure!(drystone_probe::ACTIVE, "mutants need --cfg drystone_sim");
+    anyhow::ensure!(drystone_probe::ACTIVE, "this build has no mutants; run `cargo xtask sim`");
     let mutants: Vec<&'static Mutant> =
         MUTANTS.iter().filter(|mutant| mutant.name.contains(&options.only)).collect();
     anyhow::ensure!(!mutants.is_empty(), "no mutant is called {}", options.only);
