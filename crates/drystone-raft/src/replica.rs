@@ -331,13 +331,11 @@ impl Replica {
             return false;
         }
         // With more than one unapplied configuration change, two disjoint quorums could elect.
-        !self.has_conf_change_in(log.applied + 1, log.committed)
-    }
-
-    fn has_conf_change_in(&self, first: u64, last: u64) -> bool {
-        let unstable = self.raw.raft.raft_log.unstable_entries().iter();
-        self.raw.store().conf_change_in(first, last).is_some()
-            || unstable
+        let first = log.applied + 1;
+        let last = log.committed;
+        let unstable = log.unstable_entries().iter();
+        self.raw.store().conf_change_in(first, last).is_none()
+            && !unstable
                 .filter(|entry| (first..=last).contains(&entry.index))
                 .any(|entry| entry.get_entry_type() != raft::eraftpb::EntryType::EntryNormal)
     }

@@ -13,8 +13,8 @@ use drystone_api::errors::EtcdError;
 use drystone_machine::{Answer, Change};
 use drystone_probe::mark;
 use drystone_raft::{
-    ApplyConfChangeError, ConfChange, LeadError, Message, MessageKind, ProposeError, SnapshotMeta,
-    StepError,
+    ApplyConfChangeError, ConfChange, ConfChangeKind, LeadError, Message, MessageKind,
+    ProposeError, SnapshotMeta, StepError,
 };
 use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId};
 use failover::Failover;
@@ -416,11 +416,9 @@ impl<C: Replies> ConsensusLoop<C> {
                 forwarded.into_iter().for_each(|message| self.park_forwarded(message));
                 Ok(())
             }
-            // A follower can apply a change before its leader does, and send the next one at once. But if the
-            // earlier change is not even committed, the follower checked its quorum against an outdated membership.
+            // A follower can apply a change before its leader does, and send the next one at once.
             Err(StepError::Propose(ProposeError::ConfChangePending))
-                if forwarded.as_ref().is_some_and(|it| it.entries.len() == 1)
-                    && !self.node.replica().has_uncommitted_conf_change() =>
+                if forwarded.as_ref().is_some_and(|it| self.keeps_voters(it)) =>
             {
                 mark!("member.forwarded_change_kept");
                 forwarded.into_iter().for_each(|message| self.failover.keep_forwarded(message));
@@ -434,6 +432,19 @@ impl<C: Replies> ConsensusLoop<C> {
                 Ok(())
             }
         }
+    }
+
+    /// Whether a proposal is one membership change that leaves the voters as they are. No other change may wait:
+    /// its sender may have checked the quorum without knowing of the change before it.
+    fn keeps_voters(&mut self, proposal: &Message) -> bool {
+        let [entry] = &proposal.entries[..] else { return false };
+        ConfChange::decode(&entry.data).is_ok_and(|change| match change.kind {
+            ConfChangeKind::AddLearnerNode | ConfChangeKind::UpdateNode => true,
+            ConfChangeKind::RemoveNode => {
+                self.node.replica().conf_state().learners.contains(&change.member)
+            }
+            ConfChangeKind::AddNode => false,
+        })
     }
 
     /// Ends the round at the time `now`. `is_waiting` returns whether the caller of an id still

@@ -226,7 +226,9 @@ fn a_proposal_waits_for_a_leader_as_long_as_its_caller_does() {
 }
 
 #[test]
-fn a_forwarded_change_waits_until_the_leader_has_applied_the_committed_one_before_it() {
+fn a_forwarded_change_waits_for_the_previous_one_unless_it_changes_the_voters() {
+    use drystone_raft::ConfChangeKind::{AddLearnerNode, AddNode, RemoveNode};
+
     let (mut consensus, mut recorder) = (consensus(&["a"]), Recorder::default());
     let leader = consensus.node().status().id;
     let mut rounds = |consensus: &mut ConsensusLoop<_>, applied| {
@@ -238,26 +240,33 @@ fn a_forwarded_change_waits_until_the_leader_has_applied_the_committed_one_befor
         }
         Vec::from_iter(recorder.proposed.iter().map(|it| ConfChange::decode(it).unwrap().id))
     };
-    let change = |id| ConfChange { id, ..ConfChange::default() };
-    let forward = |consensus: &mut ConsensusLoop<_>, id| {
+    let change = |id, kind, member| ConfChange { id, kind, member, ..ConfChange::default() };
+    let forward = |consensus: &mut ConsensusLoop<_>, change: &ConfChange| {
         let mut message = Message::new(MessageKind::Propose, OTHER, leader, Term(0));
-        let data = change(id).encode();
+        let data = change.encode();
         message.entries = vec![Entry { kind: EntryKind::ConfChange, data, ..Entry::default() }];
         consensus.take(Input::Peer(message)).unwrap();
     };
-    let founded = consensus.node().committed();
-    rounds(&mut consensus, founded);
+    let mut applied = consensus.node().committed();
+    rounds(&mut consensus, applied);
 
-    // The sender of the second cannot have known of the first.
-    forward(&mut consensus, 1);
-    forward(&mut consensus, 2);
-    assert_eq!(rounds(&mut consensus, founded), [1]);
-    forward(&mut consensus, 3);
-    assert_eq!(rounds(&mut consensus, founded), [1]);
+    let first = change(1, AddLearnerNode, MemberId(8));
+    forward(&mut consensus, &first);
+    assert_eq!(rounds(&mut consensus, applied), [1]);
 
-    let first = consensus.node().committed();
-    consensus.take(Input::Membership(first, change(1), None)).unwrap();
-    assert_eq!(rounds(&mut consensus, first), [1, 3]);
+    // Each of these comes before the previous change is applied.
+    let mut previous = first;
+    for next in [change(2, AddLearnerNode, MemberId(9)), change(3, RemoveNode, MemberId(8))] {
+        forward(&mut consensus, &change(10, RemoveNode, leader));
+        forward(&mut consensus, &change(11, AddNode, MemberId(10)));
+        forward(&mut consensus, &next);
+        assert_eq!(rounds(&mut consensus, applied), Vec::from_iter(1..next.id));
+
+        applied = consensus.node().committed();
+        consensus.take(Input::Membership(applied, previous, None)).unwrap();
+        assert_eq!(rounds(&mut consensus, applied), Vec::from_iter(1..=next.id));
+        previous = next;
+    }
 }
 
 #[test]

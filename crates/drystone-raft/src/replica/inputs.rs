@@ -153,13 +153,6 @@ impl Replica {
         self.propose_entries(vec![Entry { kind: EntryKind::ConfChange, data, ..Entry::default() }])
     }
 
-    /// Whether the log has a membership change that is not committed yet.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_uncommitted_conf_change(&self) -> bool {
-        self.has_conf_change_in(self.commit().next().0, self.last_index().0)
-    }
-
     fn propose_entries(&mut self, entries: Vec<Entry>) -> Result<(), ProposeError> {
         let id = self.id();
         let leader = self.leader().ok_or(ProposeError::NoLeader)?;
