@@ -26,12 +26,12 @@ jobs:
             rust: "1.95"
             # Some tests need mounts and network namespaces, and none may be skipped.
             run: sudo -E env "PATH=$PATH" "HOME=$HOME" .ci/run && sudo chown -R "$USER" ~/.cache ~/go
-          # The etcdctl tables on three members, which take too long for .ci/run.
+          # The etcdctl tables, which take too long for .ci/run.
           - name: comparison with etcd
             rust: "1.95"
             run: >-
               cargo xtask test --no-run &&
-              cargo test --workspace --test it -- tables::etcdctl_against_three_members
+              cargo test --workspace --test it -- tables::etcdctl_against
           - { name: features, rust: "1.95", run: cargo xtask features }
           - { name: semver, rust: "1.95", run: cargo xtask semver }
           - { name: outside, rust: stable, run: cargo xtask outside }

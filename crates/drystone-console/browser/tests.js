@@ -455,10 +455,11 @@ describe("the console", { concurrency: 2 }, () => {
     await eventually(async () => {
       for (const key of numbered("/spike/", 50)) await call(url, "kv/put", { key: btoa(key) });
       await tab.open("./");
+      // Before the chart is read: a refresh could add a later point, which the click would then hit.
+      await tab.control("Pause").click();
       const { times, lines } = JSON.parse(await page.getAttribute("[data-name=Requests]", "data-chart"));
       assert(times.length > 1 && lines.some((line) => line.at(-1) > 10));
     });
-    await tab.control("Pause").click();
     const plot = page.locator("[data-name=Requests] .u-over");
     await plot.waitFor();
     await Promise.all([page.waitForEvent("load"), plot.click({ position: { x: (await plot.boundingBox()).width - 2, y: 20 } })]);
