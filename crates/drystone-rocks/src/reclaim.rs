@@ -9,14 +9,17 @@ use crate::{flush, read};
 use drystone_backend::{Backend as _, BackendError, Garbage, Read as _, Reclaimer, Table};
 use drystone_delta::{Collection, DeltaStore, Mode, Progress, Report};
 use rocksdb::{CompactOptions, DB};
+use std::collections::BTreeSet;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// So many bytes of files are rewritten at a time, and the files that overlap them. The log's syncs
 /// wait while the disk syncs the new files and discards the old ones.
 const PART_BYTES: usize = 2 << 20;
+/// A long read keeps a replaced file, which is then deleted after the defragmentation has returned.
+const DELETION_WAIT_MAX: Duration = Duration::from_secs(5);
 /// A collection reads so many bytes between two pauses, which takes about a millisecond.
 const COLLECTION_STEP_BYTES: usize = 1 << 20;
 const POLL: Duration = Duration::from_millis(10);
@@ -100,6 +103,8 @@ impl Drop for Rewriter {
 fn run(store: &Store) {
     let engine = store.engine();
     let queue = &engine.pace.queue;
+    // The files that a defragmentation may have replaced.
+    let mut old_files = BTreeSet::new();
     while let Some(task) = queue.next_task() {
         match task {
             Task::Flush(job) => {
@@ -109,8 +114,16 @@ fn run(store: &Store) {
             Task::Rewrite(part) => {
                 let last = end_of_part(&engine.db, &part);
                 let erased = queue.lock().garbage_to_erase(part.job);
+                let is_defragmenting = queue.lock().is_part_of_defragmentation(part.job);
+                if is_defragmenting {
+                    old_files.extend(file_names(&engine.db));
+                }
+
                 if let Err(error) = rewrite(engine, &part, &last, erased.as_deref()) {
                     queue.lock().defragment_error = Some(error.to_string());
+                }
+                if is_defragmenting && read::after(&last) >= part.end {
+                    await_deletion(engine, &std::mem::take(&mut old_files));
                 }
                 queue.change(|jobs| jobs.rewritten(part.job, &last));
             }
@@ -161,6 +174,21 @@ fn rewrite(
         "erase deleted records",
         "a rewritten file still contains deleted records",
     ))
+}
+
+fn file_names(db: &DB) -> BTreeSet<String> {
+    db.live_files().unwrap_or_default().into_iter().map(|file| file.name).collect()
+}
+
+/// RocksDB deletes replaced files on a thread of its own. Until then, the erased values are still on the disk.
+fn await_deletion(engine: &RawStore, old_files: &BTreeSet<String>) {
+    let deadline = Instant::now() + DELETION_WAIT_MAX;
+    for name in old_files.difference(&file_names(&engine.db)) {
+        let path = engine.db.path().join(name.trim_start_matches('/'));
+        while path.exists() && Instant::now() < deadline && !engine.pace.queue.lock().is_closing() {
+            std::thread::sleep(POLL);
+        }
+    }
 }
 
 /// The end of a file, or that of the job. It is chosen anew each time, because earlier parts and other

@@ -445,12 +445,13 @@ impl Jobs {
         others.fold(known, |sum, job| sum.saturating_add(job.bytes))
     }
 
+    pub(crate) fn is_part_of_defragmentation(&self, number: u64) -> bool {
+        self.jobs.iter().any(|job| job.number == number && job.priority == Priority::Defragmenting)
+    }
+
     /// The records that a defragmentation expects the current part of this job to remove.
     pub(crate) fn garbage_to_erase(&self, number: u64) -> Option<Arc<Garbage>> {
-        self.jobs
-            .iter()
-            .find(|job| job.number == number && job.priority == Priority::Defragmenting)?;
-        self.offered_hidden.clone()
+        if self.is_part_of_defragmentation(number) { self.offered_hidden.clone() } else { None }
     }
 
     /// A search whose collection has just found so many bytes in the engine. With deltas, the size that readers
