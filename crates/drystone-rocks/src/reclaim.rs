@@ -13,13 +13,11 @@ use std::collections::BTreeSet;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// So many bytes of files are rewritten at a time, and the files that overlap them. The log's syncs
 /// wait while the disk syncs the new files and discards the old ones.
 const PART_BYTES: usize = 2 << 20;
-/// A long read keeps a replaced file, which is then deleted after the defragmentation has returned.
-const DELETION_WAIT_MAX: Duration = Duration::from_secs(5);
 /// A collection reads so many bytes between two pauses, which takes about a millisecond.
 const COLLECTION_STEP_BYTES: usize = 1 << 20;
 const POLL: Duration = Duration::from_millis(10);
@@ -69,11 +67,25 @@ impl Reclaimer for Rewriter {
     }
 
     fn defragment(&self, live_bytes: u64) {
+        // This forgets the files of earlier runs whose callers gave up.
+        self.is_defragmenting();
         self.queue().change(|jobs| jobs.add_defragmentation(live_bytes));
     }
 
     fn is_defragmenting(&self) -> bool {
-        self.queue().lock().is_defragmenting()
+        let jobs = self.queue().lock();
+        if jobs.is_defragmenting() {
+            return true;
+        }
+        let replaced = jobs.replaced_files.clone();
+        drop(jobs);
+
+        let dir = self.store.engine().db.path();
+        let deleted = BTreeSet::from_iter(
+            replaced.iter().filter(|it| !dir.join(it.trim_start_matches('/')).exists()),
+        );
+        self.queue().lock().replaced_files.retain(|name| !deleted.contains(name));
+        deleted.len() < replaced.len()
     }
 
     fn defragment_error(&self) -> Option<String> {
@@ -123,7 +135,8 @@ fn run(store: &Store) {
                     queue.lock().defragment_error = Some(error.to_string());
                 }
                 if is_defragmenting && read::after(&last) >= part.end {
-                    await_deletion(engine, &std::mem::take(&mut old_files));
+                    let replaced = &std::mem::take(&mut old_files) - &file_names(&engine.db);
+                    queue.lock().replaced_files.extend(replaced);
                 }
                 queue.change(|jobs| jobs.rewritten(part.job, &last));
             }
@@ -178,17 +191,6 @@ fn rewrite(
 
 fn file_names(db: &DB) -> BTreeSet<String> {
     db.live_files().unwrap_or_default().into_iter().map(|file| file.name).collect()
-}
-
-/// RocksDB deletes replaced files on a thread of its own. Until then, the erased values are still on the disk.
-fn await_deletion(engine: &RawStore, old_files: &BTreeSet<String>) {
-    let deadline = Instant::now() + DELETION_WAIT_MAX;
-    for name in old_files.difference(&file_names(&engine.db)) {
-        let path = engine.db.path().join(name.trim_start_matches('/'));
-        while path.exists() && Instant::now() < deadline && !engine.pace.queue.lock().is_closing() {
-            std::thread::sleep(POLL);
-        }
-    }
 }
 
 /// The end of a file, or that of the job. It is chosen anew each time, because earlier parts and other

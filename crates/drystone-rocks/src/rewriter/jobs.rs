@@ -53,6 +53,9 @@ pub(crate) struct Jobs {
     /// The same for records that no view can read.
     offered_hidden: Option<Arc<Garbage>>,
     pub(crate) defragment_error: Option<String>,
+    /// The files that defragmentations have replaced. RocksDB deletes each on a thread of its own once nobody reads it.
+    /// Until then, the erased values are still on the disk.
+    pub(crate) replaced_files: Vec<String>,
     /// Whether a filter has taken a purge's garbage.
     is_dropping: bool,
     /// Bytes since the store was opened: of new records, and of records that jobs have read.
