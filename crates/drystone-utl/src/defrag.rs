@@ -1,6 +1,7 @@
 //! `defrag`.
 
 use crate::offline::open_within;
+use crate::owner::as_owner_of;
 use crate::print::{log, reading};
 use crate::space::{bytes_below, check_space};
 use anyhow::anyhow;
@@ -40,8 +41,12 @@ pub(crate) fn run(args: &Defrag, timeout: Option<Duration>) -> anyhow::Result<()
         check_space(&path, bytes)?;
         let shown = path.to_string_lossy();
         log("defragmenting", &json!({"path": shown, "current-db-size-bytes": bytes}));
-        reading("rewriting the store", bytes, || open_store(store.path())?.rewrite())
-            .map_err(|error| store.explain(error))?;
+        // RocksDB rewrites this file at every start, so its owner is the member's user.
+        let rewrite = || Ok(open_store(store.path())?.rewrite()?);
+        reading("rewriting the store", bytes, || {
+            as_owner_of(&store.path().join("CURRENT"), rewrite)
+        })
+        .map_err(|error| store.explain(error))?;
         store.refuse_moved()?;
 
         let fields = json!({"path": shown, "current-db-size-bytes": bytes_below(&path)});

@@ -30,6 +30,7 @@ mod import;
 mod migrate;
 mod new_member;
 mod offline;
+mod owner;
 mod print;
 mod recover;
 mod restore;

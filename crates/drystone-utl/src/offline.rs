@@ -6,6 +6,7 @@ use clap::Args;
 use drystone_datadir::{DataDir, Layout};
 use drystone_wal::{Disk as _, ReadOnlyDisk};
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -61,7 +62,15 @@ pub(crate) fn open_within(
 /// space. The next start of the member removes it if this process is killed. If the data directory is
 /// not writable, the folder is in `fallback`.
 pub(crate) fn workspace(data_dir: &Path, fallback: &Path) -> anyhow::Result<Workspace> {
-    Workspace::create(&data_dir.join("member").join("snapshots"))
+    // If root created this directory, the member could not write to it.
+    let snapshots = data_dir.join("member").join("snapshots");
+    if let Ok(owner) = data_dir.join("member").metadata()
+        && std::fs::create_dir(&snapshots).is_ok()
+    {
+        let _ = std::os::unix::fs::lchown(&snapshots, Some(owner.uid()), Some(owner.gid()));
+    }
+
+    Workspace::create(&snapshots)
         .or_else(|error| Workspace::create(fallback).with_context(|| format!("{error:#}")))
 }
 

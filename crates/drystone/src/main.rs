@@ -1,7 +1,7 @@
 //! The Drystone binary, which runs the server unless the first argument names another command.
 //!
 //! `drystone ctl` is equivalent to etcdctl, and `drystone utl` to etcdutl. When the binary is invoked
-//! through a link named `etcdctl` or `etcdutl`, it behaves as that program. `drystone ui` serves the
+//! under a name that contains `etcdctl` or `etcdutl`, it behaves as that program. `drystone ui` serves the
 //! console, `drystone bench` generates load, and `drystone gateway` and `drystone grpc-proxy` are
 //! etcd's proxies. `drystone config check` checks a server's configuration. `drystone help`,
 //! `drystone completion` and `drystone man` provide help, shell completion and man pages.
@@ -39,13 +39,17 @@ fn main() -> ExitCode {
     let mut args = std::env::args_os();
     let program = args.next().unwrap_or_default();
     let args: Vec<OsString> = args.collect();
-    if Path::new(&program).file_name() == Some(OsStr::new("etcdctl")) {
-        return ctl("etcdctl", args);
+    match tool_of(&program) {
+        Some("etcdctl") => ctl("etcdctl", args),
+        Some(utl) => with_all_open_files(|| drystone_utl::run_process(utl, args)),
+        None => dispatch(args),
     }
-    if Path::new(&program).file_name() == Some(OsStr::new("etcdutl")) {
-        return with_all_open_files(|| drystone_utl::run_process("etcdutl", args));
-    }
-    dispatch(args)
+}
+
+/// Wrappers and upgrade scripts install etcd's tools under names such as `etcdctl-v3.7.1` and `.etcdutl-wrapped`.
+fn tool_of(program: &OsStr) -> Option<&'static str> {
+    let name = Path::new(program).file_name()?.to_string_lossy();
+    ["etcdctl", "etcdutl"].into_iter().find(|tool| name.contains(tool))
 }
 
 /// Runs the command that the first argument names, or else the server.

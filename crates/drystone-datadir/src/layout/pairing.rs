@@ -3,7 +3,7 @@
 //! A restore repeats the cluster and member IDs, so those cannot tell the restored log from the old
 //! one. The ID is in separate files, which earlier releases ignore.
 
-use super::records::{RecordError, hex, read, write};
+use super::records::{RecordError, hex, read, remove, write};
 use super::{LOG_ID, Layout};
 use anyhow::bail;
 use drystone_member::start::Origin;
@@ -73,6 +73,18 @@ impl Layout {
             .try_for_each(|(at, id)| write(dirs[at], LOG_ID, &record(id)))
     }
 
+    /// Makes the next [`Layout::pair_log_and_store`] choose a new ID. A log that has moved may have left a copy behind,
+    /// which will lack all later writes.
+    #[doc(hidden)]
+    pub fn unpair_log_and_store(&self) -> anyhow::Result<()> {
+        if self.storage.is_some() {
+            return Ok(());
+        }
+
+        // In this order, a crash leaves a pair that is accepted.
+        [self.own_stores()?, self.wal()].into_iter().try_for_each(|dir| remove(dir, LOG_ID))
+    }
+
     /// Fails if `log` is not the log of the store, which has applied the entries up to `applied`.
     #[doc(hidden)]
     pub fn refuse_unrelated_log(&self, log: &Recovered, applied: LogIndex) -> anyhow::Result<()> {
@@ -81,7 +93,9 @@ impl Layout {
         }
 
         let has_other_log = applied.0 == 0 && self.was_restored_with_other_log(log)?;
-        if accepts(Label::read(&self.stores)?, Label::read(&self.wal)?, has_other_log) {
+        if accepts(Label::read(&self.stores)?, Label::read(&self.wal)?, has_other_log)
+            && !self.has_newer_log_inside(log)?
+        {
             return Ok(());
         }
 
@@ -97,7 +111,8 @@ impl Layout {
         };
         bail!(
             "the WAL in {wal} and the store in {} do not match: the WAL was written for a \
-             different store, such as the one from before a restore. {advice}",
+             different store, such as the one from before a restore, or it is an outdated copy. \
+             {advice}",
             self.stores.display()
         )
     }
@@ -125,6 +140,19 @@ impl Layout {
         let moved = self.identity()?.map(|it| it.wal_dir).filter(|dir| *dir != self.separate_wal());
         let dir = moved.map(|dir| dir.unwrap_or_else(|| self.member.join("wal")));
         Ok(dir.filter(|dir| Wal::exists(&FsDisk, dir).unwrap_or(false)))
+    }
+
+    /// Whether the member kept running on `member/wal` after `given` was copied from there. A newer log outside the
+    /// data directory proves nothing, because this whole directory may be a copy.
+    fn has_newer_log_inside(&self, given: &Recovered) -> anyhow::Result<bool> {
+        let identity = self.identity()?.filter(|it| it.wal_dir.is_none());
+        let Some((identity, dir)) = identity.zip(self.own_log_elsewhere()?) else {
+            return Ok(false);
+        };
+
+        let end = |log: &Recovered| (log.last.term, log.last.index);
+        let own = Wal::inspect(&ReadOnlyDisk, &dir, identity.owner, LogIndex(u64::MAX));
+        Ok(own.is_ok_and(|own| end(&own) > end(given)))
     }
 
     /// Whether the store was restored with a log elsewhere, and `given` is not known to be a copy of it.

@@ -66,7 +66,20 @@ impl Layout {
             TEMPORARY_DIRS.iter().any(|form| has_form(name.trim_end_matches(".tmp"), form))
         };
         let found = list(&self.snapshots, is_temporary)?;
-        found.iter().filter(|path| path.is_dir()).try_for_each(|dir| remove_dir(dir))
+        for dir in found.iter().filter(|path| path.is_dir()) {
+            // A tool that was killed while it ran as root must not keep the member from starting.
+            let is_of_tool = dir
+                .file_name()
+                .is_some_and(|it| it.as_encoded_bytes().starts_with(b"drystone-utl-"));
+            match remove_dir(dir) {
+                Err(error) if is_of_tool => tracing::warn!(
+                    error = format!("{error:#}"),
+                    "cannot remove the temporary files of an interrupted `drystone utl` command; delete them as root"
+                ),
+                removed => removed?,
+            }
+        }
+        Ok(())
     }
 
     /// Removes all stores older than `keep`, by the index in their names. A newer one may be a

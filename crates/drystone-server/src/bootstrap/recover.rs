@@ -318,6 +318,7 @@ fn begin(
         );
     }
     if identity.wal_dir != layout.separate_wal() {
+        layout.unpair_log_and_store()?;
         layout.set_identity(identity.owner, identity.origin)?;
     }
     layout.set_current_store(&dir)?;

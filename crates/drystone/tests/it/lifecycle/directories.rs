@@ -216,3 +216,57 @@ fn unsafe_no_fsync_survives_a_kill_and_ends_when_the_cluster_grows() {
         site.wait_for_log(n, "ignoring --unsafe-no-fsync: the cluster has more than one member");
     }
 }
+
+#[test]
+fn a_copy_of_the_log_that_was_left_behind_is_refused_in_both_directions() {
+    let mut site = Site::new();
+    site.start_and_save(&[]);
+    site.terminate(0);
+    let flag = format!("--wal-dir={}", site.text("wal"));
+    let (inside, apart) = (("m0/member/wal", &[][..]), ("wal", &[&*flag][..]));
+
+    for ((from, old_flags), (to, new_flags)) in [(inside, apart), (apart, inside)] {
+        site.shell(&format!("rm -rf {to}; cp -a {from} {to}"));
+        site.start(0, &[0], new_flags);
+        site.ask(0, &format!("put color {to}"));
+        site.kill(0);
+
+        site.is_advised(0, &[0], old_flags, "The matching WAL is in");
+        assert_eq!(site.served_color(new_flags), to);
+    }
+
+    // The member ran once more before it got the flag.
+    site.shell("rm -r wal; cp -a m0/member/wal wal");
+    site.served_color(&[]);
+    site.is_advised(0, &[0], &[&flag], "The matching WAL is in");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn offline_tools_leave_nothing_that_belongs_to_root() {
+    if !rustix::process::geteuid().is_root() {
+        return drystone_process::skip("root");
+    }
+    let mut site = founded(&[]);
+    site.terminate(0);
+
+    let strangers = site.shell(
+        "rm -r m0/member/snapshots; chown -R 60:61 m0; chmod 700 .; umask 077
+         for tool in defrag verify 'export s.db'; do $DRYSTONE utl $tool --data-dir m0 >&2; done
+         find m0 ! -uid 60 -o ! -gid 61",
+    );
+    assert_eq!(strangers, "");
+    site.start(0, &[0], &[]);
+    has_old_key(&site, 0);
+}
+
+#[test]
+fn a_renamed_tool_is_still_that_tool() {
+    let printed = Site::new().shell(
+        "mkdir etcdctl.d; for name in etcdctl-v3.7.1 .etcdctl-wrapped etcdutl.real; do
+             ln -s $DRYSTONE $name; ./$name version | grep -o '^etcd.tl'
+         done
+         ln -s $DRYSTONE etcdctl.d/etcd; etcdctl.d/etcd --version | grep -o '^etcd V'",
+    );
+    assert_eq!(printed, "etcdctl\netcdctl\netcdutl\netcd V\n");
+}
