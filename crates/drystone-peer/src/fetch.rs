@@ -337,6 +337,27 @@ impl Fetch {
         (answer.status != StatusCode::NOT_FOUND).then(|| accept(&answer, &body)).transpose()
     }
 
+    /// `POST /drystone/recovery`: the survivor that may recover the cluster. `None` from Drystone 0.3 and earlier.
+    #[doc(hidden)]
+    pub async fn promise_recovery(
+        &self,
+        url: &PeerUrl,
+        cluster: ClusterId,
+        candidate: MemberId,
+    ) -> Result<Option<MemberId>, CallError> {
+        let body = candidate.to_string().into_bytes();
+        let mut outgoing = OutgoingRequest::post("/drystone/recovery", "text/plain", body);
+        outgoing.headers.insert(headers::CLUSTER_ID, headers::value(&cluster));
+        let (answer, body) = self.send(url, outgoing).await?;
+        if answer.status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+
+        let holder =
+            headers::parse_member(String::from_utf8_lossy(&accept(&answer, &body)?).trim());
+        holder.map(Some).ok_or(CallError::Malformed("expected a member ID"))
+    }
+
     /// The same with another timeout, and connections of its own.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {

@@ -238,6 +238,12 @@ pub trait Answers: Send + Sync + 'static {
         Box::pin(std::future::ready(None))
     }
 
+    /// Agrees that `candidate` recovers the cluster, unless another survivor has asked first. Returns the first.
+    #[doc(hidden)]
+    fn promise_recovery(&self, _candidate: MemberId) -> Option<MemberId> {
+        None
+    }
+
     /// Proposes an entry and waits until this member has synced and applied it, for a member that is
     /// about to give up its data. The error says why this member cannot be counted on.
     #[doc(hidden)]

@@ -104,6 +104,8 @@ pub use renewals::RENEWALS_MAX;
 #[doc(hidden)]
 pub use reverse::ReverseDialer;
 pub use server::serve_as_new;
+#[doc(hidden)]
+pub use server::serve_as_new_with;
 pub use status::PeerStatus;
 pub use transport::Transport;
 pub use url::{PeerUrl, Scheme, UrlError};

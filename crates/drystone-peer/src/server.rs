@@ -9,7 +9,7 @@ mod rejoin;
 mod reply;
 
 pub(crate) use connection::{serve, serve_connection};
-pub use new::serve_as_new;
+pub use new::{serve_as_new, serve_as_new_with};
 
 use crate::call::Body;
 use crate::transport::Inner;
@@ -44,6 +44,7 @@ pub(crate) async fn answer(
         "/drystone/digest" => route.only("GET", cluster::digest(transport, request)).await,
         "/drystone/commit" => route.only("POST", cluster::commit(transport, request)).await,
         "/drystone/report" => route.only("GET", cluster::report(transport, request)).await,
+        "/drystone/recovery" => route.only("POST", cluster::recovery(transport, request)).await,
         "/version" => cluster::version(transport, &request),
         "/downgrade/enabled" => route.only("GET", cluster::downgrade_enabled(transport)).await,
         "/drystone/members/replace" => Ok(route.mark(rejoin::replace(transport, request).await)),

@@ -6,7 +6,7 @@ use crate::clock::to_rfc3339;
 use crate::digest::{DigestAnswer, DigestRequest, REVISIONS_MAX, to_json};
 use crate::headers::{
     CLUSTER_ID, FEATURE_LEVEL, HISTORY, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, OPEN_TO_ETCD,
-    SNAPSHOT_BYTES, SOUND_MEMBER, TOKEN_HASH, is_from_etcd, text, value,
+    SNAPSHOT_BYTES, SOUND_MEMBER, TOKEN_HASH, is_from_etcd, parse_member, text, value,
 };
 use crate::info::{
     common_name_from_json, hash_kv_request_from_json, hash_kv_to_json, members_to_json,
@@ -89,8 +89,7 @@ pub(crate) fn members<B>(transport: &Inner, request: &Request<B>) -> Outcome {
     if shared.handler.is_sound() {
         answer.headers_mut().insert(SOUND_MEMBER, value(&shared.config.member));
     }
-    let sender =
-        crate::headers::parse_member(text(request.headers(), &crate::headers::SERVER_FROM));
+    let sender = parse_member(text(request.headers(), &crate::headers::SERVER_FROM));
     if sender.is_some_and(|id| shared.handler.is_removed(id)) {
         answer.headers_mut().insert(crate::headers::SENDER_REMOVED, value(&true));
     }
@@ -166,6 +165,18 @@ pub(crate) async fn report(transport: &Arc<Inner>, request: Request<Incoming>) -
     read_in_cluster(transport, request).await?;
     let report = transport.shared.handler.report().await.ok_or_else(reply::not_found)?;
     Ok(reply::body("application/protobuf", report))
+}
+
+/// `POST /drystone/recovery`
+pub(crate) async fn recovery(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
+    let body = read_in_cluster(transport, request).await?;
+    let candidate = parse_member(&String::from_utf8_lossy(&body))
+        .ok_or_else(|| reply::text(StatusCode::BAD_REQUEST, "expected a member ID"))?;
+
+    match transport.shared.handler.promise_recovery(candidate) {
+        Some(holder) => Ok(reply::text(StatusCode::OK, &holder.to_string())),
+        None => Err(reply::text(StatusCode::SERVICE_UNAVAILABLE, "the member is stopping")),
+    }
 }
 
 /// `POST /drystone/commit`

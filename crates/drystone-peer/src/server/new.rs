@@ -1,9 +1,12 @@
 //! The peer listener of a member that does not belong to a cluster yet.
 
+use super::raft::REMOTE_URLS_MAX;
 use super::reply;
-use crate::headers::{NEW_MEMBER, NEW_MEMBER_1};
-use crate::{Listen, PendingStream};
+use crate::headers::{CLUSTER_ID, NEW_MEMBER, NEW_MEMBER_1, PEER_URLS, text};
+use crate::url::parse_list;
+use crate::{Listen, PeerUrl, PendingStream};
 use drystone_go::half_close::HalfClosable;
+use drystone_types::ClusterId;
 use futures::future::join_all;
 use http::StatusCode;
 use hyper::server::conn::http1;
@@ -12,6 +15,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -22,17 +26,26 @@ const CONNECTIONS_MAX: usize = 64;
 /// Delay after a failed accept, most often because there are no file descriptors left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
+/// Receives the cluster and the URLs of members that call. What does not fit is dropped.
+type Callers = mpsc::Sender<(ClusterId, Vec<PeerUrl>)>;
+
 /// Answers all requests on these listeners with the error that this member is new and belongs to no
 /// cluster yet, so that others do not wait for it
 /// ([`CallError::NewMember`](crate::CallError::NewMember)). Runs until it is dropped; the listeners
 /// can be used by a transport then.
 pub async fn serve_as_new(listeners: &mut [Box<dyn Listen>]) -> Infallible {
-    join_all(listeners.iter_mut().map(accept)).await;
+    serve_as_new_with(listeners, mpsc::channel(1).0).await
+}
+
+/// [`serve_as_new`] that reports the members that expect a member of their cluster at this address.
+#[doc(hidden)]
+pub async fn serve_as_new_with(listeners: &mut [Box<dyn Listen>], callers: Callers) -> Infallible {
+    join_all(listeners.iter_mut().map(|listener| accept(listener, &callers))).await;
     // Without listeners there are no requests.
     pending().await
 }
 
-async fn accept(listener: &mut Box<dyn Listen>) -> Infallible {
+async fn accept(listener: &mut Box<dyn Listen>, callers: &Callers) -> Infallible {
     let mut connections = JoinSet::new();
     loop {
         while connections.len() >= CONNECTIONS_MAX {
@@ -40,7 +53,7 @@ async fn accept(listener: &mut Box<dyn Listen>) -> Infallible {
         }
         match listener.accept().await {
             Ok(opening) => {
-                connections.spawn(timeout(CONNECTION_MAX, answer(opening)));
+                connections.spawn(timeout(CONNECTION_MAX, answer(opening, callers.clone())));
             }
             Err(error) => {
                 tracing::warn!(%error, "failed to accept a peer connection");
@@ -51,13 +64,21 @@ async fn accept(listener: &mut Box<dyn Listen>) -> Infallible {
     }
 }
 
-async fn answer(opening: PendingStream) {
+async fn answer(opening: PendingStream, callers: Callers) {
     let Ok(opened) = opening.await else { return };
-    let service = service_fn(|_| async {
+    let service = service_fn(|request: http::Request<_>| {
+        let headers = request.headers();
+        let urls = parse_list(text(headers, &PEER_URLS), REMOTE_URLS_MAX);
+        if let Ok(cluster) = u64::from_str_radix(text(headers, &CLUSTER_ID), 16)
+            && !urls.is_empty()
+        {
+            let _ = callers.try_send((ClusterId(cluster), urls));
+        }
+
         let text = "this member is new and does not belong to a cluster yet";
         let mut answer = reply::text(StatusCode::SERVICE_UNAVAILABLE, text);
         answer.headers_mut().insert(NEW_MEMBER, NEW_MEMBER_1);
-        Ok::<_, Infallible>(reply::closing(answer))
+        std::future::ready(Ok::<_, Infallible>(reply::closing(answer)))
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new());

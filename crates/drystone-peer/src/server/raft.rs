@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// The most URLs that are accepted from an unknown peer.
-const REMOTE_URLS_MAX: usize = 16;
+pub(super) const REMOTE_URLS_MAX: usize = 16;
 
 impl NotDelivered {
     fn answer(&self, text: &str) -> Answer {

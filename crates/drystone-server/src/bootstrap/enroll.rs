@@ -30,7 +30,7 @@ pub(super) async fn enroll(
     layout: &Layout,
 ) -> anyhow::Result<Joining> {
     // An operator has already authorized a replacement, and the credentials for joining may have expired.
-    if let Some(joining) = super::successor::take_over(config, layout).await? {
+    if let Some(joining) = super::successor::take_over(config, layout, &[]).await? {
         return Ok(joining);
     }
 

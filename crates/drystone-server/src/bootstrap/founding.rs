@@ -16,13 +16,18 @@ use drystone_discovery::find_members;
 use drystone_discovery::same_text;
 use drystone_machine::member_id;
 use drystone_member::Founding;
-use drystone_peer::{ClusterInfo, Fetch, Listen, MemberInfo, serve_as_new};
+use drystone_peer::{ClusterInfo, Fetch, Listen, MemberInfo, PeerUrl, serve_as_new_with};
+use drystone_types::ClusterId;
 use futures::future::join_all;
 use std::time::Duration;
+use tokio::sync::mpsc;
 
 /// Timeout for asking another member (etcd: 1 s). In a new cluster the others may not run yet, so
 /// no response counts as no.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a member that is about to bootstrap alone listens for its cluster. Members redial every 100 ms.
+const LISTEN_TIME: Duration = Duration::from_millis(250);
+const CALLERS_MAX: usize = 16;
 
 /// How a member starts that cannot resume from its data directory.
 #[derive(Debug)]
@@ -47,17 +52,52 @@ pub(crate) async fn start_mode(
     peers: &mut [Box<dyn Listen>],
 ) -> anyhow::Result<StartMode> {
     if config.initial_cluster_state == ClusterState::Existing {
-        return start_new(config, layout).await;
+        find_members(config).await?;
+        return start_new(config, layout, &[]).await;
     }
+
+    let (report, callers) = mpsc::channel(CALLERS_MAX);
+    let decide = async {
+        find_members(config).await?;
+        let callers = listen_for_cluster(config, layout, callers).await?;
+        start_new(config, layout, &callers).await
+    };
     tokio::select! {
-        start_mode = start_new(config, layout) => start_mode,
-        never = serve_as_new(peers) => match never {},
+        start_mode = decide => start_mode,
+        never = serve_as_new_with(peers, report) => match never {},
     }
 }
 
-async fn start_new(config: &mut Config, layout: &Layout) -> anyhow::Result<StartMode> {
-    find_members(config).await?;
-    if let Some(joining) = super::successor::take_over(config, layout).await? {
+/// The settings of a cluster's first member often list no other, so it has nobody to ask. But if the cluster is
+/// running, the other members keep calling its address. Returns their URLs.
+async fn listen_for_cluster(
+    config: &Config,
+    layout: &Layout,
+    mut callers: mpsc::Receiver<(ClusterId, Vec<PeerUrl>)>,
+) -> anyhow::Result<Vec<PeerUrl>> {
+    let mut urls = Vec::new();
+    // A server for tests has no disk to lose, and should start at once.
+    if !other_urls(config).is_empty() || layout.storage.is_some() {
+        return Ok(urls);
+    }
+
+    let own = Founding::new(&config.initial_cluster, &config.initial_cluster_token)?.cluster;
+    tokio::time::sleep(LISTEN_TIME).await;
+    callers.close();
+    while let Ok((cluster, caller)) = callers.try_recv() {
+        urls.extend(caller.into_iter().filter(|_| cluster == own));
+    }
+    urls.sort_by_key(ToString::to_string);
+    urls.dedup();
+    Ok(urls)
+}
+
+async fn start_new(
+    config: &mut Config,
+    layout: &Layout,
+    callers: &[PeerUrl],
+) -> anyhow::Result<StartMode> {
+    if let Some(joining) = super::successor::take_over(config, layout, callers).await? {
         return Ok(StartMode::Joiner(joining));
     }
     if let Some(joining) = rejoin(config, layout, None).await? {
@@ -67,18 +107,18 @@ async fn start_new(config: &mut Config, layout: &Layout) -> anyhow::Result<Start
         ClusterState::Existing => Ok(StartMode::Joiner(join(config).await?)),
         ClusterState::New => {
             super::successor::refuse_if_joining(config, layout)?;
-            refuse_if_bootstrapped(config).await?;
+            refuse_if_bootstrapped(config, callers).await?;
             Ok(StartMode::Founder)
         }
     }
 }
 
 /// Fails if another member or the backup shows that bootstrapping would replace a cluster that has run.
-async fn refuse_if_bootstrapped(config: &Config) -> anyhow::Result<()> {
+async fn refuse_if_bootstrapped(config: &Config, callers: &[PeerUrl]) -> anyhow::Result<()> {
     let founding = Founding::new(&config.initial_cluster, &config.initial_cluster_token)?;
     // A member that is missing in the list gets an error later.
     let Some(own) = founding.id_of(&config.name) else { return Ok(()) };
-    let urls = other_urls(config);
+    let urls = [&other_urls(config), callers].concat();
     if urls.is_empty() {
         return refuse_if_archived(config, founding.cluster).await;
     }

@@ -78,6 +78,12 @@ pub(crate) async fn open(
         Found::Member(parts) => {
             if process.join.is_none() {
                 warn_of_flags(config, &parts);
+            } else if parts.expected.members().count() == 1 && layout.rejoining()?.is_none() {
+                tracing::warn!(
+                    "ignoring --join: this member already has data, and is the only member of its \
+                     cluster. To join another cluster, stop this member and move {} away first",
+                    config.data_dir.display()
+                );
             }
             return Ok(Opened { parts: *parts, initialized, others: Vec::new() });
         }
@@ -129,8 +135,8 @@ fn warn_of_flags(config: &Config, parts: &Parts) {
         {
             tracing::warn!(
                 "--initial-cluster lists only this member, but the cluster has other members. If \
-                 this member loses its data, it will not be able to contact the other members, \
-                 and will bootstrap the cluster again with the same ID. List all members in \
+                 this member loses its data and starts while the other members are unreachable, it \
+                 will bootstrap the cluster again with the same ID. List all members in \
                  --initial-cluster"
             );
         }

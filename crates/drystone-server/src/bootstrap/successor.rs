@@ -15,7 +15,7 @@ use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_member::TermLimit;
 use drystone_member::rejoin::{Note, Stage};
-use drystone_peer::{ClusterInfo, Fetch};
+use drystone_peer::{ClusterInfo, Fetch, PeerUrl, Transport};
 use drystone_types::{ClusterId, MemberId};
 use drystone_wal::Identity;
 use futures::future::join_all;
@@ -31,13 +31,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const ADDITION_MAX: Duration = Duration::from_secs(120);
 
-/// A replacement with this member's name and address that has not started, and its cluster.
+/// A replacement with this member's name and address that has not started, and its cluster. `callers` are
+/// the URLs of members that this one knows only from their calls.
 async fn find(
     config: &Config,
     layout: &Layout,
+    callers: &[PeerUrl],
     timeout: Duration,
 ) -> Option<(Member, ClusterInfo)> {
-    let mut urls = [other_urls(config), parse_urls(&layout.peer_urls())].concat();
+    let mut urls = [other_urls(config), parse_urls(&layout.peer_urls()), callers.to_vec()].concat();
     urls.sort_by_key(ToString::to_string);
     urls.dedup();
     urls.first()?;
@@ -67,19 +69,23 @@ async fn find_for(
     old: Identity,
     timeout: Duration,
 ) -> Option<(Member, ClusterInfo)> {
-    find(config, layout, timeout)
+    find(config, layout, &[], timeout)
         .await
         .filter(|(new, info)| info.cluster == old.cluster && descends_from(new, old.member.0))
 }
 
 /// A member that has already set its data aside does not give up after one slow response.
-async fn find_at_startup(config: &Config, layout: &Layout) -> Option<(Member, ClusterInfo)> {
+async fn find_at_startup(
+    config: &Config,
+    layout: &Layout,
+    callers: &[PeerUrl],
+) -> Option<(Member, ClusterInfo)> {
     let Some(note) = layout.rejoining().ok().flatten().filter(|note| note.old.is_none()) else {
-        return find(config, layout, QUICK_TIMEOUT).await;
+        return find(config, layout, callers, QUICK_TIMEOUT).await;
     };
 
     for _ in 0..ATTEMPTS_MAX {
-        if let Some(found) = find(config, layout, ASK_TIMEOUT).await {
+        if let Some(found) = find(config, layout, callers, ASK_TIMEOUT).await {
             return Some(found).filter(|(_, info)| info.cluster == note.cluster);
         }
         tokio::time::sleep(PAUSE).await;
@@ -104,13 +110,24 @@ pub(super) fn write_note(
     })
 }
 
+/// Lets the next start find the cluster of the replacement `new`, whatever the flags say.
+fn save_peer_urls(layout: &Layout, new: &Member, info: &ClusterInfo) -> anyhow::Result<()> {
+    let others = info.members.iter().filter(|member| member.id != new.id);
+    layout.set_peer_urls(&Vec::from_iter(others.flat_map(|member| member.peer_urls.clone())))
+}
+
 /// For a member without data: the replacement to start as, if the cluster is waiting for one.
-pub(super) async fn take_over(config: &Config, layout: &Layout) -> anyhow::Result<Option<Joining>> {
-    let Some((new, info)) = find_at_startup(config, layout).await else { return Ok(None) };
+pub(super) async fn take_over(
+    config: &Config,
+    layout: &Layout,
+    callers: &[PeerUrl],
+) -> anyhow::Result<Option<Joining>> {
+    let Some((new, info)) = find_at_startup(config, layout, callers).await else { return Ok(None) };
 
     let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
     let programs = check_versions(&fetch, &info, MemberId(new.id)).await?;
     write_note(layout, info.cluster, new.id, will_vote(&new))?;
+    save_peer_urls(layout, &new, &info)?;
     tracing::info!(cluster = %info.cluster, member = %MemberId(new.id), "joining as a replacement");
     Ok(Some(Joining::new(&info, MemberId(new.id), &programs)))
 }
@@ -129,6 +146,44 @@ pub(super) fn refuse_if_joining(config: &Config, layout: &Layout) -> anyhow::Res
 
 /// Returns once this member has been replaced. One whose data the others refuse never hears of its removal.
 pub(crate) async fn until_replaced(cluster: &Cluster) {
+    tokio::select! {
+        () = until_replaced_by_known_peers(cluster) => {}
+        () = until_replaced_by_callers(cluster) => {}
+    }
+}
+
+/// For a first member that has bootstrapped its cluster again, because it was cut off when it started.
+async fn until_replaced_by_callers(cluster: &Cluster) {
+    let Cluster { config, layout, .. } = cluster;
+    loop {
+        tokio::time::sleep(PAUSE).await;
+        if !cluster.is_only_voter() {
+            continue;
+        }
+        let peers = cluster.transport.get().map(Transport::peers).unwrap_or_default();
+        let is_stranger = |id| !cluster.membership().is_removed(id);
+        let strangers = peers.into_iter().filter(|it| !it.is_peer && is_stranger(it.id));
+        let callers = Vec::from_iter(strangers.flat_map(|it| it.urls));
+
+        if !callers.is_empty()
+            && let Some((new, info)) = find(config, layout, &callers, ASK_TIMEOUT).await
+            && info.cluster == cluster.id
+            && descends_from(&new, cluster.member.0)
+        {
+            tracing::error!(
+                "this member was running alone, but its cluster is still running and has replaced \
+                 it. It will move its data aside and join. The cluster does not have the writes \
+                 that this member accepted alone"
+            );
+            if let Err(error) = save_peer_urls(layout, &new, &info) {
+                tracing::error!(error = format!("{error:#}"), "cannot save the members' peer URLs");
+            }
+            return;
+        }
+    }
+}
+
+async fn until_replaced_by_known_peers(cluster: &Cluster) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         if !cluster.has_leader()
@@ -187,11 +242,9 @@ pub(crate) async fn make_way(config: &Config, timeout: Duration) -> anyhow::Resu
         return Ok(false);
     }
 
-    let others = info.members.iter().filter(|member| member.id != new.id);
     layout.with_pinned(|layout| {
         layout.refuse_replaced(&fingerprint)?;
-        layout
-            .set_peer_urls(&Vec::from_iter(others.flat_map(|member| member.peer_urls.clone())))?;
+        save_peer_urls(layout, &new, &info)?;
         write_note(layout, info.cluster, new.id, will_vote(&new))?;
         super::leftovers::keep(layout, identity.owner, "the member was replaced")
     })?;

@@ -15,6 +15,7 @@ mod site;
 mod stale_addresses;
 
 use crate::{ETCD_TESTDATA, run};
+use drystone_process::Signal;
 use site::{Site, etcd_program};
 use std::process::Command;
 
@@ -187,8 +188,8 @@ fn a_crash_right_after_a_removal_leaves_a_leader() {
     assert_eq!(site.ask(0, "get old"), "old\nv\n");
 }
 
-#[test]
-fn a_first_member_that_founds_its_cluster_again_stops_and_can_rejoin() {
+/// A cluster that has grown from member 0, which has lost its disk. Also returns that member's ID.
+fn without_first_member() -> (Site, String) {
     let mut site = founded(&[]);
     for n in [1, 2] {
         site.add_learner(n);
@@ -199,7 +200,50 @@ fn a_first_member_that_founds_its_cluster_again_stops_and_can_rejoin() {
     let (old, _) = site.entry(1, 0).unwrap();
     site.lose_disk(0);
     site.ask(1, "put other v");
-    site.is_advised(0, &[0], &["--auto-join"], "ID was already used");
+    (site, old)
+}
+
+/// Starts member 0 with its first settings, while the others cannot call it.
+fn found_again(site: &mut Site, flags: &[&str]) {
+    site.signal(Signal::STOP, &[1, 2]);
+    site.start(0, &[0], flags);
+    site.ask(0, "put alone v");
+    site.signal(Signal::CONT, &[1, 2]);
+}
+
+#[test]
+fn a_replaced_first_member_joins_with_its_usual_settings() {
+    let (mut site, _) = without_first_member();
+    site.is_advised(0, &[0], &[], "already");
+    site.ask(1, "member replace m0 -y");
+    site.start(0, &[0], &[]);
+    site.wait_for_log(0, "joining as a replacement");
+    has_old_key(&site, 0);
+}
+
+#[test]
+fn a_replaced_first_member_that_was_cut_off_at_its_start_joins_later() {
+    let (mut site, old) = without_first_member();
+    site.ask(1, "member replace m0 -y");
+    found_again(&mut site, &[]);
+    site.wait_for_log(0, "joining as a replacement");
+    has_old_key(&site, 0);
+    assert!(site.path(&format!("m0/member/replaced-{old}")).exists());
+}
+
+#[test]
+fn a_member_that_already_runs_alone_says_that_it_ignores_join() {
+    let mut site = founded(&[]);
+    site.terminate(0);
+    site.start(0, &[0], &[&format!("--join={}", site.peer(1))]);
+    site.wait_for_log(0, "ignoring --join");
+}
+
+#[test]
+fn a_first_member_that_founds_its_cluster_again_stops_and_can_rejoin() {
+    let (mut site, old) = without_first_member();
+    found_again(&mut site, &["--auto-join"]);
+    assert!(site.refusal(0).contains("ID was already used"));
     site.is_advised(0, ALL, &["--auto-join"], "stale.json");
     site.remove("m0");
     site.start(0, ALL, &["--auto-join"]);
