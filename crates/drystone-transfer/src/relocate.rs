@@ -254,7 +254,8 @@ fn decide(
         Phase::Moved if is_same && !is_stale => return Ok(Plan::Nothing),
         Phase::Moved | Phase::Arriving | Phase::Ready => {
             "the source cluster does not serve this tenant. Set --endpoints to the cluster that \
-             serves it, or finish an interrupted move using that move's original endpoints. If no \
+             serves it, or finish an interrupted move using that move's original endpoints. If \
+             `cluster restore` deleted the tenant on the other cluster, roll that restore back. If no \
              other cluster has the tenant, run `drystone ctl tenant resume --force` to make the \
              source cluster serve its copy again"
                 .to_owned()

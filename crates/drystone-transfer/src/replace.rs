@@ -10,6 +10,7 @@ use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{Empty, step::Action};
 use drystone_probe::mutant;
 use drystone_types::LeaseId;
+use drystone_types::lease_rule::{LeasedKey, Verdict, queue_of};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Up to two passes write, and one verifies. The others absorb leases that were already expiring.
@@ -44,6 +45,10 @@ pub async fn restore<S: Site>(
 
     let stand_in = |(number, id): (usize, &i64)| (*id, LeaseId::stand_in(transfer.id, number).0);
     let stand_ins = BTreeMap::from_iter(snapshot.leases.keys().enumerate().map(stand_in));
+    let verdict = |pair: &KeyValue| {
+        let has_live_lease = before.leases.contains_key(&pair.lease);
+        LeasedKey { has_live_lease, is_lock: is_in_a_queue(pair), ..LeasedKey::default() }.verdict()
+    };
     let choose = |wanted: Option<KeyValue>, present: Option<&KeyValue>| match wanted {
         // The cluster enforces this too.
         _ if present.is_some_and(|it| it.lease != 0) => Choice::Leave,
@@ -54,11 +59,7 @@ pub async fn restore<S: Site>(
         }
         Some(pair) if pair.lease == 0 => Choice::Put(pair, None),
         _ if mutant!("transfer.released_lock_restored") => Choice::copy(wanted, &snapshot.leases),
-        // Its holder has given it up. With its old create revision, it would overtake the present holder.
-        Some(pair) if before.leases.contains_key(&pair.lease) || is_in_a_queue(&pair) => {
-            Choice::Leave
-        }
-        // The data returns for one TTL, under a lease that its former holder cannot renew.
+        Some(pair) if verdict(&pair) != Verdict::Revive => Choice::Leave,
         Some(pair) => {
             let ttl = snapshot.leases.get(&pair.lease).copied();
             // The cluster ignores a create revision of 0 for a key that exists.
@@ -170,5 +171,5 @@ fn unsettled(site: &impl Site) -> Error {
 /// Whether this is the key of a lock or an election, which ends with its lease ID.
 #[must_use]
 pub fn is_in_a_queue(pair: &KeyValue) -> bool {
-    pair.lease != 0 && pair.key.ends_with(format!("{:x}", pair.lease.unsigned_abs()).as_bytes())
+    pair.lease != 0 && queue_of(&pair.key, pair.lease).is_some()
 }

@@ -85,7 +85,7 @@ impl<'a, S: Site> Writer<'a, S> {
             self.transfer.site.progress("keys compared", compared);
             match (choose(new, old.as_ref()), old) {
                 (Choice::Leave, _) | (Choice::Delete, None) => continue,
-                (Choice::Put(new, _), Some(old)) if is_same(&new, &old) => continue,
+                (Choice::Put(new, _), Some(old)) if is_current(&old, &new) => continue,
                 (Choice::Put(new, ttl), _) => self.put(new, ttl).await?,
                 (Choice::Delete, Some(old)) => self.delete(old).await?,
             }
@@ -169,7 +169,10 @@ impl<'a, S: Site> Writer<'a, S> {
     }
 }
 
-fn is_same(one: &KeyValue, other: &KeyValue) -> bool {
+/// A stale copy may have the right value under a lower mod revision than clients have seen since.
+fn is_current(present: &KeyValue, wanted: &KeyValue) -> bool {
     let numbers = |it: &KeyValue| (it.create_revision, it.version, it.lease);
-    numbers(one) == numbers(other) && one.value == other.value
+    numbers(present) == numbers(wanted)
+        && present.value == wanted.value
+        && present.mod_revision >= wanted.mod_revision
 }

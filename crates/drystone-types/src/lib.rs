@@ -32,6 +32,8 @@ pub mod field;
 mod ids;
 #[doc(hidden)]
 pub mod kubernetes;
+#[doc(hidden)]
+pub mod lease_rule;
 mod log;
 mod priority;
 mod quota;
