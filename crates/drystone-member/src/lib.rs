@@ -100,6 +100,8 @@ pub use lead::{Decision, LeaderCommand};
 pub use learner::NotReady;
 #[doc(hidden)]
 pub use log::LogHold;
+#[doc(hidden)]
+pub use log::erasure::{ErasureObstacle, LogErasure};
 pub use log::{LogReader, LogWriter, Persisted, encode_conf};
 #[doc(hidden)]
 pub use node::Authors;

@@ -1,5 +1,6 @@
 //! The log side of a member: appends in, durable numbers and released messages out.
 
+pub(crate) mod erasure;
 mod hold;
 
 pub use hold::LogHold;
@@ -12,6 +13,7 @@ use drystone_probe::{mark, mutant};
 use drystone_raft::{Message, SnapshotMeta};
 use drystone_types::{Applied, ConfState, Entry, EntryKind, LogIndex, MemberId, Term};
 use drystone_wal::{Durable, Error, Marker, Reader, SnapshotMark, Wal};
+use erasure::{ErasureObstacle, LogErasure, Stage, State};
 use prost::Message as _;
 use std::sync::Arc;
 
@@ -189,6 +191,35 @@ impl LogWriter {
             }
             other => other,
         }
+    }
+
+    /// Does the log's part of an erasure.
+    pub(crate) fn erase(&mut self, erasure: &LogErasure) -> Result<(), Error> {
+        let State { stage, requests, obstacle, .. } = *erasure.state();
+        let is_held = |last| self.hold.as_ref().is_some_and(|hold| hold.released() < last);
+        let (stage, obstacle) = match stage {
+            Stage::Requested => match self.wal.seal_for_erasure()? {
+                Some(last) if is_held(last) => (Stage::Sealed(last), ErasureObstacle::Backup),
+                Some(last) => (Stage::Sealed(last), ErasureObstacle::Unflushed),
+                None => (Stage::Failed, ErasureObstacle::NoRoom),
+            },
+            Stage::Sealed(last) if self.wal.start().index >= last => {
+                mark!("member.log_erased");
+                self.wal.sync()?;
+                tracing::info!(index = last.0, "erased old WAL entries");
+                (Stage::Done, ErasureObstacle::default())
+            }
+            Stage::Sealed(last) if obstacle == ErasureObstacle::Backup && !is_held(last) => {
+                (stage, ErasureObstacle::Unflushed)
+            }
+            Stage::Sealed(_) | Stage::Done | Stage::Failed => return Ok(()),
+        };
+
+        let mut state = erasure.state();
+        if state.requests == requests {
+            (state.stage, state.obstacle) = (stage, obstacle);
+        }
+        Ok(())
     }
 
     /// Reads entries back beside this writer.

@@ -3,6 +3,7 @@
 mod commit;
 mod decisions;
 mod effects;
+mod erasure;
 mod hand_over;
 mod peers;
 mod priority;
@@ -379,14 +380,15 @@ impl<R> Node<R> {
             if crowded {
                 mark!("member.log_cut_when_crowded");
             }
-            self.compacted = LogIndex(keep_from);
-            assert!(
-                self.compacted <= self.flushed,
-                "the log keeps all that the store has not flushed"
-            );
-            self.replica.compact_log(self.compacted);
-            self.pending.compact_log = Some(self.compacted);
+            self.cut_log(LogIndex(keep_from));
         }
+    }
+
+    fn cut_log(&mut self, upto: LogIndex) {
+        assert!(upto <= self.flushed, "the log keeps all that the store has not flushed");
+        self.compacted = upto;
+        self.replica.compact_log(upto);
+        self.pending.compact_log = Some(upto);
     }
 
     /// Makes every new member begin with a snapshot, until the next start.

@@ -81,6 +81,14 @@ impl Pool {
         Ok(())
     }
 
+    /// Makes sure that a new, empty file can become the next segment. Returns false if the disk refuses one.
+    pub(crate) fn reserve_new(&mut self, config: &Config) -> bool {
+        if self.preallocation.is_none() {
+            self.preallocation = self.begin_preallocation(config).ok();
+        }
+        self.preallocation.is_some()
+    }
+
     /// Recycles dropped segments, or removes them when there are `keep` spare files already.
     /// Durable when it returns: a file must not be overwritten while a crash could restore its old
     /// name.

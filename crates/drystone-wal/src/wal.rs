@@ -89,6 +89,8 @@ pub struct Wal {
     durable: Base,
     poisoned: bool,
     skips_syncs: bool,
+    /// Earlier segments are deleted when they are dropped, because a recycled file keeps its old bytes.
+    recycles_from: u64,
     // Last, so that the lock is released last.
     _lock: Box<dyn DirLock>,
 }
@@ -159,6 +161,7 @@ impl Wal {
             durable: Base::default(),
             poisoned: false,
             skips_syncs: false,
+            recycles_from: 0,
             _lock: lock,
         })
     }
@@ -359,6 +362,28 @@ impl Wal {
             self.guarded(|wal| wal.active.sync())?;
         }
         Ok(was_skipping)
+    }
+
+    /// Deletes the spare files, and continues in a new segment. Once the log is compacted up to the returned index and
+    /// synced, no file has any entry from before this call. Returns `None` if the disk has no room for the segment.
+    ///
+    /// # Errors
+    /// Any error from [`Wal::sync`].
+    #[doc(hidden)]
+    pub fn seal_for_erasure(&mut self) -> Result<Option<LogIndex>, Error> {
+        self.sync()?;
+        // A full disk is a reason to defragment, so it must not poison the log.
+        if !self.pool.reserve_new(&self.config) {
+            return Ok(None);
+        }
+
+        self.guarded(|wal| {
+            wal.pool.trim(0)?;
+            wal.roll()?;
+            wal.recycles_from = wal.active.named.segment;
+            wal.drop_segments()
+        })?;
+        Ok(Some(self.segment_ends().max().unwrap_or_default()))
     }
 
     /// Returns a reader for older entries, to be used on another thread.
@@ -610,6 +635,10 @@ impl Wal {
             return Ok(false);
         }
 
+        self.roll().map(|()| true)
+    }
+
+    fn roll(&mut self) -> Result<(), Error> {
         // The next segment's header records that this one is synced to its end.
         if self.active.synced < self.active.end {
             mark!("wal.synced_before_rolling");
@@ -641,7 +670,7 @@ impl Wal {
         let full = std::mem::replace(&mut self.active, Active::new(fresh, salt));
         self.sealed.push_back(Sealed { named: full.named, index_max: full.index_max });
         mark!("wal.segment_rolled");
-        Ok(true)
+        Ok(())
     }
 
     /// Writes the buffer after the last record. Durable with the next sync of the segment.
@@ -690,7 +719,8 @@ impl Wal {
         );
         let dropped: Vec<Named> =
             self.sealed.drain(..unneeded).map(|sealed| sealed.named).collect();
-        self.pool.take_in(&dropped, self.config.recycle_segments_max)
+        let is_erased = dropped.iter().any(|named| named.segment < self.recycles_from);
+        self.pool.take_in(&dropped, if is_erased { 0 } else { self.config.recycle_segments_max })
     }
 }
 
@@ -762,6 +792,7 @@ impl ReadLog {
             state: read.state,
             poisoned: false,
             skips_syncs: false,
+            recycles_from: 0,
             _lock: lock,
         };
 

@@ -297,6 +297,12 @@ impl<C: Replies> ConsensusLoop<C> {
         self.node.withhold_first_entry();
     }
 
+    /// Continues an erasure, if there is one. Call it before each round with a tick.
+    #[doc(hidden)]
+    pub fn erase_log(&mut self, erasure: &crate::log::erasure::LogErasure) {
+        self.node.erase_log(erasure);
+    }
+
     /// See [`Node::set_priorities`]. Call it before each round with a tick.
     #[doc(hidden)]
     pub fn set_priorities(&mut self, priorities: drystone_types::LeaderPriorities) {

@@ -1,5 +1,6 @@
 //! The log loop: everything that waits goes into one write and one sync.
 
+use crate::log::erasure::LogErasure;
 use crate::log::{LogWriter, Persisted};
 use crate::node::Append;
 use drystone_types::{Applied, LogIndex};
@@ -136,6 +137,12 @@ impl LogLoop {
             self.log.compact(upto)?;
         }
         Ok(upto)
+    }
+
+    /// Continues an erasure, if there is one. Call it after [`LogLoop::compact`].
+    #[doc(hidden)]
+    pub fn erase(&mut self, erasure: &LogErasure) -> Result<(), Error> {
+        self.log.erase(erasure)
     }
 
     /// How long to wait for an input before [`LogLoop::idle`] is called; `None` when there is

@@ -287,3 +287,33 @@ fn a_log_in_the_place_of_an_old_one_starts_clean() {
     let (_, found) = open(&world.disk, &world.config).unwrap();
     assert_eq!((found.entries.len(), found.hard_state), (0, HardState::default()));
 }
+
+#[test]
+fn an_erasure_leaves_no_old_entry_in_any_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let has_secret = || {
+        let files = std::fs::read_dir(&dir).unwrap().map(|it| std::fs::read(it.unwrap().path()));
+        files.flatten().any(|bytes| bytes.windows(6).any(|it| it == b"secret"))
+    };
+    let mut wal = Wal::create(Arc::new(FsDisk), dir.path(), small(4096), identity()).unwrap();
+    for index in 1..=100 {
+        wal.append_and_sync(&[entry(index, 1, b"secret".repeat(25))], None).unwrap();
+    }
+    wal.compact(LogIndex(60)).unwrap();
+    wal.sync().unwrap();
+    assert!(wal.segments_spare() > 0);
+
+    for _ in 0..2 {
+        assert_eq!(wal.seal_for_erasure().unwrap(), Some(LogIndex(100)));
+    }
+    let later = [entry(101, 1, b"later".to_vec())];
+    wal.append_and_sync(&later, None).unwrap();
+    assert!(has_secret());
+
+    wal.compact(LogIndex(100)).unwrap();
+    wal.sync().unwrap();
+    assert!(!has_secret());
+    drop(wal);
+    let opened = Wal::open(Arc::new(FsDisk), dir.path(), small(4096), identity(), LogIndex(0));
+    assert_eq!(opened.unwrap().1.entries, later);
+}
