@@ -20,5 +20,8 @@ pub mod restore;
 pub mod source;
 pub mod survey;
 
+/// The response header in which `Defragment` says what it could not erase.
+pub const WARNING_HEADER: &str = "drystone-warning";
+
 #[cfg(test)]
 mod tests;

@@ -22,6 +22,8 @@ pub enum Request {
     Survey = 1,
     /// Restart as a cluster of one, unless that survey forbids it.
     Recover = 2,
+    /// A survey that also describes the continuous backup. Drystone 0.3 treats it as a plain survey.
+    PlanRecovery = 3,
 }
 
 fn address(data_dir: &Path) -> io::Result<PathBuf> {
@@ -45,15 +47,17 @@ fn require_user(stream: &UnixStream, user: u32) -> io::Result<()> {
 }
 
 /// Responds to one connection.
-pub async fn respond(
+pub async fn respond<F: Future<Output = ClusterSurvey>>(
     mut stream: UnixStream,
-    survey: impl Future<Output = ClusterSurvey>,
+    survey: impl FnOnce(Request) -> F,
 ) -> io::Result<(Request, ClusterSurvey)> {
     require_user(&stream, rustix::process::geteuid().as_raw())?;
     let byte = timeout(TIMEOUT, stream.read_u8()).await??;
-    let request = if byte == Request::Recover as u8 { Request::Recover } else { Request::Survey };
+    let request =
+        [Request::Recover, Request::PlanRecovery].into_iter().find(|it| *it as u8 == byte);
+    let request = request.unwrap_or(Request::Survey);
 
-    let survey = survey.await;
+    let survey = survey(request).await;
     timeout(TIMEOUT, stream.write_all(&survey.encode_length_delimited_to_vec())).await??;
     Ok((request, survey))
 }
@@ -68,6 +72,9 @@ pub async fn ask(data_dir: &Path, request: Request) -> Result<ClusterSurvey, Str
 
         let mut response = Vec::new();
         stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await?;
+        if response.is_empty() {
+            return Err(io::Error::other("it closed the connection, and may be stopping"));
+        }
         io::Result::Ok(ClusterSurvey::decode_length_delimited(&response[..])?)
     };
 
@@ -76,10 +83,11 @@ pub async fn ask(data_dir: &Path, request: Request) -> Result<ClusterSurvey, Str
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => format!("{dir} is not a member's data directory: pass the same --data-dir that the server \
              uses"),
         io::ErrorKind::ConnectionRefused => format!(
-            "no member is running on {dir}. Start the member with its usual settings (this does \
-             not require a quorum), then run this command on the same machine or in the same pod"
+            "no member is running on {dir} in this network namespace. Start the member with its \
+             usual settings (this does not require a quorum). If it runs in a container, run this \
+             command in the same container or pod"
         ),
-        _ => format!("cannot query the member running on {dir}: {error}. Run this command as \
+        _ => format!("cannot query the member running on {dir}: {error}. Check its log, and run this command as \
                       root or as the user that runs the member"),
     })
 }

@@ -1,12 +1,14 @@
 //! `utl recover`: which survivor continues alone after a permanent loss of quorum.
 
 use crate::quorum::{has_quorum, majority};
-use crate::survey::{details, labels, runs_older_release, voters};
+use crate::restore::has_safe_switch;
+use crate::survey::{details, label, labels, require_space, runs_older_release, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use drystone_machine::FeatureLevel;
 use drystone_machine::restore::check_level;
 
-/// The survivor with the most complete log, by Raft's own comparison. The surveyor wins a tie.
+/// The survivor with the most complete log, by Raft's own comparison. The surveyor wins a tie, so it must
+/// also collect a [`Promise`] from every survivor.
 pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
     if has_quorum(survey) {
         return Err(
@@ -14,6 +16,10 @@ pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
              run `drystone ctl member replace NAME`"
                 .to_owned(),
         );
+    }
+
+    if !survey.recovery_error.is_empty() {
+        return Err(survey.recovery_error.clone());
     }
 
     // This member may have missed a replacement or an earlier recovery.
@@ -53,11 +59,43 @@ pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
         .iter()
         .filter(|member| rank(member).is_some())
         .max_by_key(|member| rank(member));
-    best.ok_or_else(|| {
+    let best = best.ok_or(
         "no surviving member has intact data. Start an empty cluster, then run `drystone ctl \
-         cluster restore`"
-            .to_owned()
-    })
+         cluster restore`",
+    )?;
+
+    // Every key is written again, and that cannot be canceled once it is in the log.
+    if let Some(it) = details(best).filter(|_| has_safe_switch(survey)) {
+        require_space(
+            "the recovery",
+            it.used_bytes.min(it.store_bytes),
+            &label(best),
+            it.store_room_bytes,
+        )
+        .map_err(|reason| {
+            format!("{reason}. If you cannot, start that member with --force-new-cluster instead")
+        })?;
+    }
+    Ok(best)
+}
+
+/// The survivor that a member has agreed to leave the recovery to.
+///
+/// A candidate asks the survivors in the order of their IDs, itself included, and gives up at the first refusal. So one
+/// of several candidates wins, and the others still know that while the winner restarts and does not respond.
+#[derive(Debug, Default)]
+pub struct Promise(Option<(u64, u64)>);
+
+impl Promise {
+    /// `log_term` is the term of the member's last entry. A new leader proves that a quorum is back, and ends the promise.
+    pub fn holder(&self, log_term: u64) -> Option<u64> {
+        self.0.filter(|(_, given_in)| log_term <= *given_in).map(|(holder, _)| holder)
+    }
+
+    /// Returns the holder, which is `candidate` unless another was first. `term` is the member's Raft term.
+    pub fn give(&mut self, candidate: u64, term: u64, log_term: u64) -> u64 {
+        self.holder(log_term).unwrap_or_else(|| self.0.insert((candidate, term.max(log_term))).0)
+    }
 }
 
 /// Whether a recovery raises the revision. Members of older releases could not follow that.

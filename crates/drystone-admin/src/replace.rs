@@ -5,7 +5,8 @@
 
 use crate::quorum::{has_quorum, majority, require_others};
 use crate::survey::{
-    find, has_started, has_urls, label, labels, not_found, runs_older_release, voters,
+    details, find, has_started, has_urls, label, labels, not_found, require_space,
+    runs_older_release, voters,
 };
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use drystone_probe::mutant;
@@ -169,7 +170,25 @@ pub fn next_step(
     if !present.is_learner && !mutant!("admin.replace_ignores_health") {
         require_others(survey, present, majority(voters(survey).count() - 1))?;
     }
+    if has_urls(present, &peer_urls) {
+        check_room(survey, present)?;
+    }
     Ok(Step::Remove)
+}
+
+/// A running member keeps its old data beside the new.
+fn check_room(survey: &ClusterSurvey, old: &Member) -> Result<(), String> {
+    /// The new member may receive about this much through its log, in addition to a store.
+    const LOG_BYTES_MAX: u64 = 64 << 20;
+
+    let Some(room) = details(old).and_then(|it| it.successor_room_bytes) else { return Ok(()) };
+    let others = survey.members.iter().filter(|it| it.id != old.id).filter_map(details);
+    let sizes =
+        others.map(|it| it.store_bytes + it.store_bytes / 10 + it.used_bytes.min(LOG_BYTES_MAX));
+
+    require_space("the new member", sizes.max().unwrap_or(0), &label(old), room).map_err(|reason| {
+        format!("{reason}. If you do not need the member's old data, stop the member and delete that data first")
+    })
 }
 
 fn check_address(old: &Member, peer_urls: &[String], others: &[&Member]) -> Result<(), String> {

@@ -6,13 +6,16 @@
 )]
 
 use crate::source::Source;
-use crate::survey::{details, label};
+use crate::survey::{details, label, require_space};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{
-    Begin, ClusterSurvey, Details, Empty, RestoreStep, Restores, Staged, Switch, Switched,
+    Begin, ClusterSurvey, CopyKeys, Details, Empty, Kept, RestoreStep, Restores, Staged, Switch,
+    Switched,
 };
 use drystone_machine::FeatureLevel;
-use drystone_machine::restore::{KEPT_MAX, Refusal, check_level};
+use drystone_machine::restore::{KEPT_MAX, Refusal, check_level, is_copied};
+
+pub use drystone_machine::restore::{tenants, unfinished_rollback};
 
 /// Every client write waits behind at most one chunk.
 const CHUNK_BYTES_MAX: u64 = 256 << 10;
@@ -48,6 +51,11 @@ pub fn revision_after_loss(source_revision: i64, now_ms: u64) -> i64 {
     } else {
         source_revision.saturating_add(REVISION_MARGIN)
     }
+}
+
+/// See [`FeatureLevel::SAFE_SWITCH`].
+pub fn has_safe_switch(survey: &ClusterSurvey) -> bool {
+    FeatureLevel(survey.feature_level) >= FeatureLevel::SAFE_SWITCH
 }
 
 /// One run of the command.
@@ -96,19 +104,11 @@ impl Restore<'_> {
         let disk_bytes =
             2 * source.bytes.div_ceil(items) * (items - self.resumed().map_or(0, |it| it.items));
         let request_bytes = self.source.item_bytes_max as u64 + ENTRY_OVERHEAD_BYTES;
-        let megabytes = |bytes: u64| bytes.div_ceil(1_000_000);
 
         let mut chunk_bytes = CHUNK_BYTES_MAX;
         for (name, member) in survey.members.iter().filter_map(|it| Some((label(it), details(it)?)))
         {
-            if member.free_bytes < disk_bytes {
-                return Err(format!(
-                    "the restore needs {} MB of disk space, but {name} has only {} MB available. \
-                     Free some space, or enlarge the disk",
-                    megabytes(disk_bytes),
-                    megabytes(member.free_bytes)
-                ));
-            }
+            require_space("the restore", disk_bytes, &name, member.free_bytes)?;
             if (1..source.bytes).contains(&member.quota_bytes) {
                 return Err(format!(
                     "the source contains {} bytes, which exceeds the quota of {name} ({} bytes). \
@@ -135,12 +135,13 @@ impl Restore<'_> {
     }
 
     /// Copies what is still missing, and waits until the members have verified it. Clients notice nothing. Returns
-    /// the ID of the restore, which is `new_id` unless it is resumed.
+    /// the ID of the restore, which is `new_id` unless it is resumed. The keys get revisions above `min_revision`.
     pub async fn stage(
         &self,
         target: &impl Target,
         new_id: u64,
         chunk_bytes: usize,
+        min_revision: i64,
     ) -> Result<u64, String> {
         if let (Some(other), None) = (&self.state.staged, self.resumed()) {
             self.require_no_switch(&step(target, other.id, Action::Cancel(Empty {})).await?)?;
@@ -151,6 +152,7 @@ impl Restore<'_> {
         let mut next = Some(Action::Begin(Begin {
             version: self.state.version,
             source: Some(description.clone()),
+            min_revision,
         }));
         while let Some(action) = next {
             let state = step(target, id, action).await?;
@@ -183,11 +185,28 @@ fn is_verified(survey: &ClusterSurvey, id: u64) -> Result<bool, String> {
     })
 }
 
-/// Waits until the members have loaded a kept state, so that writes do not wait for that in the rollback `id`.
+/// Fails if a member has no room for the copy that a rollback makes.
+pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept) -> Result<(), String> {
+    let prepared = survey.restores.as_ref().and_then(unfinished_rollback);
+    let copied =
+        prepared.filter(|it| it.kept_revision == kept.revision).map_or(0, |it| it.copied_keys);
+    let percent_left = 100 - (100 * copied / kept.keys.max(1)).min(100);
+
+    let members = survey.members.iter().filter(|_| has_safe_switch(survey));
+    members.filter_map(|it| Some((label(it), details(it)?))).try_for_each(|(name, member)| {
+        // The store's files are compressed, and contain the state.
+        let needed_bytes = kept.bytes.min(member.store_bytes) * percent_left / 100;
+        require_space("the rollback", needed_bytes, &name, member.store_room_bytes)
+    })
+}
+
+/// Has the members load a kept state and copy it to new revisions, at most `keys_max` keys per step, so that writes do
+/// not wait for that in the rollback `id`.
 pub async fn prepare_rollback(
     target: &impl Target,
     id: u64,
     kept_revision: i64,
+    keys_max: u32,
 ) -> Result<(), String> {
     step(target, id, Action::Prepare(kept_revision)).await?;
 
@@ -200,9 +219,20 @@ pub async fn prepare_rollback(
              `drystone ctl member replace {name}`, and roll back again"
         )),
     };
-    while !all_current(&target.survey().await?, is_announced, is_loaded)? {
+    let mut survey = target.survey().await?;
+    while !all_current(&survey, is_announced, is_loaded)? {
         target.progress("waiting for the members to load the previous state", 0);
         target.pause().await;
+        survey = target.survey().await?;
+    }
+
+    let mut next = has_safe_switch(&survey).then_some(0);
+    while let Some(offset) = next {
+        target.progress("keys copied", offset);
+        let state = step(target, id, Action::Copy(CopyKeys { offset, keys_max })).await?;
+        let own = state.prepared.filter(|it| (it.id, it.kept_revision) == (id, kept_revision));
+        let prepared = own.ok_or_else(|| Refusal::Overtaken.to_string())?;
+        next = (!is_copied(&prepared)).then_some(prepared.copied_keys);
     }
     Ok(())
 }

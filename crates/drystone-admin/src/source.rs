@@ -7,9 +7,11 @@ use drystone_backend::{Backend, Table};
 use drystone_machine::restore::{TABLES, fingerprint, is_valid};
 use drystone_machine::{Auth, FeatureLevel, HistoryId};
 use drystone_mvcc::Store;
+use drystone_types::lease_rule::queue_of;
 use drystone_types::text::{escape, with_sources};
 use drystone_types::{KeyRange, Revision};
 use prost::Message as _;
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -26,6 +28,8 @@ pub struct Source {
     pub auth: Auth,
     /// The encoded length of its largest key or record.
     pub item_bytes_max: usize,
+    /// The keys of each lease, except for those of locks and elections.
+    pub leased_keys: BTreeMap<i64, Vec<Vec<u8>>>,
     store: Arc<dyn Backend>,
     records: Vec<Record>,
     /// Where the keys are, in ascending order.
@@ -41,6 +45,14 @@ impl Source {
     ) -> Result<Self, String> {
         let mut source = Self::index(store, name).map_err(|error| unreadable(name, &*error))?;
 
+        let tenants =
+            BTreeMap::from_iter(source.auth.tenants().map(|it| (it.prefix.as_bytes(), it)));
+        let is_lock = |pair: &KeyValue| {
+            let nearest = tenants.range(..=&pair.key[..]).next_back();
+            let known = nearest.map(|(_, tenant)| tenant.translate_lease(pair.lease));
+            known.into_iter().chain([pair.lease]).any(|id| queue_of(&pair.key, id).is_some())
+        };
+
         let mut offset = 0;
         while let Some(chunk) = source.chunk(offset, 1 << 20)? {
             let description = &mut source.description;
@@ -53,6 +65,9 @@ impl Source {
                 ));
             }
             description.fingerprint = fingerprint(description.fingerprint, &chunk);
+            for pair in chunk.pairs.iter().filter(|pair| pair.lease != 0 && !is_lock(pair)) {
+                source.leased_keys.entry(pair.lease).or_default().push(pair.key.to_vec());
+            }
 
             for bytes in chunk
                 .records
@@ -100,7 +115,16 @@ impl Source {
             ..pb::Source::default()
         };
         let (history, auth) = (HistoryId::of(&*store)?, Auth::open(&*store)?);
-        Ok(Self { description, history, auth, item_bytes_max: 0, store, records: small, revisions })
+        Ok(Self {
+            description,
+            history,
+            auth,
+            item_bytes_max: 0,
+            leased_keys: BTreeMap::new(),
+            store,
+            records: small,
+            revisions,
+        })
     }
 
     /// The items from `offset` on: as many as fit into `bytes_max`, and at least one. `None` at the end.

@@ -82,3 +82,21 @@ pub fn from_member_list(member: drystone_api::etcdserverpb::Member) -> Member {
 pub(crate) fn runs_older_release(member: &Member) -> bool {
     member.report.is_some() && details(member).is_none()
 }
+
+/// Fails if the member `name` has too little disk space for `task`.
+pub(crate) fn require_space(
+    task: &str,
+    needed_bytes: u64,
+    name: &str,
+    free_bytes: u64,
+) -> Result<(), String> {
+    if needed_bytes <= free_bytes {
+        return Ok(());
+    }
+    Err(format!(
+        "{task} needs {} MB of disk space, but {name} has only {} MB available. Free some space, \
+         or enlarge the disk",
+        needed_bytes.div_ceil(1_000_000),
+        free_bytes / 1_000_000
+    ))
+}

@@ -1,6 +1,6 @@
 use crate::findings::{Severity, findings};
 use crate::quorum::{can_stop, failures_tolerated};
-use crate::recover::best_survivor;
+use crate::recover::{Promise, best_survivor};
 use crate::restore::revision_after_loss;
 use crate::{join, replace};
 use drystone_api::adminpb::{ClusterSurvey, Details, Member, Report};
@@ -136,4 +136,46 @@ fn a_second_total_loss_gets_a_higher_revision_from_the_same_snapshot() {
     assert_eq!(revision_after_loss(500, now + hour), first + 72_000_000);
     assert_eq!(revision_after_loss(first + 9, now + hour), first + 72_000_000);
     assert_eq!(revision_after_loss(500, 0), 1_000_000_500);
+}
+
+#[test]
+fn a_promise_goes_to_the_first_candidate_and_lasts_until_a_new_leader() {
+    let mut promise = Promise::default();
+    assert_eq!([7, 8, 7].map(|candidate| promise.give(candidate, 3, 2)), [7; 3]);
+    // Elections without a quorum raise only the term.
+    assert_eq!(promise.give(8, 9, 3), 7);
+    assert_eq!(promise.holder(10), None);
+    assert_eq!(promise.give(8, 10, 10), 8);
+}
+
+#[test]
+fn a_member_is_replaced_in_place_only_if_a_second_copy_fits() {
+    let mut survey = cluster("hhh");
+    details(&mut survey, 1).store_bytes = 100_000_000;
+    // The files are much smaller than the data in them.
+    details(&mut survey, 1).used_bytes = 2_000_000_000;
+
+    let elsewhere = ["http://new:2380".to_owned()];
+    for (room, urls, fits) in [
+        (Some(170_000_000), &[][..], false),
+        (Some(180_000_000), &[], true),
+        (Some(0), &elsewhere, true),
+        (None, &[], true),
+    ] {
+        details(&mut survey, 0).successor_room_bytes = room;
+        assert_eq!(replace::next_step(&survey, &survey.members[0], urls).is_ok(), fits, "{room:?}");
+    }
+}
+
+#[test]
+fn a_recovery_and_a_rollback_need_room_only_if_they_copy_the_keys() {
+    let kept = drystone_api::adminpb::Kept { bytes: 900, ..Default::default() };
+    for (feature_level, store_room_bytes, fits) in [(9, 99, false), (9, 100, true), (8, 0, true)] {
+        let mut survey = ClusterSurvey { feature_level, ..cluster("bdd") };
+        *details(&mut survey, 0) =
+            Details { used_bytes: 900, store_bytes: 100, store_room_bytes, ..Details::default() };
+
+        assert_eq!(best_survivor(&survey).is_ok(), fits);
+        assert_eq!(crate::restore::check_rollback(&survey, &kept).is_ok(), fits);
+    }
 }

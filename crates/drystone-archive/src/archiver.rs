@@ -20,6 +20,7 @@ mod schedule;
 mod tests;
 mod write;
 
+pub use position::COMPARED_MAX;
 pub use recent::{Applied, Recent};
 
 use crate::{Archive, BaseName, Cause, ImageWriter, Now, Settings};

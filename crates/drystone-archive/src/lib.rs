@@ -65,6 +65,8 @@ mod retention;
 mod seal;
 mod store;
 
+#[doc(hidden)]
+pub use archiver::COMPARED_MAX;
 pub use archiver::{Applied, Config, Export, Recent, Report, Source, archive};
 pub use batch::{Batch, LoggedEntry, Settings, encode};
 pub use choose::Choice;

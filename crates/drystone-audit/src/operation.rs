@@ -209,7 +209,10 @@ fn of_restore(step: &RestoreStep) -> Option<Operation> {
         },
         RestoreAction::Cancel(_) => with("cluster_restore_cancel", json!({"restore": id})),
         RestoreAction::Drop(state) => with("cluster_drop", json!({"state": state})),
-        RestoreAction::Write(_) | RestoreAction::Prepare(_) | RestoreAction::Acknowledge(_) => None,
+        RestoreAction::Write(_)
+        | RestoreAction::Prepare(_)
+        | RestoreAction::Copy(_)
+        | RestoreAction::Acknowledge(_) => None,
     }
 }
 

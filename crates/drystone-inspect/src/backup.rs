@@ -6,6 +6,7 @@ use crate::identity::Identity;
 use crate::point::Point;
 use crate::progress::Progress;
 use crate::temp_table::blocking;
+use crate::time::format_time;
 use drystone_snapshot::SnapshotFile;
 use drystone_snapshot::checkpoint::is_archive;
 use std::fs::{File, Permissions};
@@ -16,11 +17,21 @@ use std::sync::OnceLock;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-/// The note that `drystone utl backup` prints about such a state, and that this module looks for.
+/// What `utl backup export --write-out=json` prints about its choice of a state.
 #[doc(hidden)]
-pub const OTHER_LINEAGE_NOTE: &str = "from a different cluster lineage than the running cluster";
-/// The same note from 0.2.0, which may be the `drystone` in `PATH`.
-const OTHER_LINEAGE_NOTE_0_2: &str = "of another history than the cluster's";
+#[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
+pub struct ExportReport {
+    /// The backup is readable, but cannot give the requested state.
+    pub is_missing: bool,
+    /// In hexadecimal.
+    pub cluster: String,
+    pub time_ms: u64,
+    /// False if the state belongs to another cluster lineage than the one that was asked for.
+    pub matches_lineage: bool,
+    /// What else the operator may have meant.
+    pub notes: Vec<String>,
+}
 
 static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
 
@@ -80,9 +91,14 @@ impl Backup {
         progress: &Progress,
     ) -> Result<(SnapshotFile, String)> {
         let mut command = self.command("export", None, true);
-        command.args(flags);
+        command.args(flags).arg("--write-out=json");
         progress.set("reading the backup into a temporary directory", 0);
-        export(command, "the backup".to_owned(), progress.clone(), records).await
+        let exported = Exported::by(command, "the backup").await?;
+        let name = match &exported.report {
+            ExportReport { time_ms: 0, .. } => "the backup".to_owned(),
+            it => format!("the backup of cluster {} as of {}", it.cluster, format_time(it.time_ms)),
+        };
+        exported.open(name, progress, records).await
     }
 
     /// A plain revision or time is always of the current history of `cluster`.
@@ -99,18 +115,18 @@ impl Backup {
             _ => None,
         });
         progress.set("restoring the backup into a temporary directory", 0);
-        match export(command, "the backup".to_owned(), progress.clone(), StoreFile::open).await {
+        command.arg("--write-out=json");
+        let exported = Exported::by(command, "the backup").await?;
+        let ExportReport { is_missing, matches_lineage, .. } = exported.report;
+        match exported.open("the backup".to_owned(), progress, StoreFile::open).await {
             Ok(mut file) => {
-                let notes = [OTHER_LINEAGE_NOTE, OTHER_LINEAGE_NOTE_0_2];
-                file.is_of_backup = !notes.iter().any(|note| file.name.contains(note));
+                file.is_of_backup = matches_lineage;
                 Ok(file)
             }
-            Err(Error::Unreadable(cause)) if cause.contains("the archive has no") => {
-                Err(Error::Unreadable(format!(
-                    "{cause}. Run `drystone utl backup list` to see other cluster lineages. To \
+            Err(Error::Unreadable(cause)) if is_missing => Err(Error::Unreadable(format!(
+                "{cause}. Run `drystone utl backup list` to see other cluster lineages. To \
                      read one, use backup:POINT with --backup-timeline or --backup-cluster"
-                )))
-            }
+            ))),
             Err(error) => Err(error),
         }
     }
@@ -160,7 +176,7 @@ async fn open_snapshot_with<T: Send + 'static>(
     let mut command = utl();
     command.args(["export", "--from-snapshot"]).arg(path);
     progress.set("converting the snapshot", 0);
-    export(command, name, progress, open).await
+    Exported::by(command, &name).await?.open(name, &progress, open).await
 }
 
 fn utl() -> Command {
@@ -184,34 +200,69 @@ pub(crate) fn does_not_start(name: &str, error: &std::io::Error) -> Error {
     unreadable(name, &format!("cannot run the drystone binary: {error}"))
 }
 
-/// What a command that has succeeded said, with the names that its flags have here.
-pub(crate) fn messages(name: &str, status: ExitStatus, stderr: &[u8]) -> Result<String> {
-    let mut said = String::from_utf8_lossy(stderr).into_owned();
-    for flag in ["key-file", "cluster", "timeline"] {
-        said = said.replace(&format!("--{flag}"), &format!("--backup-{flag}"));
-    }
+/// Fails with the command's error, unless it has succeeded.
+pub(crate) fn require_success(name: &str, status: ExitStatus, stderr: &[u8]) -> Result<()> {
     if status.success() {
-        return Ok(said);
+        return Ok(());
     }
+    let said = with_own_flags(&String::from_utf8_lossy(stderr));
     let cause = if said.is_empty() { status.to_string() } else { said };
     Err(unreadable(name, cause.trim().trim_start_matches("Error: ")))
 }
 
-/// Runs a command that takes the name of a snapshot to write, and opens that.
-async fn export<T: Send + 'static>(
-    mut command: Command,
-    mut name: String,
-    progress: Progress,
-    open: Opener<T>,
-) -> Result<T> {
-    let dir = private_directory()?;
-    let path = dir.path().join("snapshot.db");
-    let output =
-        command.arg(&path).output().await.map_err(|error| does_not_start(&name, &error))?;
-    let said = messages(&name, output.status, &output.stderr)?;
-    // Such as another history that has this revision too.
-    name.extend(
-        said.lines().filter_map(|line| Some(format!(" ({})", line.strip_prefix("note: ")?))),
-    );
-    blocking(move || open(&path, name, &progress)).await
+/// Gives the flags in a message of `utl` the names that they have here. A path that contains such a name is left alone.
+fn with_own_flags(text: &str) -> String {
+    let words = text.split_inclusive([' ', '\n', '(', ')', '`', '=', ':', ',', '.', ';']);
+    String::from_iter(words.map(
+        |word| match word.trim_end_matches(|it: char| !it.is_alphabetic()) {
+            "--key-file" | "--cluster" | "--timeline" => word.replacen("--", "--backup-", 1),
+            _ => word.to_owned(),
+        },
+    ))
+}
+
+/// The outcome of a command that takes the name of a snapshot to write.
+struct Exported {
+    dir: TempDir,
+    output: std::process::Output,
+    /// The default for a command that prints none, such as an older `drystone` in `PATH`.
+    report: ExportReport,
+}
+
+impl Exported {
+    const FILE: &str = "snapshot.db";
+
+    async fn by(mut command: Command, name: &str) -> Result<Self> {
+        let dir = private_directory()?;
+        let output = command.arg(dir.path().join(Self::FILE)).output().await;
+        let output = output.map_err(|error| does_not_start(name, &error))?;
+        let report = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        Ok(Self { dir, output, report })
+    }
+
+    async fn open<T: Send + 'static>(
+        self,
+        mut name: String,
+        progress: &Progress,
+        open: Opener<T>,
+    ) -> Result<T> {
+        require_success(&name, self.output.status, &self.output.stderr)?;
+        name.extend(self.report.notes.iter().map(|note| format!(" ({})", with_own_flags(note))));
+
+        let (path, progress) = (self.dir.path().join(Self::FILE), progress.clone());
+        blocking(move || open(&path, name, &progress)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_whole_flags_are_renamed() {
+        assert_eq!(
+            super::with_own_flags(
+                "/srv/a--cluster: use --cluster=1 (--timeline 2), not --clusters"
+            ),
+            "/srv/a--cluster: use --backup-cluster=1 (--backup-timeline 2), not --clusters"
+        );
+    }
 }

@@ -1,6 +1,6 @@
 //! The backup as a log: each change with its author and its values, from `drystone utl backup log`.
 
-use crate::backup::{does_not_start, messages, private_directory};
+use crate::backup::{does_not_start, private_directory, require_success};
 use crate::error::{Error, Result};
 use crate::file::unreadable;
 use crate::inspector::Inspector;
@@ -138,7 +138,7 @@ impl Inspector {
             .await;
         let status =
             said.and(child.wait().await).map_err(|error| unreadable(NAME, &error.to_string()))?;
-        messages(NAME, status, &stderr).map(|_| span)
+        require_success(NAME, status, &stderr).map(|()| span)
     }
 }
 

@@ -44,7 +44,7 @@ mod usage;
 mod view;
 
 #[doc(hidden)]
-pub use backup::OTHER_LINEAGE_NOTE;
+pub use backup::ExportReport;
 pub use backup::{Backup, set_program};
 pub use cluster::Cluster;
 pub use diff::{Change, Diff};

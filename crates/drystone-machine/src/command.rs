@@ -210,6 +210,7 @@ impl Command {
                 Some(RestoreAction::Begin(_)) => "RestoreBegin",
                 Some(RestoreAction::Write(_)) => "RestoreWrite",
                 Some(RestoreAction::Prepare(_)) => "RestorePrepare",
+                Some(RestoreAction::Copy(_)) => "RestoreCopy",
                 Some(RestoreAction::Switch(_)) => "RestoreSwitch",
                 Some(RestoreAction::Acknowledge(_)) => "RestoreAcknowledge",
                 Some(RestoreAction::Cancel(_)) => "RestoreCancel",

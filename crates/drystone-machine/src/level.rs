@@ -48,8 +48,12 @@ impl FeatureLevel {
     /// Entries can restore the whole cluster while it runs.
     #[doc(hidden)]
     pub const ONLINE_RESTORE: Self = Self(8);
+    /// A restore, a rollback or a recovery lowers no key's modification revision, and does not change where a
+    /// tenant is served. A recovery ends all leases.
+    #[doc(hidden)]
+    pub const SAFE_SWITCH: Self = Self(9);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::ONLINE_RESTORE;
+    pub const SUPPORTED: Self = Self::SAFE_SWITCH;
 
     /// The level of a store.
     ///

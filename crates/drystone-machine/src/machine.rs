@@ -15,7 +15,7 @@ mod transfer;
 use crate::alarm::Alarms;
 use crate::audit::{AppliedEntry, Auditor};
 use crate::auth_reader::AuthReader;
-use crate::command::Proposal;
+use crate::command::{ClusterChange, Command, Proposal};
 use crate::convert;
 use crate::decode::first_key;
 use crate::level::FeatureLevel;
@@ -341,9 +341,11 @@ impl Machine {
 
         let revision = self.store.revision();
 
-        // A step of a restore gets its own batch. It reads the backend, and its records must not end up in the
-        // parts of a large delete, which have to be above all others.
-        let is_restore = matches!(proposal.command, crate::command::Command::Restore(_));
+        // A recovery or a step of a restore gets its own batch. It reads the backend, and its records must not end up
+        // in the parts of a large delete, which have to be above all others.
+        let is_recovery = |it: &ClusterChange| matches!(it, ClusterChange::SkipRevisions(_));
+        let is_restore = matches!(proposal.command, Command::Restore(_))
+            || matches!(&proposal.command, Command::Publish(_, it) if it.iter().any(is_recovery));
         if is_restore {
             self.write_and_publish(output)?;
         }

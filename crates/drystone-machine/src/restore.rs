@@ -3,9 +3,11 @@
 //! The data travels through the log and lives in the member's one store. So crash recovery, snapshots and members
 //! that were down need no rules of their own.
 
+pub mod tenants;
+
 use crate::{FeatureLevel, Membership};
 use drystone_api::adminpb::restore_step::Action;
-use drystone_api::adminpb::{Account, Chunk, Record, RestoreStep, Restores, Staged};
+use drystone_api::adminpb::{Account, Chunk, Prepared, Record, RestoreStep, Restores, Staged};
 use drystone_api::mvccpb::KeyValue;
 use drystone_backend::own::{TENANCY_PREFIX, records, standby_prefix};
 use drystone_backend::{BackendError, Read, Table};
@@ -84,10 +86,13 @@ pub fn check_step(
     check_level(membership.feature_level(), membership.is_open_to_etcd())?;
     let staged = state.staged.as_ref().filter(|staged| staged.id == step.id);
     let switched = state.last.as_ref().filter(|last| last.id == step.id);
+    let prepared = state.prepared.filter(|prepared| prepared.id == step.id);
+    let copying = unfinished_rollback(state).filter(|prepared| prepared.id == step.id);
+    let has_safe_switch = membership.feature_level() >= FeatureLevel::SAFE_SWITCH;
     let is_kept = |revision| state.kept.iter().any(|kept| kept.revision == revision);
 
     match step.action.as_ref().ok_or(Refusal::Invalid("step"))? {
-        Action::Cancel(_) => return Ok(staged.is_some()),
+        Action::Cancel(_) => return Ok(staged.is_some() || copying.is_some()),
         Action::Drop(revision) => return Ok(is_kept(*revision)),
         Action::Acknowledge(_) => return Ok(switched.is_some_and(|it| !it.is_acknowledged)),
         _ if switched.is_some() => return Ok(false),
@@ -97,10 +102,24 @@ pub fn check_step(
             require(state.staged.is_none() && begin.version == state.version, Refusal::Overtaken)?;
             require(state.kept.len() < KEPT_MAX, Refusal::TooManyKept)?;
             require((0..REVISION_MAX).contains(&source.revision), Refusal::Invalid("revision"))?;
+            require(
+                !has_safe_switch || begin.min_revision < REVISION_MAX,
+                Refusal::Invalid("revision"),
+            )?;
             require(source.keys.max(source.records) < KEYS_MAX, Refusal::Invalid("size"))?;
             require(source.name.len() <= NAME_BYTES_MAX, Refusal::Invalid("name"))?;
         }
+        // A late retry must not discard the copy.
+        Action::Prepare(revision) if copying.is_some_and(|it| it.kept_revision == *revision) => {
+            return Ok(false);
+        }
         Action::Prepare(revision) => require(is_kept(*revision), Refusal::NotKept(*revision))?,
+        Action::Copy(copy) => {
+            require(has_safe_switch, Refusal::Invalid("step"))?;
+            let prepared =
+                prepared.filter(|it| copy.offset <= it.copied_keys).ok_or(Refusal::Overtaken)?;
+            return Ok(copy.offset == prepared.copied_keys && !is_copied(&prepared));
+        }
         Action::Write(chunk) => return check_chunk(chunk, staged.ok_or(Refusal::Overtaken)?),
         Action::Switch(switch) => {
             require(switch.min_revision < REVISION_MAX, Refusal::Invalid("revision"))?;
@@ -163,6 +182,16 @@ pub fn is_complete(staged: &Staged) -> bool {
         || mutant!("machine.incomplete_restore_switched")
 }
 
+/// The rollback whose copy has begun.
+pub fn unfinished_rollback(state: &Restores) -> Option<Prepared> {
+    state.prepared.filter(|it| it.first_revision > 0)
+}
+
+/// Whether all keys of a rollback have their new revisions.
+pub fn is_copied(prepared: &Prepared) -> bool {
+    prepared.first_revision > 0 && prepared.copied_keys == prepared.keys
+}
+
 /// Whether the store has any state besides the live one.
 pub fn has_standby(state: &Restores) -> bool {
     state.staged.is_some() || !state.kept.is_empty()
@@ -188,6 +217,12 @@ pub fn kept_user(
 pub(crate) fn reserved(staged: &Staged) -> Range<i64> {
     let keys = staged.source.as_ref().map_or(0, |source| source.keys);
     staged.first_revision..staged.first_revision + keys.max(1).cast_signed()
+}
+
+/// The revisions for the keys of a rollback, once its copy has begun.
+pub(crate) fn reserved_for_copy(prepared: Prepared) -> Option<Range<i64>> {
+    let first = prepared.first_revision;
+    (first > 0).then(|| first..first + prepared.keys.max(1).cast_signed())
 }
 
 /// Adds a chunk to a fingerprint. The result does not depend on where chunks end.

@@ -69,6 +69,7 @@ mod codec;
 mod config;
 #[doc(hidden)]
 pub mod deferred;
+mod deleted;
 mod deltas;
 mod digest;
 mod error;

@@ -28,6 +28,7 @@ mod copy;
 mod open;
 mod prefixes;
 mod preload;
+mod renumber;
 mod room;
 mod standby;
 pub(crate) mod sweep;
@@ -82,6 +83,8 @@ pub struct Store {
     pub(crate) live_bytes: u64,
     /// The size of the other states in the backend, which are not garbage either.
     pub(crate) standby_bytes: u64,
+    /// See [`Store::track_deletes`].
+    pub(crate) deleted_keys: Option<crate::deleted::DeletedKeys>,
     /// The sum of the digests of all revisions since the store was opened.
     pub(crate) digest: u64,
     /// Since the store was opened.

@@ -172,7 +172,7 @@ impl Source for Backup {
         let (view, version) = {
             let member = cluster.view();
             let version = drystone_datadir::version::storage(&member.membership);
-            (member.backend(&Authority::of_this_member()).view()?, version)
+            (member.backend(&Authority::of_this_member())?.view()?, version)
         };
         let applied = applied_of(&*view)?;
         // The name must not have an older revision than the image. Revisions are published shortly

@@ -229,6 +229,10 @@ impl Answers for PeerHandler {
         })
     }
 
+    fn promise_recovery(&self, candidate: MemberId) -> Option<MemberId> {
+        Some(self.services().ok()?.surveyor.promise_recovery(candidate))
+    }
+
     fn history(&self) -> Option<String> {
         Some(self.services().ok()?.cluster.history_text())
     }
@@ -307,7 +311,10 @@ impl Answers for PeerHandler {
                 return Err(HashKvRefused::Other("the member is quarantined".to_owned()));
             }
             let own = Authority::of_this_member();
-            let snapshot = services.cluster.view().reader(&own).snapshot();
+            let snapshot = services
+                .reader
+                .snapshot(&own)
+                .map_err(|error| HashKvRefused::Other(error.to_string()))?;
             let current = snapshot.revision();
             let hashed =
                 crate::integrity::corrupt::hash_for_members(&services.reader, snapshot, revision)

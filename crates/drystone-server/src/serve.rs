@@ -25,7 +25,6 @@ use crate::services::Services;
 use crate::services::tenancy::holds;
 use crate::tls::{self, BoundSocket, ListenAddress};
 use anyhow::Context;
-use drystone_access::Authority;
 use drystone_config::{Config, ProcessConfig};
 use drystone_datadir::Layout;
 use drystone_datadir::Storage;
@@ -554,8 +553,8 @@ fn end_threads(services: &Services, threads: Threads) {
         audit.close();
     }
     // The next start need not apply again what is flushed now.
-    let backend = services.cluster.view().backend(&Authority::of_this_member()).clone();
-    if services.cluster.layout.accepts_new_files()
+    if let Some(backend) = services.cluster.own_store()
+        && services.cluster.layout.accepts_new_files()
         && let Err(error) = backend.flush()
     {
         tracing::error!(%error, "failed to flush the store");

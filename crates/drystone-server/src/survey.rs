@@ -1,6 +1,7 @@
 //! Asks all members for their state, for `cluster status` and the commands that depend on it. It needs no quorum.
 
 mod local;
+mod recovery;
 mod report;
 
 use crate::member::cluster::{Cluster, explain};
@@ -49,6 +50,7 @@ pub(crate) struct Surveyor {
     listeners: Arc<OnceLock<Listeners>>,
     verification: report::Preparation,
     preload: report::Preparation,
+    promise: parking_lot::Mutex<drystone_admin::recover::Promise>,
     /// The member that this one is replacing, or 0.
     pub(crate) replacing: AtomicU64,
 }
@@ -61,6 +63,7 @@ impl Surveyor {
             listeners,
             verification: report::Preparation::default(),
             preload: report::Preparation::default(),
+            promise: parking_lot::Mutex::default(),
             replacing: AtomicU64::new(0),
         }
     }
@@ -92,6 +95,7 @@ impl Surveyor {
             is_mixed: view.membership.is_open_to_etcd(),
             max_learners: self.cluster.config.learners_max as u64,
             restores: Some(view.restores.clone()),
+            ..pb::ClusterSurvey::default()
         }
     }
 

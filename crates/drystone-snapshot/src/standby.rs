@@ -14,7 +14,8 @@ const BUCKET: &[u8] = b"standby";
 const TABLES: [Table; 2] = [Table::Meta, Table::Key];
 
 pub(crate) fn exists(view: &dyn Read) -> Result<bool, Error> {
-    Ok(view.get(Table::Meta, OwnRecord::LiveRevisions.key())?.is_some())
+    let has = |record: OwnRecord| view.get(Table::Meta, record.key()).map(|it| it.is_some());
+    Ok(has(OwnRecord::LiveRevisions)? || has(OwnRecord::Restores)?)
 }
 
 pub(crate) fn write(view: &dyn Read, writer: &mut Writer<impl Write>) -> Result<(), Error> {

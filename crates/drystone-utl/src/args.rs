@@ -29,7 +29,7 @@ pub(crate) enum Command {
     Snapshot(Snapshot),
     /// List, verify, restore and export continuous backups.
     #[command(subcommand)]
-    Backup(crate::backup::Backup),
+    Backup(Box<crate::backup::Backup>),
     /// Recover a cluster that has permanently lost quorum, using a surviving member.
     Recover(crate::recover::Recover),
     /// Convert a stopped etcd member's data directory into a Drystone data directory.

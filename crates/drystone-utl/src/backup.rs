@@ -13,7 +13,7 @@ mod verify;
 use crate::print::Format;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
-use drystone_archive::{Archive, Choice, Key, Listing, Target};
+use drystone_archive::{Archive, Choice, Error, Key, Listing, Target};
 use drystone_go::read;
 use drystone_machine::HistoryId;
 use drystone_types::ClusterId;
@@ -45,13 +45,13 @@ pub(crate) struct Source {
     #[arg(value_name = "URL")]
     url: String,
     /// The server's --backup-key-file. Repeat this flag if the key was rotated.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, visible_alias = "backup-key-file", value_name = "FILE")]
     key_file: Vec<PathBuf>,
     /// The cluster ID in hexadecimal, if the archive contains several clusters.
-    #[arg(long, value_name = "ID")]
+    #[arg(long, visible_alias = "backup-cluster", value_name = "ID")]
     cluster: Option<String>,
     /// Use only this timeline, as shown by `backup list`.
-    #[arg(long, value_name = "ID")]
+    #[arg(long, visible_alias = "backup-timeline", value_name = "ID")]
     timeline: Option<String>,
     /// For `drystone ctl`: the history id of the running cluster. Timelines of other histories are left out.
     #[arg(long, hide = true, value_name = "ID", value_parser = parse_history)]
@@ -62,6 +62,9 @@ pub(crate) struct Source {
     /// For `drystone ctl`: among several clusters, this one is meant.
     #[arg(long, hide = true, value_name = "ID", value_parser = read::id)]
     prefer_cluster: Option<u64>,
+    /// For `drystone ctl`: unless it may have been started to replace another one.
+    #[arg(long, hide = true, requires = "prefer_cluster")]
+    unless_successor: bool,
     /// For `drystone ctl`: among several clusters, this one is not meant.
     #[arg(long, hide = true, value_name = "ID", value_parser = read::id)]
     avoid_cluster: Option<u64>,
@@ -85,16 +88,20 @@ impl Opened {
     fn listings(&self) -> anyhow::Result<Vec<Listing>> {
         let mut listings = self.runtime.block_on(self.archive.listings(self.cluster))?;
         if self.history.is_some() && listings.is_empty() {
-            bail!("the archive has no backup of cluster {}", hex(self.cluster.0));
+            bail!(Error::Refused(format!(
+                "the archive has no backup of cluster {}",
+                hex(self.cluster.0)
+            )));
         }
         if !self.any_history && !listings.is_empty() {
             listings.retain(|listing| !self.is_of_other_history(listing));
             if listings.is_empty() {
-                bail!(
+                bail!(Error::Refused(
                     "the archive has no timeline from this cluster's lineage: its backups \
                      come from a different cluster with the same ID, or from before a \
                      restore"
-                );
+                        .to_owned()
+                ));
             }
         }
         Ok(listings)
@@ -109,6 +116,16 @@ impl Opened {
     fn choose<'a>(&self, listings: &'a [Listing], target: Target) -> anyhow::Result<Choice<'a>> {
         Ok(self.runtime.block_on(self.archive.choose(self.cluster, listings, target, now_ms()))?)
     }
+}
+
+/// Whether a cluster began without the data of `other`, after `other` had stopped writing.
+fn may_succeed(own: &[Listing], other: &[Listing]) -> bool {
+    const CLOCK_SKEW_MS: u64 = 60_000;
+    let began = own.iter().map(Listing::first).min_by_key(|it| it.time_ms);
+    let ended = other.iter().map(Listing::last).max_by_key(|it| it.time_ms);
+    began.zip(ended).is_some_and(|(began, ended)| {
+        ended.revision > began.revision && ended.time_ms <= began.time_ms + CLOCK_SKEW_MS
+    })
 }
 
 fn hex(id: u64) -> String {
@@ -149,12 +166,24 @@ impl Source {
         )
     }
 
-    fn narrow(&self, clusters: Vec<ClusterId>) -> Vec<ClusterId> {
+    /// The clusters that the operator may mean.
+    async fn candidates(&self, archive: &Archive) -> anyhow::Result<Vec<ClusterId>> {
+        let clusters = archive.clusters().await?;
+        if let Some(own) = self.prefer_cluster.filter(|_| self.unless_successor).map(ClusterId) {
+            let listings = archive.listings(own).await?;
+            for other in clusters.iter().filter(|id| **id != own) {
+                // A cluster that has another key is not this one's predecessor.
+                if archive.listings(*other).await.is_ok_and(|it| may_succeed(&listings, &it)) {
+                    return Ok(clusters);
+                }
+            }
+        }
+
         let is_meant = |id: &ClusterId| {
             self.prefer_cluster.is_none_or(|it| it == id.0) && self.avoid_cluster != Some(id.0)
         };
         let meant = Vec::from_iter(clusters.iter().copied().filter(is_meant));
-        if meant.is_empty() { clusters } else { meant }
+        Ok(if meant.is_empty() { clusters } else { meant })
     }
 
     fn open(&self) -> anyhow::Result<Opened> {
@@ -169,7 +198,7 @@ impl Source {
             Some(id) => ClusterId(read::id(id).ok().with_context(|| {
                 format!("--cluster={id} is not a valid cluster ID; expected a hexadecimal number")
             })?),
-            None => match self.narrow(runtime.block_on(archive.clusters())?).as_slice() {
+            None => match runtime.block_on(self.candidates(&archive))?.as_slice() {
                 [cluster] => *cluster,
                 [] => bail!(
                     "there are no backups at {}",
@@ -208,6 +237,6 @@ pub(crate) fn run(command: Backup, format: Format) -> anyhow::Result<()> {
         Backup::Log(args) => log::run(&args),
         Backup::Verify(args) => verify::run(&args),
         Backup::Restore(args) => restore::run(&args),
-        Backup::Export(args) => export::run(&args),
+        Backup::Export(args) => export::run(&args, format),
     }
 }

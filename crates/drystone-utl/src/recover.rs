@@ -5,8 +5,9 @@ use anyhow::{Context as _, Error, bail, ensure};
 use drystone_admin::local::{Request, ask};
 use drystone_admin::quorum::has_quorum;
 use drystone_admin::recover::{best_survivor, skips_revisions};
+use drystone_admin::restore::has_safe_switch;
 use drystone_admin::survey::{details, label, labels};
-use drystone_api::adminpb::{ClusterSurvey, Member};
+use drystone_api::adminpb::{Archived, ClusterSurvey, Member};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -32,12 +33,14 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let ask = |request| runtime.block_on(ask(&args.data_dir, request)).map_err(Error::msg);
 
-    let mut survey = ask(Request::Survey)?;
+    let mut survey = ask(Request::PlanRecovery)?;
     survey.members.sort_by_key(label);
     let best = best_survivor(&survey).map_err(Error::msg)?;
     lines(&survey.members.iter().map(describe).collect::<String>())?;
     require_local(&survey)?;
     lines(&plan(&survey, best)?)?;
+    let backup = compare_with_backup(&survey, best).unwrap_or_default();
+    lines(&backup)?;
     if args.dry_run {
         return Ok(lines("Dry run: nothing was changed.\n")?);
     }
@@ -76,7 +79,7 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
     Ok(lines(&format!(
         "Recovered: {} is now running as a single-member cluster. {}\n\
          Replace and start the other members, one at a time:\n\
-         {commands}",
+         {commands}{backup}",
         label(best),
         effect_on_clients(&survey, &recovered)
     ))?)
@@ -84,12 +87,35 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
 
 fn effect_on_clients(before: &ClusterSurvey, after: &ClusterSurvey) -> &'static str {
     // Once it is alone, the survivor raises its feature level. That is too late for the jump.
-    if skips_revisions(before) && skips_revisions(after) {
+    if has_safe_switch(before) && has_safe_switch(after) {
         "Clients need no restart."
     } else {
-        "Restart clients that cache keys, such as Kubernetes API servers: they may have \
-         seen writes that are now lost."
+        "Restart clients that cache keys or hold locks, such as the Kubernetes control plane: they \
+         may have seen writes that are now lost."
     }
+}
+
+fn compare_with_backup(survey: &ClusterSurvey, best: &Member) -> Option<String> {
+    let Archived { url, error, revision, timeline, index } = survey.archived.as_ref()?;
+    let name = label(best);
+    if !error.is_empty() {
+        return Some(format!(
+            "Warning: cannot check whether the continuous backup has writes that {name} lacks \
+             ({error}). Check with `drystone utl backup list`.\n"
+        ));
+    }
+
+    let (own, cluster) = (details(best)?.revision, best.report.as_ref()?.cluster_id);
+    (*revision > own).then(|| {
+        format!(
+            "Warning: the continuous backup reached revision {revision}, but {name} only reached \
+             revision {own}. To get the later writes back, restore the backup after the recovery \
+             and before clients write again:\n  \
+             drystone ctl cluster restore '{}' --backup-cluster {cluster:x} --backup-timeline \
+             {timeline:016x} --to-index {index}\n",
+            url.replace('\'', r"'\''")
+        )
+    })
 }
 
 fn require_local(survey: &ClusterSurvey) -> anyhow::Result<()> {
@@ -124,12 +150,17 @@ fn plan(survey: &ClusterSurvey, best: &Member) -> anyhow::Result<String> {
     } else {
         ""
     };
+    let leases = if has_safe_switch(survey) {
+        "All leases will end. Their keys and locks remain for one more TTL.\n"
+    } else {
+        ""
+    };
     Ok(format!(
         "\n\
          Restart {name} as a single-member cluster, and remove {}.\n\
          All writes up to revision {} are kept, along with any later entries in its log \
          (count: {}). Writes that never reached {name} are lost.\n\
-         {skip}Make sure that the unreachable members ({}) are really down. If they are \
+         {skip}{leases}Make sure that the unreachable members ({}) are really down. If they are \
          only cut off by a network partition, you will end up with two clusters.\n",
         labels(others()),
         details.revision,
@@ -157,7 +188,8 @@ mod tests {
     #[test]
     fn clients_need_a_restart_if_the_level_was_too_low_before_the_recovery() {
         let at = |feature_level| ClusterSurvey { feature_level, ..ClusterSurvey::default() };
-        assert_eq!(effect_on_clients(&at(8), &at(8)), "Clients need no restart.");
+        assert_eq!(effect_on_clients(&at(9), &at(9)), "Clients need no restart.");
         assert!(effect_on_clients(&at(5), &at(8)).starts_with("Restart clients"));
+        assert!(effect_on_clients(&at(8), &at(9)).starts_with("Restart clients"));
     }
 }

@@ -53,7 +53,7 @@ fn run(program: &str, utl: Utl) -> anyhow::Result<()> {
     match utl.command {
         Command::Snapshot(Snapshot::Status(args)) => status::run(&args, format?),
         Command::Snapshot(Snapshot::Restore(args)) => restore::run(&args),
-        Command::Backup(command) => crate::backup::run(command, format?),
+        Command::Backup(command) => crate::backup::run(*command, format?),
         Command::Recover(args) => crate::recover::run(&args),
         Command::Import(args) => crate::import::run(&args),
         Command::Export(args) => crate::export::run(&args),

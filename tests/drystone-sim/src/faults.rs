@@ -336,6 +336,18 @@ pub const MUTANTS: &[Mutant] = &[
         "tenants: an answer is not that of the private store",
     ),
     mutant(
+        "machine.recovery_keeps_leases",
+        None,
+        "Leases can still be renewed after a recovery.",
+        "admin: a lease outlasts a recovery",
+    ),
+    mutant(
+        "machine.recovery_lowers_mod_revisions",
+        None,
+        "A recovery numbers its keys below the lost writes.",
+        "admin: a modification revision does not rise",
+    ),
+    mutant(
         "machine.recovery_reuses_revisions",
         None,
         "A recovery does not skip the revisions of lost writes.",
@@ -394,6 +406,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A cluster renews the leases of a tenant that it does not serve.",
         "tenants: two clusters renew one lease",
+    ),
+    mutant(
+        "machine.switch_lowers_mod_revisions",
+        None,
+        "A switch ignores the writes since its keys were numbered.",
+        "admin: a modification revision does not rise",
     ),
     mutant(
         "machine.tenant_compacts_for_root",
@@ -616,6 +634,12 @@ pub const MUTANTS: &[Mutant] = &[
         "raft: a repaired member has an earlier term",
     ),
     mutant(
+        "member.unflushed_log_erased",
+        None,
+        "A defragmentation erases entries that the store has not flushed.",
+        "raft: the log is cut beyond what the store flushed",
+    ),
+    mutant(
         "member.vote_not_synced",
         None,
         "A vote or a term that comes without entries is not synced before it is sent.",
@@ -664,6 +688,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A delete takes the end of its range along.",
         "store: the answer and the pairs are not the model's",
+    ),
+    mutant(
+        "mvcc.deleted_key_forgotten",
+        None,
+        "A switch does not know which keys were deleted during staging.",
+        "admin: a modification revision does not rise",
     ),
     mutant(
         "mvcc.events_in_key_order",

@@ -267,6 +267,7 @@ pub(crate) struct Process {
     // The log's.
     pub(crate) log: LogLoop,
     pub(crate) log_reader: LogReader,
+    pub(crate) log_erasure: drystone_member::LogErasure,
     pub(crate) log_inputs: VecDeque<LogInput>,
     pub(crate) syncing: bool,
     // The apply thread.

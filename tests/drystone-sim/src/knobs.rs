@@ -118,6 +118,8 @@ pub struct Knobs {
     pub quiet_end: bool,
     /// Whether operators set leader priorities.
     pub priorities: bool,
+    /// Whether members are defragmented all the time, which erases their old log entries.
+    pub erases_logs: bool,
 }
 
 /// How a cluster begins.
@@ -244,6 +246,7 @@ impl Knobs {
             are_sweeps_held: seed % 50 == 1,
             wal_prepare_bytes: if seed % 50 == 2 { 64 } else { 16 << 10 },
             priorities: seed % 4 == 3,
+            erases_logs: seed % 10 == 6,
         }
     }
 
@@ -338,6 +341,7 @@ impl Default for Knobs {
             incidents: 0,
             quiet_end: false,
             priorities: false,
+            erases_logs: false,
         }
     }
 }

@@ -21,6 +21,27 @@ pub struct ClusterSurvey {
     pub max_learners: u64,
     #[prost(message, optional, tag = "8")]
     pub restores: ::core::option::Option<Restores>,
+    /// These two are set only for `utl recover`. The first says why the survivors have not agreed on the surveyor.
+    #[prost(string, tag = "9")]
+    pub recovery_error: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "10")]
+    pub archived: ::core::option::Option<Archived>,
+}
+/// The newest state of this cluster lineage in the continuous backup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Archived {
+    /// Without credentials.
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    /// Why the backup could not be read.
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
+    #[prost(int64, tag = "3")]
+    pub revision: i64,
+    #[prost(fixed64, tag = "4")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "5")]
+    pub index: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Member {
@@ -128,6 +149,14 @@ pub struct Details {
     pub prepared_rollback: u64,
     #[prost(string, tag = "19")]
     pub prepare_error: ::prost::alloc::string::String,
+    /// These three are unset for Drystone 0.3. The size of its store's files:
+    #[prost(uint64, tag = "20")]
+    pub store_bytes: u64,
+    /// The space for another store, beside a new log and beside the present one.
+    #[prost(uint64, optional, tag = "21")]
+    pub successor_room_bytes: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "22")]
+    pub store_room_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplaceRequest {
@@ -157,6 +186,65 @@ pub struct Restores {
     pub last: ::core::option::Option<Switched>,
     #[prost(message, optional, tag = "5")]
     pub prepared: ::core::option::Option<Prepared>,
+    /// Oldest first.
+    #[prost(message, repeated, tag = "6")]
+    pub whereabouts: ::prost::alloc::vec::Vec<Whereabouts>,
+}
+/// Where a tenant is served, if its record is gone or does not tell.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Whereabouts {
+    #[prost(sfixed64, tag = "1")]
+    pub tenant_id: i64,
+    #[prost(enumeration = "whereabouts::Place", tag = "2")]
+    pub place: i32,
+    #[prost(fixed64, tag = "3")]
+    pub transfer_id: u64,
+    /// The tenant's clients have seen no later revision of this cluster.
+    #[prost(int64, tag = "4")]
+    pub revision: i64,
+}
+/// Nested message and enum types in `Whereabouts`.
+pub mod whereabouts {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Place {
+        /// The record is from a restore to the middle of a move, which may have ended either way.
+        Unknown = 0,
+        Moved = 1,
+        Exported = 2,
+    }
+    impl Place {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unknown => "UNKNOWN",
+                Self::Moved => "MOVED",
+                Self::Exported => "EXPORTED",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "UNKNOWN" => Some(Self::Unknown),
+                "MOVED" => Some(Self::Moved),
+                "EXPORTED" => Some(Self::Exported),
+                _ => None,
+            }
+        }
+    }
 }
 /// A rollback that has been announced, so that the members can load its state while they serve.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -165,6 +253,13 @@ pub struct Prepared {
     pub id: u64,
     #[prost(int64, tag = "2")]
     pub kept_revision: i64,
+    /// The first of the revisions that are reserved for a copy of the state, or 0 until the copy begins.
+    #[prost(int64, tag = "3")]
+    pub first_revision: i64,
+    #[prost(uint64, tag = "4")]
+    pub keys: u64,
+    #[prost(uint64, tag = "5")]
+    pub copied_keys: u64,
 }
 /// Describes the data of a restore.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -241,10 +336,13 @@ pub struct Switched {
     /// The kept state that a rollback has made live.
     #[prost(int64, tag = "8")]
     pub rolled_back_to: i64,
+    /// Keys that did not come back, because a live lease has given them up. Locks are not counted.
+    #[prost(uint64, tag = "9")]
+    pub omitted_keys: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DescribeRestoresRequest {
-    /// Optional: a user to look up in a kept state.
+    /// Optional: a kept state, and a user to look up in it.
     #[prost(int64, tag = "1")]
     pub kept_revision: i64,
     #[prost(string, tag = "2")]
@@ -272,6 +370,11 @@ pub struct RestoresDescription {
     /// Unset if the kept state has no such user.
     #[prost(message, optional, tag = "9")]
     pub kept_user: ::core::option::Option<Account>,
+    /// The stored records of the present tenants, and of those in the kept state.
+    #[prost(bytes = "bytes", repeated, tag = "10")]
+    pub tenant_records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "11")]
+    pub kept_tenant_records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Account {
@@ -285,7 +388,7 @@ pub struct RestoreStep {
     /// Chosen at random for each restore or rollback.
     #[prost(fixed64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "restore_step::Action", tags = "2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "restore_step::Action", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub action: ::core::option::Option<restore_step::Action>,
 }
 /// Nested message and enum types in `RestoreStep`.
@@ -308,6 +411,8 @@ pub mod restore_step {
         /// The ID of the kept state that a rollback is about to switch to.
         #[prost(int64, tag = "8")]
         Prepare(i64),
+        #[prost(message, tag = "9")]
+        Copy(super::CopyKeys),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -318,6 +423,18 @@ pub struct Begin {
     pub version: u64,
     #[prost(message, optional, tag = "2")]
     pub source: ::core::option::Option<Source>,
+    /// The restored keys get modification revisions above this.
+    #[prost(int64, tag = "3")]
+    pub min_revision: i64,
+}
+/// Copies the next keys of a prepared rollback to new revisions.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyKeys {
+    /// The number of keys that earlier steps have copied.
+    #[prost(uint64, tag = "1")]
+    pub offset: u64,
+    #[prost(uint32, tag = "2")]
+    pub keys_max: u32,
 }
 /// All records come first, then the keys in the order of their modification.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -354,6 +471,12 @@ pub struct Switch {
     pub keeps_users: bool,
     #[prost(uint64, tag = "4")]
     pub time_ms: u64,
+    /// Gives live leases back the keys that they have given up, except for locks.
+    #[prost(bool, tag = "5")]
+    pub includes_owned: bool,
+    /// For a caller that the restored users will lock out, and that cannot acknowledge the result.
+    #[prost(bool, tag = "6")]
+    pub is_acknowledged: bool,
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]

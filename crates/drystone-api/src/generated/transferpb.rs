@@ -47,6 +47,9 @@ pub struct Description {
     /// A key that root has attached to a lease that is not the tenant's, if there is one.
     #[prost(bytes = "bytes", tag = "9")]
     pub foreign_key: ::prost::bytes::Bytes,
+    /// On all members, a step may exceed --max-request-bytes by its own overhead.
+    #[prost(bool, tag = "11")]
+    pub has_request_slack: bool,
 }
 /// Everything that moves with a tenant besides its keys and leases.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -10,7 +10,7 @@ use drystone_machine::HistoryId;
 use drystone_types::LogIndex;
 
 /// The newest entries of a timeline, and their batches, that are compared with the log.
-pub(super) const COMPARED_MAX: usize = 16;
+pub const COMPARED_MAX: usize = 16;
 
 /// The last entry that a log may drop if the archive ends at `archived`. A new leader compares the
 /// entries just before that end.

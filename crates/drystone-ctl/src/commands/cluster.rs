@@ -7,6 +7,7 @@ mod plan;
 mod restore;
 mod states;
 mod status;
+mod tenants;
 
 pub(crate) use members::{can_stop, replace};
 pub(crate) use restore::restore;
@@ -82,6 +83,20 @@ impl<'a, 'b> Task<'a, 'b> {
 
     fn is_json(&self) -> bool {
         self.settings.printer.format == Format::Json
+    }
+
+    /// The value of `--include-owned`, which older members would ignore.
+    fn includes_owned(
+        &self,
+        survey: &drystone_api::adminpb::ClusterSurvey,
+    ) -> Result<bool, Failure> {
+        let is_set = self.context.flags.bool("include-owned");
+        if is_set && !drystone_admin::restore::has_safe_switch(survey) {
+            return Err(Failure::arguments(
+                "--include-owned requires feature level 9: upgrade all members first",
+            ));
+        }
+        Ok(is_set)
     }
 
     /// Fails with the objection, unless `--force` turns it into a warning in the plan.

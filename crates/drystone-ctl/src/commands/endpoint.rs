@@ -82,12 +82,13 @@ pub(crate) async fn health(context: &mut Context<'_>) -> Result<Exit, Failure> {
 /// One server after the other, because an etcd blocks while it defragments.
 pub(crate) async fn defrag(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let (settings, endpoints) = endpoints(context, ANY).await?;
-    let request = pb::DefragmentRequest {};
     let mut exit = Exit::SUCCESS;
     for endpoint in endpoints {
         let begun = Instant::now();
-        let call = |client: Client| async move { client.defragment(request).await };
-        let answer = ask(&settings, &endpoint, call).await;
+        let answer = ask(&settings, &endpoint, defragment).await;
+        if let Ok(Some(warning)) = &answer {
+            context.err(format!("Warning: {endpoint}: {warning}"));
+        }
         let took = format_duration(begun.elapsed());
         match answer {
             Ok(_) => context
@@ -101,6 +102,18 @@ pub(crate) async fn defrag(context: &mut Context<'_>) -> Result<Exit, Failure> {
         }
     }
     Ok(exit)
+}
+
+/// Returns the member's warning about what it could not erase.
+async fn defragment(client: Client) -> Result<Option<String>, Error> {
+    let attempt = |to, request| async {
+        let response =
+            pb::maintenance_client::MaintenanceClient::new(to).defragment(request).await?;
+        let warning = response.metadata().get(drystone_admin::WARNING_HEADER);
+        let warning = warning.and_then(|text| text.to_str().ok()).map(str::to_owned);
+        Ok(response.map(|_| warning))
+    };
+    client.write_with("defragment", pb::DefragmentRequest {}, attempt).await
 }
 
 /// Makes a call on one endpoint. The error is the reason to print.

@@ -8,6 +8,10 @@ const DRY_RUN: Flag =
     Flag::bool("dry-run", "Run the checks and show the plan without changing anything");
 const KEEP_USERS: Flag =
     Flag::bool("keep-users", "Keep the current users, roles, tenants and quotas");
+const INCLUDE_OWNED: Flag = Flag::bool(
+    "include-owned",
+    "Also bring back deleted keys of leases that are still active, except for locks",
+);
 const DATA_DIR: Flag = Flag::text(
     "data-dir",
     "",
@@ -40,6 +44,11 @@ If all members are lost, start an empty cluster (see `drystone init --start-over
 that cluster.",
         &[
             Flag::text(
+                "to",
+                "",
+                "Restore to this revision or time in the backup, such as 1234 or 10m",
+            ),
+            Flag::text(
                 "to-time",
                 "",
                 "Restore to this point in time, such as 10m (10 minutes ago) or \
@@ -60,6 +69,7 @@ that cluster.",
             ),
             Flag::text("backup-timeline", "", "Use only this backup timeline"),
             KEEP_USERS,
+            INCLUDE_OWNED,
             Flag::bool(
                 "force",
                 "Restore even if the source is empty or has no checksum, or if the restore would \
@@ -79,6 +89,7 @@ To roll back to a different previous state, pass its number as shown by `cluster
 current state is kept as well, so you can return to it.",
         &[
             KEEP_USERS,
+            INCLUDE_OWNED,
             Flag::bool(
                 "force",
                 "Roll back even if the previous state would lock you out, or has authentication \

@@ -242,6 +242,9 @@ impl StoreFile {
     }
 }
 
+const PART_PREFIX: &str = ".export";
+const PART_SUFFIX: &str = ".part";
+
 /// A file beside `path` that only its owner can read, and that is removed unless it is kept.
 fn new_file(path: &Path) -> Result<tempfile::NamedTempFile> {
     if path.symlink_metadata().is_ok() {
@@ -250,8 +253,29 @@ fn new_file(path: &Path) -> Result<tempfile::NamedTempFile> {
             path.display()
         )));
     }
-    let file = tempfile::Builder::new().prefix(".export").suffix(".part").tempfile_in(folder(path));
-    file.map_err(|error| unwritable(path, &error))
+    remove_abandoned_parts(folder(path));
+
+    let file =
+        tempfile::Builder::new().prefix(PART_PREFIX).suffix(PART_SUFFIX).tempfile_in(folder(path));
+    let file = file.map_err(|error| unwritable(path, &error))?;
+    // Without locks, nothing counts as abandoned either.
+    let _ = file.as_file().lock();
+    Ok(file)
+}
+
+/// A killed export leaves a tenant's data in a hidden file. A running one locks its file before it writes.
+fn remove_abandoned_parts(folder: &Path) {
+    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        let name = entry.file_name();
+        let random =
+            name.to_str().and_then(|it| it.strip_prefix(PART_PREFIX)?.strip_suffix(PART_SUFFIX));
+        if random.is_some_and(|it| it.len() == 6 && it.bytes().all(|it| it.is_ascii_alphanumeric()))
+            && entry.metadata().is_ok_and(|it| it.is_file() && it.len() > 0)
+            && File::open(entry.path()).is_ok_and(|file| file.try_lock().is_ok())
+        {
+            let _ = std::fs::remove_file(entry.path());
+        }
+    }
 }
 
 fn folder(path: &Path) -> &Path {

@@ -73,7 +73,7 @@ impl Import {
         };
 
         let used = tenancy.use_of(tenant.prefix.as_bytes());
-        check_size(tenancy, &contents)?;
+        check_size(tenancy, &contents, found.has_request_slack)?;
         let needed =
             if method == Method::Rewrite { contents.estimated_bytes } else { contents.bytes };
         // A full tenant may have used the reserve for small updates.
@@ -195,10 +195,11 @@ fn raised_revision(current: i64, of_snapshot: i64, bump: i64) -> Result<i64> {
     Ok(min_revision)
 }
 
-fn check_size(tenancy: &Tenancy, contents: &Contents) -> Result<()> {
+fn check_size(tenancy: &Tenancy, contents: &Contents, has_slack: bool) -> Result<()> {
     let (size, key) = &contents.largest;
     let needed = (size + ENTRY_OVERHEAD_BYTES) as u64;
-    if needed > tenancy.0.max_request_bytes {
+    let limited = if has_slack { *size as u64 } else { needed };
+    if limited > tenancy.0.max_request_bytes {
         return Err(Error::Invalid(format!(
             "key {} is too large for this cluster. Raise --max-request-bytes to {needed} on the members",
             escape(key)

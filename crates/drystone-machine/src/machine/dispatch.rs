@@ -98,7 +98,7 @@ impl Machine {
             Command::Transfer(step) => return self.advance_transfer(step, now, output),
             Command::Restore(step) => return self.advance_restore(step, now, output),
             Command::Publish(member, changes) => {
-                return self.publish(entry, member, changes, output);
+                return self.publish(entry, member, changes, now, output);
             }
             Command::Alarm(alarm) => {
                 // etcd neither records who raised an alarm nor asks who clears it.

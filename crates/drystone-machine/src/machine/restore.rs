@@ -1,12 +1,15 @@
 //! Applies the steps of an online restore. [`check_step`] decides their order.
 
+mod recovery;
+mod rollback;
 mod switch;
+mod tenants;
 
 use super::{ApplyResult, Machine, MachineError, load_message};
-use crate::restore::{TABLES, check_step, fingerprint, reserved, table_of};
+use crate::restore::{TABLES, check_step, fingerprint, reserved, reserved_for_copy, table_of};
 use crate::{Answer, Output};
 use drystone_api::adminpb::restore_step::Action;
-use drystone_api::adminpb::{Chunk, Prepared, RestoreStep, Restores, Source, Staged};
+use drystone_api::adminpb::{Begin, Chunk, Prepared, RestoreStep, Restores, Staged};
 use drystone_api::errors::EtcdError;
 use drystone_backend::own::{OwnRecord, meta_records, standby_prefix};
 use drystone_backend::{Backend, BackendError, Table};
@@ -14,6 +17,7 @@ use drystone_mvcc::scope::Revisions;
 use drystone_mvcc::{KeyValue, Store};
 use drystone_probe::{mark, mutant};
 use prost::Message as _;
+use rollback::KeptCopy;
 use std::mem::take;
 use std::sync::Weak;
 use std::time::Duration;
@@ -24,6 +28,9 @@ pub(super) struct Standby {
     state: Restores,
     /// The key index of the staged restore. It grows with each chunk, so the switch has nothing to load.
     staged: Option<Store>,
+    copy: Option<KeptCopy>,
+    /// The revision at which the live state was last replaced, since the machine was opened.
+    replaced_at: Option<i64>,
     /// Revisions that no state owns, and whose records may still exist.
     orphans: Option<Revisions>,
     /// Replaced states that may still have readers.
@@ -36,7 +43,11 @@ impl Standby {
         let staged =
             state.staged.as_ref().map(|it| live.open_standby(reserved(it).into())).transpose()?;
 
-        let mut standby = Self { state, staged, orphans: None, retired: Vec::new() };
+        let copied = state.prepared.and_then(reserved_for_copy);
+        let copy = copied.map(|it| live.open_standby(it.into())).transpose()?.map(KeptCopy::new);
+
+        let mut standby =
+            Self { state, staged, copy, replaced_at: None, orphans: None, retired: Vec::new() };
         standby.find_orphans(live)?;
         standby.choose_preload(live)?;
         Ok(standby)
@@ -51,8 +62,17 @@ impl Standby {
             *prepared = None;
         }
 
+        // Only the first step of the copy needs the index.
+        let is_copying = prepared.is_some_and(|it| it.first_revision > 0);
+        self.copy.take_if(|_| !is_copying);
+        let target = target.filter(|_| !is_copying);
         live.set_preload(target.map(|kept| Revisions::decode(&kept.revisions)).transpose()?);
         Ok(())
+    }
+
+    /// Whether keys are waiting for a switch with revisions that clients' writes may overtake.
+    fn has_numbered_keys(&self) -> bool {
+        self.staged.is_some() || self.copy.is_some()
     }
 
     pub(super) fn has_orphans(&self) -> bool {
@@ -69,6 +89,12 @@ impl Standby {
         for kept in self.state.kept.iter().filter(|_| !mutant!("machine.kept_state_swept")) {
             orphans = orphans.without(&Revisions::decode(&kept.revisions)?);
             bytes += kept.bytes;
+
+            let prepared = self.state.prepared.filter(|it| it.kept_revision == kept.revision);
+            if let Some(copied) = prepared.and_then(reserved_for_copy) {
+                orphans = orphans.without(&copied.into());
+                bytes += kept.bytes;
+            }
         }
 
         live.set_standby_bytes(bytes);
@@ -85,11 +111,11 @@ impl Machine {
         &self.standby.state
     }
 
-    /// Changes whenever a restore or a rollback has replaced the keys. Earlier [`Machine::reader`]s and
+    /// Changes whenever a restore, a rollback or a recovery has replaced the keys. Earlier [`Machine::reader`]s and
     /// [`Machine::auth_reader`]s then stay at the old state.
     #[doc(hidden)]
     pub fn restored_at(&self) -> Option<i64> {
-        self.standby.state.last.as_ref().map(|last| last.revision)
+        self.standby.replaced_at
     }
 
     /// Takes the action out of a step that has no effect, so that the audit log leaves it out.
@@ -109,15 +135,16 @@ impl Machine {
             Err(_) => return Ok(Err(EtcdError::NotCapable)),
         }
 
+        let had_numbered_keys = self.standby.has_numbered_keys();
         let state = &mut self.standby.state;
         match step.action.as_mut().expect("it was checked") {
-            Action::Begin(begin) => {
-                self.begin_restore(step.id, begin.source.clone().expect("it was checked"))?
-            }
+            Action::Begin(begin) => self.begin_restore(step.id, begin)?,
             Action::Write(chunk) => self.stage(take(chunk))?,
             Action::Prepare(revision) => {
-                state.prepared = Some(Prepared { id: step.id, kept_revision: *revision })
+                state.prepared =
+                    Some(Prepared { id: step.id, kept_revision: *revision, ..Prepared::default() })
             }
+            Action::Copy(copy) => self.copy_kept_keys(copy.keys_max)?,
             Action::Switch(switch) => {
                 if !self.switch(step.id, switch, now, output)? {
                     return Ok(Err(EtcdError::NotCapable));
@@ -126,29 +153,64 @@ impl Machine {
             Action::Acknowledge(_) => {
                 state.last.as_mut().expect("it was checked").is_acknowledged = true
             }
-            Action::Cancel(_) => {
-                let staged = state.staged.take().expect("it was checked");
-                self.standby.staged = None;
-                self.delete_standby_records(staged.first_revision)?;
-            }
+            Action::Cancel(_) => match state.staged.take_if(|it| it.id == step.id) {
+                Some(staged) => {
+                    self.standby.staged = None;
+                    self.delete_standby_records(staged.first_revision)?;
+                }
+                None => state.prepared = None,
+            },
             Action::Drop(revision) => {
                 state.kept.retain(|kept| kept.revision != *revision);
                 self.delete_standby_records(*revision)?;
             }
         }
 
-        if !matches!(step.action, Some(Action::Write(_))) {
+        let only_adds_keys = matches!(step.action, Some(Action::Write(_)))
+            || matches!(step.action, Some(Action::Copy(copy)) if copy.offset > 0);
+        if !only_adds_keys {
             self.standby.find_orphans(&mut self.store)?;
             self.standby.choose_preload(&self.store)?;
         }
-        self.batch.put(Table::Meta, OwnRecord::Restores.key(), self.standby.state.encode_to_vec());
-        output.cluster_changed = true;
+        if !self.standby.has_numbered_keys() {
+            self.store.forget_deletes(&mut self.batch);
+        } else if !had_numbered_keys && self.has_safe_switch() {
+            self.store.track_deletes(&mut self.batch);
+        }
+        self.store_restores(output);
         Ok(Ok(Answer::Empty))
     }
 
-    fn begin_restore(&mut self, id: u64, source: Source) -> Result<(), MachineError> {
+    fn store_restores(&mut self, output: &mut Output) {
+        self.batch.put(Table::Meta, OwnRecord::Restores.key(), self.standby.state.encode_to_vec());
+        output.cluster_changed = true;
+    }
+
+    /// Serves `next`, which has gone live.
+    fn replace_store(&mut self, mut next: Store) {
+        // The replacement itself may have deleted any key.
+        self.store.forget_deletes(&mut self.batch);
+        next.set_elastic_quotas(true);
+        self.lease_owners.follow_all(&self.auth, &mut self.lessor);
+
+        self.standby.replaced_at = Some(next.revision());
+        self.standby.retired.retain(|users| users.strong_count() > 0);
+        self.standby.retired.push(self.store.users());
+        self.store = next;
+    }
+
+    /// A state that goes live is compacted as a whole.
+    fn forget_prefix_compactions(&mut self) -> Result<(), BackendError> {
+        self.delete_meta_records(OwnRecord::PrefixCompaction.key())?;
+        self.delete_meta_records(OwnRecord::CompactionFloor.key())
+    }
+
+    fn begin_restore(&mut self, id: u64, begin: &Begin) -> Result<(), MachineError> {
+        let source = begin.source.clone().expect("it was checked");
+        let min_revision = if self.has_safe_switch() { begin.min_revision } else { 0 };
+
         // Keys keep their create revisions, which must be below their new modification revisions.
-        let first_revision = self.store.revision().max(source.revision) + 1;
+        let first_revision = self.store.revision().max(source.revision).max(min_revision) + 1;
         let staged = Staged { id, source: Some(source), first_revision, items: 0, fingerprint: 0 };
 
         self.store.reserve(&mut self.batch, reserved(&staged));

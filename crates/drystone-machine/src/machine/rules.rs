@@ -11,6 +11,7 @@ use crate::settings::EntrySettings;
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_probe::{mark, mutant};
 use drystone_types::{Entry, MemberId};
+use std::time::Duration;
 
 impl Machine {
     /// False while entries are applied as by the first releases.
@@ -23,19 +24,25 @@ impl Machine {
         self.membership.feature_level() >= FeatureLevel::TENANT_TRANSFERS
     }
 
+    /// See [`FeatureLevel::SAFE_SWITCH`].
+    pub(super) fn has_safe_switch(&self) -> bool {
+        self.membership.feature_level() >= FeatureLevel::SAFE_SWITCH
+    }
+
     /// Removes the changes that have no effect from `changes`, so that the audit log leaves them out.
     pub(super) fn publish(
         &mut self,
         entry: &Entry,
         member: &ClusterMemberAttrSetRequest,
         changes: &mut Vec<ClusterChange>,
+        now: Duration,
         output: &mut Output,
     ) -> ApplyResult {
         self.membership.note_first_request(&entry.data, &mut self.batch);
 
         for change in std::mem::take(changes) {
             if self.has_effect(&change) {
-                self.change_cluster(&change, output)?;
+                self.change_cluster(&change, now, output)?;
                 changes.push(change);
             }
         }
@@ -82,6 +89,7 @@ impl Machine {
     fn change_cluster(
         &mut self,
         change: &ClusterChange,
+        now: Duration,
         output: &mut Output,
     ) -> Result<(), MachineError> {
         match *change {
@@ -102,6 +110,9 @@ impl Machine {
                 self.membership.set_history(id, &mut self.batch);
             }
             ClusterChange::SkipRevisions(_) if mutant!("machine.recovery_reuses_revisions") => {}
+            ClusterChange::SkipRevisions(revision) if self.has_safe_switch() => {
+                self.recover(revision, now)?
+            }
             ClusterChange::SkipRevisions(revision) => {
                 self.store.skip_and_compact(&mut self.batch, revision)
             }

@@ -96,11 +96,16 @@ impl Machine {
                 tenant
                     .transfer
                     .take_if(|it| matches!(it.phase, Phase::Held { .. } | Phase::Exported));
+                if tenant.state.import().is_none() {
+                    self.forget_whereabouts(tenant.id, output);
+                }
                 self.set_state(tenant, TenantState::resumed);
             }
             Change::PurgeTenant(it) => self.purge_tenant(&tenant(&it.name), output),
             Change::BeginPurge(purge) => {
-                let tenant = Tenant { transfer: None, ..tenant(&purge.name) };
+                let tenant = tenant(&purge.name);
+                self.remember_departure(&tenant, output);
+                let tenant = Tenant { transfer: None, ..tenant };
                 self.set_state(tenant, |old| old.incomplete(purge.import_id))
             }
             Change::BeginImport(import) => {
@@ -115,6 +120,7 @@ impl Machine {
                 // This is two revisions or more after the last one that a client has seen. So a watcher
                 // that resumes gets the error for a compacted revision.
                 self.drop_history(&tenant);
+                self.forget_whereabouts(tenant.id, output);
                 self.set_state(tenant, |_| TenantState::Active);
             }
             Change::ClearTenant(import) => return Ok(Ok(self.clear_tenant(&tenant(&import.name)))),
@@ -228,6 +234,7 @@ impl Machine {
     fn purge_tenant(&mut self, tenant: &Tenant, output: &mut Output) {
         assert!(tenant.state.is_removed(), "only a removed tenant is purged");
         mark!("machine.tenant_purged");
+        self.remember_departure(tenant, output);
 
         for id in Vec::from_iter(self.lease_owners.of(tenant.id)) {
             // An operator may have attached other keys. They stay until it expires.

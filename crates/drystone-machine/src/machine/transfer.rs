@@ -98,6 +98,7 @@ impl Machine {
         };
 
         track_copy(&mut tenant, phase, self.store.revision());
+        self.forget_whereabouts(tenant.id, output);
         self.set_tenant(Tenant { state, transfer: Some(Transfer { id, phase }), ..tenant });
         output.auth_changed = true;
         Ok(Ok(Answer::Empty))

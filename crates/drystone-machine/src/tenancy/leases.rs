@@ -41,6 +41,10 @@ impl LeaseOwners {
         self.by_tenant.get(&tenant).into_iter().flatten().copied()
     }
 
+    pub(crate) fn owner_of(&self, lease: LeaseId) -> Option<i64> {
+        self.owners.get(&lease).copied()
+    }
+
     pub(crate) fn owns(&self, tenant: i64, lease: LeaseId) -> bool {
         let is_anyones = mutant!("machine.lease_of_another_tenant");
         self.owners.get(&lease).is_some_and(|owner| *owner == tenant || is_anyones)
@@ -48,8 +52,7 @@ impl LeaseOwners {
 
     /// Whether a restore has granted this lease, so that no client holds it.
     pub(crate) fn is_stand_in(&self, lease: LeaseId) -> bool {
-        let owner =
-            Tenant { id: self.owners.get(&lease).copied().unwrap_or(0), ..Tenant::default() };
+        let owner = Tenant { id: self.owner_of(lease).unwrap_or(0), ..Tenant::default() };
         LeaseId(owner.translate_lease(lease.0)).is_stand_in()
             && !mutant!("machine.restore_spares_unheld_keys")
     }

@@ -3,6 +3,7 @@
 use super::{Staged, Store};
 use crate::cache::Cache;
 use crate::config::Config;
+use crate::deleted::DeletedKeys;
 use crate::error::Error;
 use crate::floors::Floors;
 use crate::prefixes::CompactedPrefixes;
@@ -27,6 +28,7 @@ pub(super) fn open(
     };
     let floors = Floors::load(&*backend)?;
     let quotas = Quotas::load(&*backend)?;
+    let deleted_keys = DeletedKeys::load(&*backend.whole)?.filter(|_| backend.scope.load().is_live);
     let compacted = finished.max(scheduled);
 
     let StoredIndex { mut rebuild, mut blocks } = match preloaded {
@@ -62,6 +64,7 @@ pub(super) fn open(
         newest_block,
         live_bytes,
         standby_bytes: 0,
+        deleted_keys,
         digest: 0,
         records_written: 0,
         config,

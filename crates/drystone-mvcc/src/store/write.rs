@@ -94,6 +94,9 @@ impl<'s> Change<'s> {
     /// Ends the changes: the store's revision after them, and the attachments that changed.
     pub(crate) fn finish(self) -> (i64, Vec<LeaseChange>) {
         let Self { store, count, mut events, lease_changes, records, mut budget, .. } = self;
+        if let Some(deleted) = &mut store.deleted_keys {
+            deleted.store_if_changed(self.out);
+        }
         budget.pair_bytes += self.spared_bytes;
         store.staged.response_budget = Some(budget);
         if let Some(events) = &mut events
@@ -278,6 +281,11 @@ impl<'s> Change<'s> {
         let lease = entry.numbers().lease;
         let prev = entry.live_at(before_change(next.main)).map(Version::revision);
         drop(entry);
+        if let Some(deleted) = &mut self.store.deleted_keys
+            && !mutant!("mvcc.deleted_key_forgotten")
+        {
+            deleted.insert(key);
+        }
         let (event_pair, record) = deleted(key, next.main);
         if !mutant!("mvcc.delete_keeps_lease") {
             self.note_lease(key, lease, 0);

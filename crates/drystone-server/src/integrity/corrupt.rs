@@ -109,7 +109,8 @@ async fn hash_with(
     revision: i64,
     hasher: Hasher,
 ) -> Result<Result<HashKv, OpError>, EtcdError> {
-    let remembered = reader.cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
+    let remembered =
+        reader.cluster.view().reader_or_empty(&Authority::of_this_member()).compaction_hashes();
     if let Some(hash) = remembered.into_iter().find(|hash| hash.revision == revision) {
         return Ok(Ok(hash));
     }
@@ -188,8 +189,11 @@ pub(crate) async fn check_compactions(proposer: Arc<Proposer>, mut stop: watch::
     while sleep_unless_stopped(proposer.cluster.config.compact_hash_check_interval, &mut stop).await
     {
         if is_checking(&proposer.cluster) {
-            let mut hashes =
-                proposer.cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
+            let mut hashes = proposer
+                .cluster
+                .view()
+                .reader_or_empty(&Authority::of_this_member())
+                .compaction_hashes();
             if checks_to_skip > 0 {
                 checks_to_skip -= 1;
             } else if let Some(hash) = hash_for_prefixes(&proposer, &hashes, checked).await {
@@ -207,7 +211,7 @@ pub(crate) async fn check_compactions(proposer: Arc<Proposer>, mut stop: watch::
 /// takes no hash, and neither does the next compaction of the store.
 async fn hash_for_prefixes(proposer: &Proposer, hashes: &[HashKv], checked: i64) -> Option<HashKv> {
     let own = Authority::of_this_member();
-    let quotas = proposer.cluster.view().reader(&own).quotas();
+    let quotas = proposer.cluster.view().reader_or_empty(&own).quotas();
     if quotas.is_empty() || proposer.cluster.membership().members().count() == 1 {
         return None;
     }
@@ -278,7 +282,7 @@ async fn check_newest_compaction(
 
 /// A snapshot of the current keys.
 pub(crate) fn frozen(cluster: &Cluster) -> Snapshot {
-    cluster.view().reader(&Authority::of_this_member()).snapshot()
+    cluster.view().reader_or_empty(&Authority::of_this_member()).snapshot()
 }
 
 /// Raises the CORRUPT alarm, which stops writes. Only an operator clears it.

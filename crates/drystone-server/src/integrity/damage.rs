@@ -18,7 +18,7 @@ pub(crate) async fn check_periodically(proposer: Arc<Proposer>, mut stop: watch:
     let mut reported = None;
     while sleep_unless_stopped(INTERVAL, &mut stop).await {
         let store = proposer.cluster.quarantine.store();
-        let damage = proposer.cluster.view().reader(&Authority::of_this_member()).damage();
+        let damage = proposer.cluster.view().reader_or_empty(&Authority::of_this_member()).damage();
         let Some(error) = damage else { continue };
         if reported.replace(store) != Some(store) {
             tracing::error!(%error, "the store is damaged: if this member does not repair itself, replace it or \

@@ -100,12 +100,12 @@ async fn compare_once(cluster: &Cluster) -> (Option<DigestStatus>, bool) {
 }
 
 fn own_marks(cluster: &Cluster) -> Vec<DigestMark> {
-    cluster.view().reader(&Authority::of_this_member()).digest_marks()
+    cluster.view().reader_or_empty(&Authority::of_this_member()).digest_marks()
 }
 
 /// This member's digests at `revisions`, as far as they are still kept.
 pub(crate) fn marks_at(cluster: &Cluster, revisions: &[i64]) -> Vec<DigestMark> {
-    cluster.view().reader(&Authority::of_this_member()).digests_at(revisions)
+    cluster.view().reader_or_empty(&Authority::of_this_member()).digests_at(revisions)
 }
 
 /// The digests of another member at `revisions`; empty if it does not respond.

@@ -98,7 +98,7 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
 
 /// Quarantines this member if a read has found damage in `store`, and others can take over.
 fn quarantine_if_damaged(cluster: &Cluster, store: LogIndex) -> bool {
-    let damage = cluster.view().reader(&Authority::of_this_member()).damage();
+    let damage = cluster.view().reader_or_empty(&Authority::of_this_member()).damage();
     if damage.is_none() || cluster.is_only_voter() {
         return false;
     }

@@ -32,11 +32,12 @@ use drystone_access::Authority;
 use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_auth::Auth;
-use drystone_backend::Size;
+use drystone_backend::{Backend, Size};
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_machine::command::{ClusterChange, Command};
 use drystone_machine::{Machine, Member, Membership};
+use drystone_member::LogErasure;
 use drystone_member::health::CommittedTerms;
 use drystone_observability::metrics::Metrics;
 use drystone_peer::{Fetch, PeerUrl, Transport};
@@ -73,6 +74,7 @@ pub(crate) struct Cluster {
     pub(crate) raft: RaftStatus,
     pub(crate) applied: AppliedStatus,
     pub(crate) durable: DurableStatus,
+    pub(crate) log_erasure: LogErasure,
     pub(crate) times: Arc<Times>,
     pub(super) view: Arc<RwLock<View>>,
     /// Notified each time `view` was replaced.
@@ -118,6 +120,7 @@ impl Cluster {
             raft: RaftStatus::default(),
             applied: AppliedStatus::of(machine, member),
             durable: DurableStatus::new(machine.applied().index),
+            log_erasure: LogErasure::default(),
             lifecycle: Lifecycle::default(),
             writers: BackgroundWriters::default(),
             backup_lag: Default::default(),
@@ -159,7 +162,23 @@ impl Cluster {
 
     /// Size of the store.
     pub(crate) fn store_size(&self) -> Size {
-        self.view.read().backend(&Authority::of_this_member()).size()
+        self.own_store().map(|store| store.size()).unwrap_or_default()
+    }
+
+    /// The whole store, for the member's own work. `None` while a snapshot is installed.
+    pub(crate) fn own_store(&self) -> Option<Arc<dyn Backend>> {
+        self.view().backend(&Authority::of_this_member()).ok()
+    }
+
+    /// The whole store. Waits while a snapshot is installed.
+    pub(crate) async fn await_store(&self, authority: &Authority) -> Arc<dyn Backend> {
+        loop {
+            let changed = self.view_changed.notified();
+            if let Ok(store) = self.view().backend(authority) {
+                return store;
+            }
+            changed.await;
+        }
     }
 
     /// Bytes that the store takes, and how many of them are live, as reported to clients.

@@ -66,7 +66,7 @@ pub(crate) async fn check_compaction(
     if revision > reader.cluster.revision() {
         return Err(EtcdError::FutureRev.into());
     }
-    let store = reader.cluster.view().backend(authority).clone();
+    let store = reader.cluster.view().backend(authority)?;
     let scan = move || {
         let [from, to] = [revision, revision + 1].map(|main| Revision::first(main).to_key(false));
         let mut deleted = BTreeSet::new();

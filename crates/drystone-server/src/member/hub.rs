@@ -387,7 +387,7 @@ impl WatchDriver for HubDriver {
     /// created.
     fn history(&self) -> Option<impl History> {
         let view = self.view.read();
-        let reader = view.has_keys().then(|| view.reader(&Authority::of_this_member()).clone())?;
+        let reader = view.reader(&Authority::of_this_member()).ok()?.clone();
         Some(LazyHistory::new(move || reader.snapshot()))
     }
 

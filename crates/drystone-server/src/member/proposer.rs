@@ -107,8 +107,8 @@ impl Proposer {
         command: Command,
     ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + 'a {
         let kind = command.label();
-        // The Admin service limits these itself.
-        let is_limited = !matches!(command, Command::Restore(_));
+        // Their services limit these, with room for the largest value that a client could write.
+        let is_limited = !matches!(command, Command::Restore(_) | Command::Transfer(_));
         // A tenant's revokes take turns with the writes of other tenants.
         let class = if authority.tenant().is_some() { Class::Client } else { Class::of(&command) };
         let bulk = authority.tenant().and_then(|tenant| self.bulk_of(tenant, &command));
@@ -383,7 +383,7 @@ impl Proposer {
     /// Whether all keys that a command puts are under quotas of prefixes.
     #[cold]
     fn is_limited(&self, request: &InternalRaftRequest) -> bool {
-        let store = self.cluster.view().reader(&Authority::of_this_member()).clone();
+        let store = self.cluster.view().reader_or_empty(&Authority::of_this_member()).clone();
         quota::puts_only(request, &|key| store.prefix_use(key).is_some())
     }
 

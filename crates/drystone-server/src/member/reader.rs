@@ -96,13 +96,7 @@ impl Reader {
         }
         // The state machine publishes permissions before keys, so they are checked after the
         // snapshot was taken.
-        let snapshot = {
-            let view = self.cluster.view();
-            if !view.has_keys() {
-                return Err(EtcdError::TimeoutWaitAppliedIndex);
-            }
-            view.reader(authority).snapshot()
-        };
+        let snapshot = self.cluster.view().reader(authority)?.snapshot();
         authority.holds(&self.cluster.auth())?;
         Ok(match authority.tenant() {
             Some(tenant) => snapshot.for_tenant(tenant.prefix.as_bytes()),
@@ -112,6 +106,6 @@ impl Reader {
 
     /// A snapshot for the rest of a read whose revision the caller was allowed to read.
     pub(crate) fn snapshot_for_rest(&self, authority: &Authority) -> Snapshot {
-        self.cluster.view().reader(authority).snapshot()
+        self.cluster.view().reader_or_empty(authority).snapshot()
     }
 }

@@ -62,7 +62,7 @@ pub(crate) fn until_now(
 
 fn state(cluster: &Cluster) -> Interval {
     let compact_revision =
-        cluster.view().reader(&Authority::of_this_member()).snapshot().compacted();
+        cluster.view().reader_or_empty(&Authority::of_this_member()).snapshot().compacted();
     Interval {
         end_ms: Times::now_ms(),
         term: cluster.raft.term(),

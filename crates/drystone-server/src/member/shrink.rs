@@ -30,7 +30,7 @@ pub(crate) async fn periodically(cluster: Arc<Cluster>, mut stop: watch::Receive
 }
 
 fn shrink(cluster: &Cluster, is_idle: bool) {
-    let reader = cluster.view().reader(&Authority::of_this_member()).clone();
+    let reader = cluster.view().reader_or_empty(&Authority::of_this_member()).clone();
     reader.shrink_cache();
     // This empties the write buffers, and lets the log drop its entries.
     if cluster.applied.index()

@@ -6,6 +6,7 @@ use drystone_datadir::Layout;
 use drystone_types::{LogIndex, MemberId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +18,9 @@ const IDLE_PAUSE: Duration = Duration::from_millis(500);
 /// Disk space reserved for the log while a snapshot is received: two segments.
 const LOG_ROOM_BYTES: u64 = 2 * drystone_datadir::SEGMENT_BYTES as u64;
 
+/// A new log takes a segment, and prepares the next one.
+pub(crate) const NEW_LOG_BYTES: u64 = 2 * drystone_datadir::SEGMENT_BYTES as u64;
+
 /// Received snapshots that wait to be installed, by index.
 pub(crate) type Received = Arc<Mutex<BTreeMap<LogIndex, PathBuf>>>;
 
@@ -25,6 +29,20 @@ pub(crate) fn room(layout: &Layout) -> std::io::Result<u64> {
     let free =
         drystone_datadir::space::free_bytes(layout.member()).map_err(std::io::Error::other)?;
     Ok(free.saturating_sub(LOG_ROOM_BYTES))
+}
+
+/// [`room`] for a member that also starts a new log, once so many bytes of stores and logs are removed. It is 0 if the
+/// log does not fit.
+pub(crate) fn room_beside_new_log(
+    layout: &Layout,
+    [old_stores, old_log]: [u64; 2],
+) -> anyhow::Result<u64> {
+    let for_store = room(layout)? + old_stores;
+    if layout.wal().metadata()?.dev() == layout.member().metadata()?.dev() {
+        return Ok((for_store + old_log).saturating_sub(NEW_LOG_BYTES));
+    }
+    let for_log = drystone_datadir::space::free_bytes(layout.wal())? + old_log;
+    Ok(if for_log < NEW_LOG_BYTES { 0 } else { for_store })
 }
 
 /// The path of a checkpoint while it is sent to a member.

@@ -19,7 +19,6 @@ use crate::member::cluster::Cluster;
 use crate::member::inputs::{Inbox, Input, ReadToken};
 use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
-use drystone_access::Authority;
 use drystone_machine::MachineError;
 use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
 use drystone_member::{LogReader, LogWriter, Persisted};
@@ -113,6 +112,7 @@ pub(crate) fn run_log(
         });
 
         log.compact().unwrap_or_else(|e| stop(e));
+        log.erase(&consensus.cluster.log_erasure).unwrap_or_else(|e| stop(e));
     }
 
     // A reader keeps the store open, which would prevent a restart in the same process.
@@ -154,7 +154,7 @@ pub(crate) fn run_flusher(consensus: &Consensus, requests: &Receiver<()>) {
 
 /// Consensus learns of the flush at its next tick.
 pub(crate) fn flush(cluster: &Cluster) {
-    let backend = cluster.view().backend(&Authority::of_this_member()).clone();
+    let Some(backend) = cluster.own_store() else { return };
     let durable = backend
         .flush()
         .unwrap_or_else(|error| store_failed(cluster, "failed to flush the store", &error.into()));

@@ -2,6 +2,7 @@
 
 use drystone_access::Authority;
 use drystone_api::adminpb;
+use drystone_api::errors::EtcdError;
 use drystone_auth::Auth;
 use drystone_backend::Backend;
 use drystone_machine::{Alarms, AuthReader, Machine, Membership};
@@ -12,7 +13,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub(crate) struct View {
     reader: Reader,
-    backend: Arc<dyn Backend>,
+    backend: Option<Arc<dyn Backend>>,
     auth: AuthReader,
     pub(crate) membership: Arc<Membership>,
     pub(crate) alarms: Arc<Alarms>,
@@ -26,7 +27,7 @@ impl View {
     pub(crate) fn of(machine: &Machine) -> Self {
         Self {
             reader: machine.reader(),
-            backend: machine.backend().clone(),
+            backend: Some(machine.backend().clone()),
             auth: machine.auth_reader(),
             membership: Arc::new(machine.membership().clone()),
             alarms: Arc::new(machine.alarms().clone()),
@@ -41,7 +42,7 @@ impl View {
         Self {
             keys_left_at: Some(self.revision()),
             reader: nothing.reader(),
-            backend: nothing.backend().clone(),
+            backend: None,
             ..self
         }
     }
@@ -63,12 +64,43 @@ impl View {
 
     /// The keys. Requests of clients use the member's `Reader::snapshot`,
     /// which also checks that their permissions still hold.
-    pub(crate) fn reader(&self, _: &Authority) -> &Reader {
+    ///
+    /// # Errors
+    /// As [`Self::backend`].
+    pub(crate) fn reader(&self, _: &Authority) -> Result<&Reader, EtcdError> {
+        self.has_keys().then_some(&self.reader).ok_or(EtcdError::TimeoutWaitAppliedIndex)
+    }
+
+    /// [`Self::reader`] for statistics, and for reads at a revision, which an empty store refuses.
+    pub(crate) fn reader_or_empty(&self, _: &Authority) -> &Reader {
         &self.reader
     }
 
     /// The whole store.
-    pub(crate) fn backend(&self, _: &Authority) -> &Arc<dyn Backend> {
-        &self.backend
+    ///
+    /// # Errors
+    /// [`EtcdError::TimeoutWaitAppliedIndex`], which clients retry, while a snapshot is installed.
+    pub(crate) fn backend(&self, _: &Authority) -> Result<Arc<dyn Backend>, EtcdError> {
+        self.backend.clone().ok_or(EtcdError::TimeoutWaitAppliedIndex)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_backend::MemBackend;
+
+    #[test]
+    fn a_view_without_keys_has_no_store() {
+        let machine = Machine::open(Arc::new(MemBackend::new()), Default::default()).unwrap();
+        let own = Authority::of_this_member();
+        let errors = |view: &View| [view.backend(&own).err(), view.reader(&own).err()];
+
+        let view = View::of(&machine);
+        assert_eq!(errors(&view), [None; 2]);
+        assert_eq!(
+            errors(&view.without_keys(&machine)),
+            [Some(EtcdError::TimeoutWaitAppliedIndex); 2]
+        );
     }
 }

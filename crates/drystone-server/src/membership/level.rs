@@ -58,7 +58,9 @@ pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
     let Some(level) = from.next(published) else { return false };
     let own = Authority::of_this_member();
     // A cluster that was restored with quotas skips the lower levels, at which 0.1 would accept its store.
-    if level < FeatureLevel::TENANTS && !proposer.cluster.view().reader(&own).quotas().is_empty() {
+    if level < FeatureLevel::TENANTS
+        && !proposer.cluster.view().reader(&own).is_ok_and(|it| it.quotas().is_empty())
+    {
         return false;
     }
 

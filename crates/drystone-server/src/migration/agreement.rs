@@ -415,7 +415,8 @@ impl Comparer {
         snapshot: Snapshot,
     ) -> anyhow::Result<Hashed> {
         let cluster = &self.reader.cluster;
-        let hashes = cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
+        let hashes =
+            cluster.view().reader_or_empty(&Authority::of_this_member()).compaction_hashes();
         let mut verdict = HashVerdict::Unknown;
         let mut revision = snapshot.revision();
         if let Some(own) =

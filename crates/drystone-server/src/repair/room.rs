@@ -1,25 +1,15 @@
 //! The disk space for a repair, which keeps the old log and the old store beside the new ones.
 
-use crate::member::snapshots::room;
-use drystone_datadir::space::free_bytes;
-use drystone_datadir::{Layout, SEGMENT_BYTES};
+use crate::member::snapshots::{NEW_LOG_BYTES, room_beside_new_log};
+use drystone_datadir::Layout;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-/// The new log takes a segment, and prepares the next one.
-const NEW_LOG_BYTES: u64 = 2 * SEGMENT_BYTES as u64;
-
 /// The space that would be left for a new store, once a repair has removed the files of the one before it
 /// and has made its log. It is 0 if the log does not fit.
 pub(super) fn room_bytes(layout: &Layout) -> anyhow::Result<u64> {
-    let [old_stores, old_log] = layout.damaged().map(|folder| allocated_bytes(&folder));
-    let for_store = room(layout)? + old_stores;
-    if fs::metadata(layout.wal())?.dev() == fs::metadata(layout.member())?.dev() {
-        return Ok((for_store + old_log).saturating_sub(NEW_LOG_BYTES));
-    }
-    let for_log = free_bytes(layout.wal())? + old_log;
-    Ok(if for_log < NEW_LOG_BYTES { 0 } else { for_store })
+    room_beside_new_log(layout, layout.damaged().map(|folder| allocated_bytes(&folder)))
 }
 
 /// What removing a folder frees. What cannot be read counts as nothing.

@@ -2,7 +2,6 @@
 
 use crate::integrity::corrupt::frozen;
 use crate::member::cluster::Cluster;
-use drystone_access::Authority;
 use drystone_backend::{Backend, Table};
 use drystone_types::text::with_sources;
 use drystone_types::{LogIndex, Revision};
@@ -33,8 +32,7 @@ pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infal
         scan_revisions(cluster).await;
         for table in Table::ALL.into_iter().filter(|table| *table != Table::Key) {
             let mut from = Vec::new();
-            loop {
-                let store = cluster.view().backend(&Authority::of_this_member()).clone();
+            while let Some(store) = cluster.own_store() {
                 let Ok(Some(next)) =
                     spawn_blocking(move || read_piece(&*store, table, &from)).await
                 else {
@@ -49,7 +47,7 @@ pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infal
 
 /// Finds damage in indexes and dictionaries, which reads take from memory until the next start.
 async fn check_files(cluster: &Cluster) {
-    let store = cluster.view().backend(&Authority::of_this_member()).clone();
+    let Some(store) = cluster.own_store() else { return };
     if let Ok(Err(error)) = spawn_blocking(move || store.check_files()).await {
         tracing::warn!(%error, "the background scan cannot read the store");
     }

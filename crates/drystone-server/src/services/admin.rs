@@ -10,7 +10,7 @@ use drystone_api::adminpb::{self as pb, admin_server::Admin};
 use drystone_api::errors::EtcdError;
 use drystone_auth::Privilege;
 use drystone_machine::command::Command;
-use drystone_machine::restore::{REQUEST_SLACK_BYTES, Refusal, check_step, kept_user};
+use drystone_machine::restore::{REQUEST_SLACK_BYTES, Refusal, check_step, kept_user, tenants};
 use drystone_types::MemberId;
 use prost::Message as _;
 use std::sync::Arc;
@@ -87,22 +87,25 @@ impl Admin for AdminService {
         let cluster = &self.proposer.cluster;
         let keys = self.proposer.reader.snapshot(&authority)?;
         let restores = Some(cluster.view().restores.clone());
-        let store = cluster.view().backend(&authority).clone();
-        let kept_user = if request.user.is_empty() {
-            None
-        } else {
-            tokio::task::spawn_blocking(move || {
-                kept_user(&*store, request.kept_revision, &request.user)
-            })
+        let store = cluster.view().backend(&authority)?;
+        let read = tokio::task::spawn_blocking(move || {
+            Ok::<_, drystone_backend::BackendError>((
+                kept_user(&*store, request.kept_revision, &request.user)?,
+                tenants::records(&*store, None)?,
+                tenants::records(&*store, Some(request.kept_revision))?,
+            ))
+        });
+        let (kept_user, tenant_records, kept_tenant_records) = read
             .await
             .map_err(|_| EtcdError::Stopped)?
-            .map_err(|error| Status::internal(error.to_string()))?
-        };
+            .map_err(|error| Status::internal(error.to_string()))?;
 
         let auth = cluster.auth();
         Ok(Response::new(pb::RestoresDescription {
             restores,
             kept_user,
+            tenant_records,
+            kept_tenant_records,
             cluster_id: cluster.id.0,
             history_id: cluster.membership().history().0,
             revision: keys.revision(),

@@ -65,7 +65,8 @@ impl MaintenanceService {
             let (allocated_bytes, in_use_bytes) = self.cluster.db_bytes();
             return (allocated_bytes, in_use_bytes, self.cluster.config.quota_backend_bytes);
         };
-        let own = self.cluster.view().reader(authority).prefix_use(tenant.prefix.as_bytes());
+        let own =
+            self.cluster.view().reader_or_empty(authority).prefix_use(tenant.prefix.as_bytes());
         let own = own.unwrap_or_default();
         (own.used_bytes, own.used_bytes, i64::try_from(own.quota_bytes).unwrap_or(i64::MAX))
     }
@@ -153,7 +154,7 @@ impl Maintenance for MaintenanceService {
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
         let (caller, request) = split(request);
         let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
-        let backend = self.cluster.view().backend(&authority).clone();
+        let backend = self.cluster.await_store(&authority).await;
         let metrics = self.cluster.metrics.clone();
         let permit = self.reader.hashing.clone().acquire_owned().await;
         let permit = permit.map_err(|_| Status::from(EtcdError::Stopped))?;
@@ -226,8 +227,14 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<DefragmentResponse>, Status> {
         let (caller, request) = split(request);
         let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
-        defragment::run(&self.proposer, &authority).await?;
-        Ok(Response::new(DefragmentResponse::default()))
+        let warning = defragment::run(&self.proposer, &authority).await?;
+
+        // etcd does not erase its WAL at all, so this is no error.
+        let mut response = Response::new(DefragmentResponse::default());
+        if let Some(text) = warning.and_then(|text| text.parse().ok()) {
+            response.metadata_mut().insert(drystone_admin::WARNING_HEADER, text);
+        }
+        Ok(response)
     }
 
     type SnapshotStream = ReceiverStream<Result<SnapshotResponse, Status>>;
@@ -249,10 +256,11 @@ impl Maintenance for MaintenanceService {
         // Wait for other downloads: several backup tools may start at the same minute.
         let permit = self.reader.downloads.clone().acquire_owned().await;
         let permit = permit.map_err(|_| Status::from(EtcdError::Stopped))?;
+        let store = self.cluster.await_store(&authority).await;
         let (out, stream) = snapshot::channel();
         let cluster = self.cluster.clone();
         tokio::task::spawn_blocking(move || {
-            snapshot::stream(&cluster, &authority, &out);
+            snapshot::stream(&cluster, store, &out);
             drop(permit);
         });
         Ok(Response::new(ReceiverStream::new(stream)))

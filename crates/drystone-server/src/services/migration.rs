@@ -182,7 +182,7 @@ impl MigrationService {
 
     /// What the cluster would lose by being opened.
     fn loss_of_tenancy(&self, authority: &Authority) -> Option<String> {
-        let quotas = self.cluster.view().reader(authority).quotas().len();
+        let quotas = self.cluster.view().reader_or_empty(authority).quotas().len();
         let tenants = self.cluster.auth().tenants().count();
         (quotas > 0).then(|| {
             format!(

@@ -7,12 +7,12 @@ mod tenant_view;
 use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
 use bytes::Bytes;
-use drystone_access::Authority;
 use drystone_api::etcdserverpb::SnapshotResponse;
-use drystone_backend::Read;
+use drystone_backend::{Backend, Read};
 use drystone_snapshot::Export;
 use sha2::{Digest, Sha256};
 use std::io::{self, Write};
+use std::sync::Arc;
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -30,11 +30,11 @@ pub(crate) fn channel() -> (mpsc::Sender<Item>, mpsc::Receiver<Item>) {
 }
 
 /// Streams a snapshot of the whole store. Blocks on the disk and on the client.
-pub(crate) fn stream(cluster: &Cluster, authority: &Authority, out: &mpsc::Sender<Item>) {
+pub(crate) fn stream(cluster: &Cluster, store: Arc<dyn Backend>, out: &mpsc::Sender<Item>) {
     let outcome = if cluster.config.native_snapshot {
-        checkpoint_archive::send(cluster, authority, out)
+        checkpoint_archive::send(cluster, store, out)
     } else {
-        send(cluster, authority, out)
+        send(cluster, store, out)
     };
     report(outcome, out);
 }
@@ -58,14 +58,12 @@ fn report(outcome: anyhow::Result<Outcome>, out: &mpsc::Sender<Item>) {
 /// Streams what the store contains now as etcd's database.
 fn send(
     cluster: &Cluster,
-    authority: &Authority,
+    store: Arc<dyn Backend>,
     out: &mpsc::Sender<Item>,
 ) -> anyhow::Result<Outcome> {
-    let (view, version) = {
-        let member = cluster.view();
-        let version = drystone_datadir::version::storage(&member.membership);
-        (member.backend(authority).view()?, version)
-    };
+    let view = store.view()?;
+    drop(store);
+    let version = drystone_datadir::version::storage(&cluster.membership());
     send_view(cluster, &*view, version.as_deref(), out)
 }
 

@@ -74,7 +74,7 @@ impl Tenancy for TenancyService {
         let (_, authority) = self.authorize(request).await?;
         // This fails while the store is replaced, when it would have no quotas.
         self.reader.snapshot(&authority)?;
-        let store = self.cluster.view().reader(&authority).clone();
+        let store = self.cluster.view().reader(&authority)?.clone();
         let quota = |PrefixQuota { prefix, bytes, is_per_folder }| pb::Quota {
             prefix,
             bytes,

@@ -1,8 +1,8 @@
 //! Serves the commands that take `--data-dir` in place of an endpoint.
 
 use super::Surveyor;
+use super::recovery::is_best_survivor;
 use drystone_admin::local::{Request, listen, respond};
-use drystone_admin::recover::best_survivor;
 use futures::{StreamExt as _, stream};
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ impl Surveyor {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 return false;
             };
-            let outcome = respond(stream, self.survey()).await;
-            matches!(outcome, Ok((Request::Recover, survey)) if best_survivor(&survey).is_ok_and(|best| best.id == survey.surveyor))
+            let outcome = respond(stream, |request| self.survey_for(request)).await;
+            matches!(outcome, Ok((Request::Recover, survey)) if is_best_survivor(&survey))
         });
         served.buffer_unordered(CONNECTIONS_MAX).any(std::future::ready).await;
         tracing::warn!(

@@ -78,6 +78,7 @@ impl Surveyor {
             lacks_data: cluster.quarantine.get().is_some() || cluster.raft.has_lost_entries(),
             reachable: cluster.reachable().into_iter().map(|id| id.0).collect(),
             used_bytes: cluster.applied.live_bytes(),
+            store_bytes: cluster.store_size().allocated_bytes,
             quota_bytes: cluster.config.quota().bytes.unwrap_or(0),
             max_request_bytes: cluster.config.max_request_bytes as u64,
             backup_age_seconds: cluster
@@ -124,6 +125,12 @@ impl Surveyor {
             }
             pb::Details {
                 free_bytes: for_store.min(for_log),
+                store_room_bytes: for_store,
+                successor_room_bytes: crate::member::snapshots::room_beside_new_log(
+                    &layout,
+                    [0, 0],
+                )
+                .ok(),
                 certificate_seconds_left,
                 ..pb::Details::default()
             }
@@ -134,16 +141,13 @@ impl Surveyor {
     /// Starts to read back a staged restore that has fully arrived, and to load the state of a rollback.
     fn prepare_switch(&self) {
         let view = self.cluster.view();
-        if !view.has_keys() {
-            return;
-        }
-        let authority = Authority::of_this_member();
+        let own = Authority::of_this_member();
+        let (Ok(store), Ok(reader)) = (view.backend(&own), view.reader(&own)) else { return };
 
         let has_arrived = |it: &pb::Staged| {
             it.source.as_ref().is_some_and(|all| it.items == all.records + all.keys)
         };
         if let Some(staged) = view.restores.staged.clone().filter(has_arrived) {
-            let store = view.backend(&authority).clone();
             self.verification.start(staged.id, move || {
                 // The flush also leaves little for the switch to wait for.
                 match store.flush().and_then(|_| restore::verify(&*store.view()?, &staged)) {
@@ -157,7 +161,7 @@ impl Surveyor {
         }
 
         if let Some(rollback) = view.restores.prepared {
-            let reader = view.reader(&authority).clone();
+            let reader = reader.clone();
             self.preload.start(rollback.id, move || reader.preload().map_err(|it| it.to_string()));
         }
     }
@@ -177,10 +181,6 @@ fn shared_settings(config: &Config) -> BTreeMap<String, String> {
         TokenSpec::Simple => "simple".to_owned(),
         TokenSpec::Jwt(jwt) => format!("jwt with {:?}", jwt.algorithm),
     };
-    // The query of a URL may have credentials.
-    let location = |url: &str| {
-        drystone_types::url::without_passwords(url.split('?').next().unwrap_or_default())
-    };
 
     let settings = [
         ("auth-token", token),
@@ -197,4 +197,9 @@ fn shared_settings(config: &Config) -> BTreeMap<String, String> {
         ("quota-backend-bytes", config.quota_backend_bytes.to_string()),
     ];
     settings.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect()
+}
+
+/// A backup's URL for people. The query may have credentials.
+pub(super) fn location(url: &str) -> String {
+    drystone_types::url::without_passwords(url.split('?').next().unwrap_or_default())
 }

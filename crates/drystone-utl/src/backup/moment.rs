@@ -6,11 +6,15 @@ use chrono::{DateTime, FixedOffset};
 use clap::Args;
 use drystone_archive::{Choice, Listing, Target};
 use drystone_go::read;
+use drystone_inspect::Point;
 use drystone_types::LogIndex;
 use std::time::{Duration, UNIX_EPOCH};
 
 #[derive(Debug, Args)]
 pub(super) struct Moment {
+    /// Stop at this revision or time, such as 1234, 10m (ago) or 2026-01-31T12:00:00Z.
+    #[arg(long, value_name = "POINT", conflicts_with_all = ["to_revision", "to_time", "to_index"])]
+    to: Option<String>,
     /// Stop at this revision, including later changes that do not create a new revision, such as
     /// lease grants. Default: the latest state.
     #[arg(long, value_name = "REVISION", conflicts_with_all = ["to_time", "to_index"])]
@@ -29,6 +33,14 @@ pub(super) struct Moment {
 
 impl Moment {
     pub(super) fn target(&self) -> anyhow::Result<Target> {
+        if let Some(text) = &self.to {
+            return match text.parse().context("invalid --to")? {
+                Point::Now => Ok(Target::Newest),
+                Point::Revision(revision) => Ok(Target::Revision(revision)),
+                Point::Time(time_ms) => Ok(Target::Time(time_ms)),
+                _ => anyhow::bail!("--to must be a revision or a time"),
+            };
+        }
         if let Some(text) = &self.to_time {
             return read_time("--to-time", text).map(Target::Time);
         }
@@ -43,14 +55,19 @@ impl Moment {
         listings: &'a [Listing],
     ) -> anyhow::Result<Choice<'a>> {
         let target = self.target()?;
-        if let (Some(text), Target::Time(time_ms)) = (&self.to_time, target) {
+        if let (Some(text), Target::Time(time_ms)) =
+            (self.to.as_ref().or(self.to_time.as_ref()), target)
+        {
             say_if_relative(text, time_ms);
         }
-        let choice = opened.choose(listings, target)?;
-        choice.notes.iter().for_each(|note| eprintln!("note: {note}"));
+        let mut choice = opened.choose(listings, target)?;
         if opened.is_of_other_history(choice.listing) {
-            eprintln!("note: {}", drystone_inspect::OTHER_LINEAGE_NOTE);
+            // Version 0.3 of `drystone-inspect` looks for this text.
+            choice
+                .notes
+                .push("from a different cluster lineage than the running cluster".to_owned());
         }
+        choice.notes.iter().for_each(|note| eprintln!("note: {note}"));
         Ok(choice)
     }
 

@@ -1,6 +1,8 @@
 //! The operator commands, on clusters from `drystone init`.
 
+mod erase;
 mod members;
+mod recover;
 mod restore;
 mod setup;
 
@@ -12,6 +14,10 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU8, Ordering};
 use tempfile::TempDir;
+
+const BACKUP: &str = "--backup-url file://$PWD/backup --backup-interval 200ms";
+/// Grants a lease, and gives its ID as it appears in the key of a lock.
+const GRANT: &str = "$(printf %x 0x$(ctl lease grant 600 | cut -d' ' -f2))";
 
 /// A directory in which shell commands run, and the members that were started there.
 struct Site {
@@ -121,6 +127,36 @@ impl Site {
     #[track_caller]
     fn contents(&self) -> String {
         self.ok("ctl get '' --prefix").trim().replace('\n', " ")
+    }
+
+    fn revision(&self) -> i64 {
+        self.field("k", "Revision")
+    }
+
+    /// A number in the response to a read of `key`.
+    #[track_caller]
+    fn field(&self, key: &str, name: &str) -> i64 {
+        self.ok(&format!("ctl get {key} -w fields | sed -n 's/^.{name}. : //p'"))
+            .trim()
+            .parse()
+            .unwrap()
+    }
+
+    /// Repeats a script until it succeeds.
+    fn eventually(&self, script: &str) {
+        awaited(|| {
+            Some(self.run(script))
+                .filter(|it| !it.status.success())
+                .map_or(Ok(()), |it| Err(format!("{it:?}")))
+        });
+    }
+
+    fn wait_for_backup(&self) {
+        self.eventually(&format!(
+            "drystone utl backup verify file://$PWD/backup --backup-cluster {} | grep 'complete: revision {},'",
+            self.status()["cluster_id"],
+            self.revision()
+        ));
     }
 
     fn assert_equal_hashes(&self) {

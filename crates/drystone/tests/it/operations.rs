@@ -207,7 +207,9 @@ fn tenants(rig: &mut Rig) {
 
 fn restores(rig: &mut Rig) {
     use adminpb::restore_step::Action::{Begin, Cancel, Drop, Switch};
-    let begin = |version| Begin(adminpb::Begin { version, source: Some(Default::default()) });
+    let begin = |version| {
+        Begin(adminpb::Begin { version, source: Some(Default::default()), min_revision: 0 })
+    };
     let switch =
         |kept: i64| Switch(message!(adminpb::Switch, kept_revision = kept, keeps_users = true));
     let mut step = |id, action, operation, label| {

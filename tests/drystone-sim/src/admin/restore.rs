@@ -7,7 +7,7 @@ mod clients;
 use crate::random::{Draw as _, Purpose, stream};
 use crate::tenants::cluster::{Cluster, MEMBERS, failed};
 use crate::tenants::{Broken, equal};
-use checks::State;
+use checks::{SeenKeys, State};
 use drystone_admin::restore::{Restore, Target, prepare_rollback, step, switch};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::restore_step::Action;
@@ -31,6 +31,7 @@ struct World {
     /// What each source and each kept state must give, by fingerprint and by revision.
     sources: BTreeMap<u64, State>,
     kept: BTreeMap<i64, State>,
+    seen: SeenKeys,
     sent: Vec<RestoreStep>,
     /// The restores that have switched, by the fingerprints of their sources.
     switches: Vec<u64>,
@@ -46,6 +47,7 @@ pub(super) fn run(seed: u64, trace: &mut impl FnMut(fmt::Arguments<'_>)) -> Resu
         random: stream(random.random(), Purpose::Restores),
         sources: BTreeMap::new(),
         kept: BTreeMap::new(),
+        seen: SeenKeys::default(),
         sent: Vec::new(),
         switches: Vec::new(),
         broken: None,
@@ -84,6 +86,10 @@ impl World {
     /// What happens between two steps.
     fn live(&mut self) -> Result<(), Broken> {
         clients::act(&mut self.cluster, &mut self.random)?;
+        self.seen.read(&self.cluster)?;
+        if self.random.percent(1) {
+            self.recover()?;
+        }
 
         let before = State::of(&self.cluster)?;
         let member = self.random.random_range(0..MEMBERS);
@@ -92,7 +98,6 @@ impl World {
             1 => self.cluster.install_snapshot(member)?,
             2..6 => self.cluster.catch_up(member)?,
             6..12 => self.cluster.sweep(member, &mut self.random)?,
-            12 if self.random.percent(20) => self.skip_lost_revisions()?,
             _ => {}
         }
         equal("a restart or a sweep changes nothing", &member, State::of(&self.cluster)?, before)?;
@@ -109,7 +114,8 @@ impl World {
     }
 
     /// The last entry of `utl recover`, which can come at any step of a restore.
-    fn skip_lost_revisions(&mut self) -> Result<(), Broken> {
+    fn recover(&mut self) -> Result<(), Broken> {
+        let before = State::of(&self.cluster)?;
         let seen_by_clients = self.cluster.revision() + self.random.random_range(0..50);
         let skip = ClusterChange::SkipRevisions(seen_by_clients + 2);
         self.cluster
@@ -117,24 +123,23 @@ impl World {
             .map_err(failed)?;
 
         let relists = self.cluster.snapshot(0).compacted() > seen_by_clients + 1;
-        equal("every watcher lists again after a recovery", &seen_by_clients, relists, true)
+        equal("every watcher lists again after a recovery", &seen_by_clients, relists, true)?;
+
+        self.seen.assume_lost_writes(&before, seen_by_clients);
+        self.seen.read(&self.cluster)?;
+        checks::recovered(&before, &State::of(&self.cluster)?)
     }
 
     /// Returns whether the cluster has accepted the step.
     fn apply(&mut self, step: &RestoreStep) -> Result<bool, Broken> {
         let before = State::of(&self.cluster)?;
-        let (revision, restored_at) =
-            (self.cluster.revision(), self.cluster.machine().restored_at());
+        let revision = self.cluster.revision();
         let outcome = self.cluster.command("root", Command::Restore(Box::new(step.clone())))?;
         let after = State::of(&self.cluster)?;
+        self.seen.read(&self.cluster)?;
 
-        let last = self
-            .cluster
-            .machine()
-            .restores()
-            .last
-            .as_ref()
-            .filter(|last| Some(last.revision) != restored_at);
+        let last =
+            self.cluster.machine().restores().last.as_ref().filter(|last| last.revision > revision);
         let Some(last) = last else {
             return equal("only the switch changes what clients see", step, after, before)
                 .map(|()| outcome.is_ok());
@@ -143,9 +148,10 @@ impl World {
         let fingerprint = last.source.as_ref().map(|source| source.fingerprint);
         let wanted =
             fingerprint.map_or_else(|| &self.kept[&last.rolled_back_to], |it| &self.sources[&it]);
-        let keeps_users =
-            matches!(step.action, Some(Action::Switch(Switch { keeps_users: true, .. })));
-        checks::switched(&before, wanted, &after, keeps_users)?;
+        let Some(Action::Switch(request)) = step.action else {
+            return Err(failed("only a switch replaces the state"));
+        };
+        checks::switched(&before, wanted, &after, request)?;
         equal(
             "every watcher has to list again",
             &revision,
@@ -189,7 +195,11 @@ impl Site {
     }
 
     async fn operate(&self, source: &Source, random: &mut StdRng) -> Result<(), Broken> {
-        let mut request = Switch { keeps_users: random.percent(30), ..Switch::default() };
+        let mut request = Switch {
+            keeps_users: random.percent(30),
+            includes_owned: random.percent(20),
+            ..Switch::default()
+        };
         let switches = self.0.borrow().switches.len();
 
         // The operator reruns the command until it succeeds, or gives up.
@@ -217,12 +227,20 @@ impl Site {
             for is_chosen in [false, true] {
                 request.kept_revision = kept[random.random_range(0..kept.len())].revision;
                 if is_chosen == random.percent(70) {
-                    let _ = prepare_rollback(self, id, request.kept_revision).await;
+                    let _ = prepare_rollback(
+                        self,
+                        id,
+                        request.kept_revision,
+                        random.pick(&[1, 3, 100]),
+                    )
+                    .await;
                 }
             }
 
             let action = if random.percent(70) {
                 Action::Switch(request)
+            } else if random.percent(30) {
+                Action::Cancel(Empty {})
             } else {
                 Action::Drop(request.kept_revision)
             };
@@ -243,7 +261,7 @@ impl Site {
             None => {
                 switch(
                     self,
-                    restore.stage(self, random.random(), random.pick(&[1, 80, 4_000])).await?,
+                    restore.stage(self, random.random(), random.pick(&[1, 80, 4_000]), 0).await?,
                     request,
                 )
                 .await?
@@ -268,11 +286,13 @@ impl Target for Site {
         self.checked(|world| {
             world.live()?;
             let is_accepted = world.apply(&step)?;
-            let dies = world.random.percent(if matches!(step.action, Some(Action::Write(_))) {
-                4
-            } else {
-                20
-            });
+            let dies = world.random.percent(
+                if matches!(step.action, Some(Action::Write(_) | Action::Copy(_))) {
+                    4
+                } else {
+                    20
+                },
+            );
             let machine = world.cluster.machine();
             let refusal = check_step(&step, machine.restores(), machine.membership()).err();
             world.sent.push(step);
@@ -310,6 +330,7 @@ impl Target for Site {
         Ok(pb::ClusterSurvey {
             members: vec![pb::Member { report, ..Default::default() }],
             restores: Some(state),
+            feature_level: drystone_machine::FeatureLevel::SUPPORTED.0,
             ..Default::default()
         })
     }

@@ -311,6 +311,7 @@ impl World {
             leaderless_ticks: 0,
             differs_after: None,
             log_reader: log.reader(),
+            log_erasure: Default::default(),
             log: LogLoop::new(log, self.log_config()),
             log_inputs: VecDeque::new(),
             syncing: false,

@@ -78,6 +78,13 @@ impl World {
             Ok(None) => {}
             Err(error) => return self.give_up(m, &format!("the log: {error}")),
         }
+
+        if self.knobs.erases_logs && number.is_some() && process.log_erasure.obstacle().is_none() {
+            process.log_erasure.request();
+        }
+        if let Err(error) = process.log.erase(&process.log_erasure) {
+            return self.give_up(m, &format!("the log: {error}"));
+        }
         self.await_log(m);
     }
 

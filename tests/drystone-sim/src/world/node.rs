@@ -157,6 +157,9 @@ impl World {
         process
             .consensus
             .set_priorities(process.apply.machine().membership().priorities().current());
+        if clock >= process.consensus.next_tick() {
+            process.consensus.erase_log(&process.log_erasure);
+        }
         let Process { consensus, requests, waiters, announcement, own_change, proofs, .. } =
             process;
         let progress = Progress {

@@ -1,15 +1,21 @@
 //! Calls the Admin service.
 
 use drystone_admin::restore::Target;
+use drystone_admin::source::Source;
 use drystone_admin::survey::from_member_list;
 use drystone_api::adminpb::{self as pb, admin_client::AdminClient};
-use drystone_api::etcdserverpb::{MemberListRequest, StatusRequest};
+use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest, StatusRequest};
 use drystone_client::{Client, Code, Error, ErrorKind};
 use drystone_inspect::Progress;
 use drystone_inspect::tenancy::persistently;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+const CONCURRENT_LOOKUPS: usize = 64;
 
 pub(super) struct Admin {
     pub(super) client: Client,
@@ -25,8 +31,17 @@ macro_rules! call {
     };
 }
 
-pub(super) const NEEDS_ROOT: &str = "This command requires the root role. For `cluster status` and \
+const NEEDS_ROOT: &str = "This command requires the root role. For `cluster status` and \
                                      `member can-stop`, the monitor privilege is also sufficient";
+
+fn is_learner(error: &Error) -> bool {
+    error.is(EtcdError::NotSupportedForLearner)
+}
+
+pub(super) fn is_denied(error: &Error) -> bool {
+    error.kind() == ErrorKind::Denied
+        || error.code() == Code::FailedPrecondition && !is_learner(error)
+}
 
 pub(super) fn explain(error: impl Into<drystone_inspect::Error>) -> String {
     match error.into() {
@@ -35,13 +50,14 @@ pub(super) fn explain(error: impl Into<drystone_inspect::Error>) -> String {
             message,
         }) if !message.starts_with("etcdserver") => message,
         drystone_inspect::Error::Call(error) => {
-            let advice = match (error.code(), error.kind()) {
-                (Code::Unimplemented, _) => {
+            let advice = match error.code() {
+                Code::Unimplemented => {
                     "This endpoint does not support the command, because it is etcd, Drystone \
                      0.2 or a proxy with a namespace. Connect to an upgraded Drystone member"
                 }
-                (_, ErrorKind::Denied) | (Code::FailedPrecondition, _) => NEEDS_ROOT,
-                (Code::InvalidArgument, _) => return error.to_string(),
+                _ if is_learner(&error) => "This endpoint is a learner. Connect to a voting member",
+                _ if is_denied(&error) => NEEDS_ROOT,
+                Code::InvalidArgument => return error.to_string(),
                 _ => "Check that --endpoints is correct and that the cluster has a quorum",
             };
             format!("{error}. {advice}")
@@ -57,13 +73,33 @@ impl Admin {
             .map_err(explain)
     }
 
-    pub(super) async fn kept_user(
+    /// [`Self::describe`] with the tenants of a kept state, and one of its users.
+    pub(super) async fn describe_kept(
         &self,
         kept_revision: i64,
         user: &str,
-    ) -> Result<Option<pb::Account>, String> {
+    ) -> Result<pb::RestoresDescription, String> {
         let request = pb::DescribeRestoresRequest { kept_revision, user: user.to_owned() };
-        Ok(call!(self.client, describe_restores, request).await.map_err(explain)?.kept_user)
+        call!(self.client, describe_restores, request).await.map_err(explain)
+    }
+
+    /// How many keys of `source` have a lease that is still active, and that no longer has them.
+    pub(super) async fn count_released_keys(&self, source: &Source) -> Result<u64, String> {
+        let counts =
+            stream::iter((0..).zip(&source.leased_keys)).map(|(checked, (id, keys))| async move {
+                self.progress.set("leases checked", checked);
+                let lease = persistently(|| {
+                    self.client.lease_time_to_live(LeaseTimeToLiveRequest { id: *id, keys: true })
+                })
+                .await?;
+
+                let attached = BTreeSet::from_iter(lease.keys.iter().map(|key| &key[..]));
+                let released =
+                    keys.iter().filter(|key| lease.granted_ttl > 0 && !attached.contains(&key[..]));
+                Ok::<_, drystone_inspect::Error>(released.count() as u64)
+            });
+        let add = |sum, count| std::future::ready(Ok(sum + count));
+        counts.buffer_unordered(CONCURRENT_LOOKUPS).try_fold(0, add).await.map_err(explain)
     }
 
     pub(super) async fn replace(&self, request: pb::ReplaceRequest) -> Result<u64, String> {

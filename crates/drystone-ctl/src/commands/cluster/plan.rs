@@ -3,10 +3,10 @@
 use super::lockout::Caller;
 use super::states::{EFFECT_ON_CLIENTS, describe_staged};
 use crate::commands::inspect::keys;
-use drystone_admin::restore::Restore;
+use drystone_admin::restore::{Restore, has_safe_switch};
 use drystone_admin::survey::{label, problem};
 use drystone_api::adminpb::{Account, ClusterSurvey, RestoresDescription};
-use drystone_auth::ROOT;
+use drystone_auth::{ROOT, Tenant};
 use drystone_client::Credentials;
 use drystone_go::format_bytes;
 
@@ -16,6 +16,9 @@ pub(super) struct Plan<'a> {
     pub(super) survey: &'a ClusterSurvey,
     pub(super) credentials: &'a Credentials,
     pub(super) keeps_users: bool,
+    pub(super) includes_owned: bool,
+    /// Keys of the source whose leases are active, but no longer have them.
+    pub(super) released_keys: u64,
 }
 
 impl Plan<'_> {
@@ -47,6 +50,18 @@ impl Plan<'_> {
             );
         }
         lines.extend(self.accounts());
+        lines.extend(self.tenants());
+        if self.released_keys > 0 {
+            let effect = if self.includes_owned {
+                "Such keys will return to their leases, unless another lease has them now"
+            } else {
+                "Such keys will not be restored unless you pass --include-owned"
+            };
+            lines.push(format!(
+                "Active leases no longer have {} that they had in the source. {effect}.",
+                keys(self.released_keys)
+            ));
+        }
         lines.push(EFFECT_ON_CLIENTS.to_owned());
 
         for (member, problem) in
@@ -82,19 +97,28 @@ impl Plan<'_> {
         lines
     }
 
-    fn accounts(&self) -> Vec<String> {
-        let auth = &self.restore.source.auth;
+    fn accounts(&self) -> Option<String> {
         if self.keeps_users {
-            return vec!["The current users, roles and tenants are kept.".to_owned()];
+            return Some("The current users, roles and tenants are kept.".to_owned());
+        }
+        (self.restore.source.auth.is_enabled() || self.cluster.is_auth_enabled).then(|| {
+            "Users, roles and tenants are restored too. To keep the current ones, pass \
+             --keep-users."
+                .to_owned()
+        })
+    }
+
+    fn tenants(&self) -> Vec<String> {
+        let auth = &self.restore.source.auth;
+        if has_safe_switch(self.survey) {
+            let source = Vec::from_iter(auth.tenants().map(|it| Tenant::clone(it)));
+            return super::tenants::plan(self.cluster, &source, self.keeps_users);
         }
 
+        // Drystone 0.3 reports only their names.
         let mut lines = Vec::new();
-        if auth.is_enabled() || self.cluster.is_auth_enabled {
-            lines.push(
-                "Users, roles and tenants are restored too. To keep the current ones, pass \
-                 --keep-users."
-                    .to_owned(),
-            );
+        if self.keeps_users {
+            return lines;
         }
         let present = &self.cluster.tenants;
         let lost = Vec::from_iter(
@@ -122,7 +146,11 @@ impl Plan<'_> {
                     .to_owned(),
             );
         }
+        self.lockout()
+    }
 
+    /// Why the caller's login would no longer work.
+    pub(super) fn lockout(&self) -> Option<String> {
         let auth = &self.restore.source.auth;
         let caller = Caller::new(self.credentials, self.cluster);
         let account = auth.user(caller.name).map(|user| Account {

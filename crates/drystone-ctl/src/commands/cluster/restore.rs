@@ -9,12 +9,19 @@ use crate::exit::{Exit, Failure};
 use drystone_admin::restore::{Restore, Target as _, revision_after_loss, switch};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::{RestoresDescription, Switch};
-use drystone_inspect::{Backup, Progress, format_time, now_ms, snapshot_records};
+use drystone_inspect::{Backup, Point, Progress, format_time, now_ms, snapshot_records};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-const BACKUP_FLAGS: [&str; 6] =
-    ["to-time", "to-revision", "to-index", "backup-key-file", "backup-cluster", "backup-timeline"];
+const BACKUP_FLAGS: [&str; 7] = [
+    "to",
+    "to-time",
+    "to-revision",
+    "to-index",
+    "backup-key-file",
+    "backup-cluster",
+    "backup-timeline",
+];
 
 enum Location {
     Snapshot(PathBuf),
@@ -43,7 +50,8 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let source = task.wait(open(&location, &cluster, admin.progress.clone())).await?;
     let cluster = task.wait(admin.describe()).await?;
     let restore = Restore { source: &source, state: &cluster.restores.clone().unwrap_or_default() };
-    if let Some(done) = restore.already_switched() {
+    let unreported = restore.already_switched();
+    if let Some(done) = unreported.filter(|done| cluster.revision == done.revision) {
         return conclude(
             &mut task,
             &admin,
@@ -52,6 +60,18 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
             Some(restore.state),
         )
         .await;
+    }
+
+    // Only the operator knows whether this run is a retry, or is meant to undo the later writes.
+    if let Some(done) = unreported.filter(|_| task.context.flags.bool("yes")) {
+        return Err(format!(
+            "nothing was changed: an interrupted run already restored this source at revision {}, \
+             and keys have been written since. If you only wanted to finish that run, you are \
+             done. To restore the source again and discard those writes, run the command without \
+             --yes",
+            done.revision
+        )
+        .into());
     }
 
     let survey = task.wait(admin.survey()).await?;
@@ -63,6 +83,8 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         survey: &survey,
         credentials: &admin.client.config().credentials,
         keeps_users,
+        includes_owned: task.includes_owned(&survey)?,
+        released_keys: task.wait(admin.count_released_keys(&source)).await?,
     };
     let mut lines = plan.lines();
     task.require_force(&mut lines, plan.objection())?;
@@ -76,8 +98,14 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         Location::Backup(_, Some(point)) => format!("Run the command again with {point}"),
         _ => "Run the command again".to_owned(),
     };
-    let staged =
-        task.wait(restore.stage(&admin, rand::random_range(2..u64::MAX), chunk_bytes)).await;
+    let min_revision = if plan.is_foreign() {
+        revision_after_loss(source.description.revision, now_ms())
+    } else {
+        0
+    };
+    let staged = task
+        .wait(restore.stage(&admin, rand::random_range(2..u64::MAX), chunk_bytes, min_revision))
+        .await;
     let id = staged.map_err(|failure| Failure {
         after: format!(
             "The cluster has not been switched to the restored data. {again} to continue, or \
@@ -86,20 +114,22 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         ..failure
     })?;
 
-    let time_ms = now_ms();
-    let min_revision = if plan.is_foreign() {
-        revision_after_loss(source.description.revision, time_ms)
-    } else {
-        0
+    let request = Switch {
+        kept_revision: 0,
+        min_revision,
+        keeps_users,
+        time_ms: now_ms(),
+        includes_owned: plan.includes_owned,
+        is_acknowledged: plan.lockout().is_some(),
     };
-    let switched = task
-        .wait(switch(&admin, id, Switch { kept_revision: 0, min_revision, keeps_users, time_ms }))
-        .await;
+    let switched = task.wait(switch(&admin, id, request)).await;
+    let advice = if request.is_acknowledged {
+        "Check `drystone ctl cluster status` for a new previous state before you run the command again".to_owned()
+    } else {
+        format!("{again}; the restore will not be applied twice")
+    };
     let done = switched.map_err(|failure| Failure {
-        after: format!(
-            "The cluster may already have switched to the restored data. {again}; the restore \
-             will not be applied twice.\n"
-        ),
+        after: format!("The cluster may already have switched to the restored data. {advice}.\n"),
         ..failure
     })?;
     conclude(&mut task, &admin, "Restored", &done, None).await
@@ -131,16 +161,23 @@ fn locate(context: &Context<'_>) -> Result<Location, Failure> {
 
     // An empty variable in a script must not stand for the newest state.
     let given = |flag| flags.changed(flag).then(|| flags.text(flag).to_owned());
-    let point = match (given("to-time"), given("to-revision"), given("to-index")) {
-        (None, None, None) => None,
-        (Some(time), None, None) => {
+    let point = match ["to", "to-time", "to-revision", "to-index"].map(given) {
+        [None, None, None, None] => None,
+        [Some(point), None, None, None] => match point.parse() {
+            Ok(Point::Now) => None,
+            Ok(Point::Revision(revision)) => Some(format!("--to-revision={revision}")),
+            Ok(Point::Time(time_ms)) => Some(format!("--to-time={}", format_time(time_ms))),
+            Ok(_) => return Err(Failure::arguments("--to must be a revision or a time")),
+            Err(error) => return Err(Failure::arguments(format!("--to: {error}"))),
+        },
+        [None, Some(time), None, None] => {
             Some(format!("--to-time={}", format_time(inspect::time("to-time", &time)?)))
         }
-        (None, Some(revision), None) => Some(format!("--to-revision={revision}")),
-        (None, None, Some(index)) => Some(format!("--to-index={index}")),
+        [None, None, Some(revision), None] => Some(format!("--to-revision={revision}")),
+        [None, None, None, Some(index)] => Some(format!("--to-index={index}")),
         _ => {
             return Err(Failure::arguments(
-                "specify only one of --to-time, --to-revision and --to-index",
+                "specify only one of --to, --to-time, --to-revision and --to-index",
             ));
         }
     };
@@ -172,11 +209,13 @@ async fn open(
                         && cluster.restores.as_ref().is_none_or(|it| it.staged.is_none());
                 let flag = if has_had_keys { "prefer-cluster" } else { "avoid-cluster" };
                 flags.push(format!("--{flag}={:x}", cluster.cluster_id));
-            }
 
-            let (records, name) = backup.records(&flags, &progress).await?;
-            let time = point.as_ref().and_then(|point| point.strip_prefix("--to-time="));
-            (records, time.map_or(name.clone(), |time| format!("{name} as of {time}")))
+                // A client may have written to the new cluster before its first restore.
+                if has_had_keys && cluster.restores.as_ref().is_none_or(|it| it.last.is_none()) {
+                    flags.push("--unless-successor".to_owned());
+                }
+            }
+            backup.records(&flags, &progress).await?
         }
     };
 

@@ -3,11 +3,15 @@
 use super::Task;
 use super::admin::Admin;
 use super::lockout::Caller;
+use super::tenants;
 use crate::commands::exact_args;
 use crate::commands::inspect::keys;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
-use drystone_admin::restore::{prepare_rollback, step, switch};
+use drystone_admin::restore::{
+    Target as _, check_rollback, has_safe_switch, prepare_rollback, step, switch,
+    unfinished_rollback,
+};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{Empty, Kept, Restores, Staged, Switch, Switched};
 use drystone_go::format_bytes;
@@ -74,6 +78,12 @@ pub(super) async fn conclude(
         keys(done.keys),
         keys(*leased_keys)
     );
+    if done.omitted_keys > 0 {
+        text += &format!(
+            " Left out {} that active leases no longer had (see --include-owned).",
+            keys(done.omitted_keys)
+        );
+    }
     if !since.is_some_and(|state| was_dropped(state, &kept.to_string())) {
         text += &format!(
             "\nTo undo this, run `drystone ctl cluster rollback {kept}`.\n\
@@ -81,10 +91,10 @@ pub(super) async fn conclude(
              {kept}`."
         );
     }
-    let exit = task.finish(&text, &json!({"revision": revision, "keys": done.keys, "leased_keys": leased_keys, "previous_state": kept}))?;
+    let exit = task.finish(&text, &json!({"revision": revision, "keys": done.keys, "leased_keys": leased_keys, "omitted_keys": done.omitted_keys, "previous_state": kept}))?;
 
-    // The restored users may not include the caller.
-    if !task.context.flags.bool("dry-run") {
+    // If this fails, the next run finds out whether keys have been written since.
+    if !task.context.flags.bool("dry-run") && !done.is_acknowledged {
         let _ = task.wait(step(admin, done.id, Action::Acknowledge(Empty {}))).await;
     }
     Ok(exit)
@@ -116,11 +126,24 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
                  since then are kept.",
             );
         }
+        for earlier in state.kept.iter().filter(|it| it.revision != last.kept_revision) {
+            task.context.err(format!(
+                "To return to state {}, run `drystone ctl cluster rollback {}`.",
+                describe_kept(earlier),
+                earlier.revision
+            ));
+        }
         return conclude(&mut task, &admin, "Already rolled back", &last, Some(&state)).await;
     }
 
     let [name] = given.unwrap_or_else(|| [last.kept_revision.to_string()]);
     let kept = find_kept(&state, &name)?;
+    let survey = task.wait(admin.survey()).await?;
+    check_rollback(&survey, kept).map_err(|reason| format!("cannot roll back: {reason}"))?;
+    let includes_owned = task.includes_owned(&survey)?;
+    let caller = Caller::new(&admin.client.config().credentials, &cluster);
+    let described = task.wait(admin.describe_kept(kept.revision, caller.name)).await?;
+
     let users = if keeps_users {
         "are not changed"
     } else {
@@ -131,23 +154,36 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
         format!("Users, passwords, roles and tenants {users}."),
         EFFECT_ON_CLIENTS.to_owned(),
     ];
-    if !keeps_users {
-        let caller = Caller::new(&admin.client.config().credentials, &cluster);
-        let account = task.wait(admin.kept_user(kept.revision, caller.name)).await?;
-        task.require_force(
-            &mut plan,
-            caller.objection("the previous state", kept.is_auth_enabled, account),
-        )?;
+    if has_safe_switch(&survey) {
+        plan.extend(tenants::plan(
+            &described,
+            &tenants::parse(&described.kept_tenant_records),
+            keeps_users,
+        ));
+    } else {
+        plan.push("Restart clients that cache keys afterward: until all members are upgraded, a rollback lowers modification revisions.".to_owned());
     }
+    let lockout = caller
+        .objection("the previous state", kept.is_auth_enabled, described.kept_user)
+        .filter(|_| !keeps_users);
+    let is_acknowledged = lockout.is_some();
+    task.require_force(&mut plan, lockout)?;
     if !task.approve(&plan).await? {
         return Ok(Exit::SUCCESS);
     }
 
-    let id = rand::random_range(2..u64::MAX);
-    task.wait(prepare_rollback(&admin, id, kept.revision)).await?;
+    let resumed = unfinished_rollback(&state).filter(|it| it.kept_revision == kept.revision);
+    let id = resumed.map_or_else(|| rand::random_range(2..u64::MAX), |it| it.id);
+    task.wait(prepare_rollback(&admin, id, kept.revision, u32::MAX)).await?;
 
-    let request =
-        Switch { kept_revision: kept.revision, min_revision: 0, keeps_users, time_ms: now_ms() };
+    let request = Switch {
+        kept_revision: kept.revision,
+        min_revision: 0,
+        keeps_users,
+        time_ms: now_ms(),
+        includes_owned,
+        is_acknowledged,
+    };
     let done = task.wait(switch(&admin, id, request)).await?;
     conclude(&mut task, &admin, "Rolled back", &done, None).await
 }
@@ -174,13 +210,19 @@ pub(crate) async fn drop_state(context: &mut Context<'_>) -> Result<Exit, Failur
             (it.id, Action::Cancel(Empty {})),
         )
     });
+    let copy = unfinished_rollback(&state).filter(|_| name == "staged").map(|it| {
+        (
+            format!("Cancel the unfinished rollback to state {}.", it.kept_revision),
+            (it.id, Action::Cancel(Empty {})),
+        )
+    });
     let drops = kept.iter().map(|it| {
         (
             format!("Permanently delete the previous state {}.", describe_kept(it)),
             (0, Action::Drop(it.revision)),
         )
     });
-    let (plan, steps): (Vec<_>, Vec<_>) = cancels.into_iter().chain(drops).unzip();
+    let (plan, steps): (Vec<_>, Vec<_>) = cancels.into_iter().chain(copy).chain(drops).unzip();
 
     let result = json!({"dropped": steps.len()});
     if steps.is_empty() {

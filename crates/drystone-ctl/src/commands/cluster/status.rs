@@ -1,7 +1,7 @@
 //! `cluster status`.
 
 use super::Task;
-use super::admin::{NEEDS_ROOT, survey_once};
+use super::admin::{explain, is_denied, try_survey};
 use super::states::{describe_kept, describe_staged};
 use crate::commands::exact_args;
 use crate::commands::inspect::columns;
@@ -11,6 +11,7 @@ use crate::exit::{Exit, Failure};
 use drystone_admin::findings::{Finding, Severity, backup_age_seconds, findings};
 use drystone_admin::local;
 use drystone_admin::quorum::{failures_tolerated, has_quorum};
+use drystone_admin::restore::unfinished_rollback;
 use drystone_admin::survey::{details, label, problem, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use drystone_api::etcdserverpb::MemberListRequest;
@@ -27,7 +28,18 @@ const DENIED: &str = "the state of the cluster is unknown, because the request w
                       as root or as a user with the monitor privilege, by using --user or --cert";
 
 /// The response of one endpoint.
-pub(super) type Response = (String, Result<ClusterSurvey, String>);
+pub(super) type Response = (String, Result<ClusterSurvey, NoSurvey>);
+
+pub(super) struct NoSurvey {
+    error: String,
+    is_denied: bool,
+}
+
+impl From<String> for NoSurvey {
+    fn from(error: String) -> Self {
+        Self { error, is_denied: false }
+    }
+}
 
 pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [] = exact_args(context, "cluster status takes no arguments")?;
@@ -38,12 +50,14 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
         let endpoints = task.context.endpoints(&task.settings).await?;
         task.wait(ask_each(&task.settings.clone(), endpoints)).await?
     } else {
-        vec![(data_dir.clone(), local::ask(Path::new(&data_dir), local::Request::Survey).await)]
+        vec![(
+            data_dir.clone(),
+            local::ask(Path::new(&data_dir), local::Request::Survey).await.map_err(NoSurvey::from),
+        )]
     };
 
     let best = healthiest(&responses);
-    let is_denied =
-        |(_, it): &Response| it.as_ref().is_err_and(|error| error.ends_with(NEEDS_ROOT));
+    let is_denied = |(_, it): &Response| it.as_ref().is_err_and(|error| error.is_denied);
     let unknown = if responses.iter().all(is_denied) { DENIED } else { NO_RESPONSE };
     let mut found = best.map_or_else(|| vec![(Severity::Critical, unknown.to_owned())], findings);
     found.extend(responses.iter().filter_map(|response| check_endpoint(best, response)));
@@ -130,10 +144,18 @@ async fn ask_each(settings: &Settings, endpoints: Vec<String>) -> Result<Vec<Res
             }
             client => client,
         };
-        let survey = async { survey_once(&client.map_err(|failure| failure.message)?).await }.await;
+        let survey = match client {
+            Ok(client) => try_survey(&client)
+                .await
+                .map_err(|error| NoSurvey { is_denied: is_denied(&error), error: explain(error) }),
+            Err(failure) => Err(failure.message.into()),
+        };
 
         // A connection error says more than the timeout that it causes.
-        (endpoint.clone(), survey.map_err(|error| connections.errors().pop().unwrap_or(error)))
+        (
+            endpoint.clone(),
+            survey.map_err(|error| connections.errors().pop().map_or(error, NoSurvey::from)),
+        )
     });
     Ok(futures::future::join_all(responses).await)
 }
@@ -145,7 +167,7 @@ fn check_endpoint(
     let members = best.map_or(&[][..], |best| &best.members);
     let other = match response {
         Ok(other) => other,
-        Err(error) => {
+        Err(NoSurvey { error, .. }) => {
             let is_reported = |it: &Member| {
                 problem(it).is_some() && it.client_urls.iter().any(|url| url.ends_with(endpoint))
             };
@@ -161,14 +183,30 @@ fn check_endpoint(
     // Two majorities of one cluster always have a member in common.
     let is_current = |it: &&Member| it.report.as_ref().is_some_and(|report| report.is_current);
     let is_shared = |it: &Member| members.iter().any(|own| own.id == it.id && own.report.is_some());
-    let is_split = has_quorum(other) && !other.members.iter().filter(is_current).any(is_shared);
-    (is_split || best.map(cluster_id) != Some(cluster_id(other))).then(|| {
+    let seems_apart = has_quorum(other) && !other.members.iter().filter(is_current).any(is_shared);
+
+    // But a report needs a new connection, and Raft does not. So a missing report proves nothing.
+    let best = best?;
+    let disowns = |one: &ClusterSurvey, other: &ClusterSurvey| {
+        one.members.iter().find(|it| it.id == other.surveyor).is_none_or(|it| it.runs_apart)
+    };
+    let is_split = seems_apart && (disowns(best, other) || disowns(other, best));
+    if is_split || cluster_id(best) != cluster_id(other) {
         let text = format!(
             "{endpoint} belongs to a separate cluster ({:x}) with its own data. Remove it from \
              your clients' endpoints, or stop that server",
             cluster_id(other)
         );
-        (Severity::Critical, text)
+        return Some((Severity::Critical, text));
+    }
+
+    seems_apart.then(|| {
+        let text = format!(
+            "{endpoint} is serving, but other members cannot open new connections to it. Check the \
+             peer certificates, DNS and firewalls. Do not restart any member until this is fixed, \
+             because it may be unable to reconnect"
+        );
+        (Severity::Warning, text)
     })
 }
 
@@ -238,6 +276,12 @@ fn summary(survey: &ClusterSurvey) -> Vec<String> {
     lines.extend(
         restores.staged.iter().map(|it| format!("Unfinished restore: {}", describe_staged(it))),
     );
+    lines.extend(unfinished_rollback(&restores).map(|it| {
+        format!(
+            "Unfinished rollback: to state {} ({} of {} keys copied)",
+            it.kept_revision, it.copied_keys, it.keys
+        )
+    }));
     lines.extend(
         restores.kept.iter().map(|it| format!("Previous state:     {}", describe_kept(it))),
     );
@@ -282,4 +326,36 @@ fn to_json(survey: Option<&ClusterSurvey>, found: &[Finding]) -> Value {
         "previous_states": Vec::from_iter(kept),
         "problems": problems,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_api::adminpb::Report;
+
+    /// One letter per member: the `s`urveyor, `u`nreachable, running `a`part, or `-` if it is not listed.
+    fn survey(states: &str) -> ClusterSurvey {
+        let member = |(id, state)| Member {
+            id,
+            report: (state == 's').then(|| Report { is_current: true, ..Report::default() }),
+            runs_apart: state == 'a',
+            ..Member::default()
+        };
+        let members = (0..).zip(states.chars()).filter(|(_, it)| *it != '-').map(member).collect();
+        ClusterSurvey { surveyor: states.find('s').unwrap() as u64, members, ..Default::default() }
+    }
+
+    #[test]
+    fn a_split_is_reported_only_on_evidence() {
+        for (best, other, expected) in [
+            ("suu", "usu", Severity::Warning),
+            ("sau", "usu", Severity::Critical),
+            ("suu", "asu", Severity::Critical),
+            ("suu", "-s-", Severity::Critical),
+            ("s--", "-s-", Severity::Critical),
+        ] {
+            let found = check_endpoint(Some(&survey(best)), &(String::new(), Ok(survey(other))));
+            assert_eq!(found.unwrap().0, expected, "{best} and {other}");
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! The one entry that makes a standby state live, and keeps the state that it replaces.
 //!
-//! Leases follow the rule of a tenant restore, so that no lock gets a second holder:
+//! Leases follow [`drystone_types::lease_rule`], so that no lock gets a second holder:
 //!
 //! * A live lease keeps its clock and exactly the keys that it has.
 //! * The key of a lock or an election never comes back, and neither does a key that a live lease has given up.
@@ -11,7 +11,8 @@
 //! another cluster does come back for that long, unless somebody holds it here.
 
 use crate::machine::{Machine, MachineError};
-use crate::restore::TABLES;
+use crate::restore::tenants::{Fate, fates};
+use crate::restore::{TABLES, is_copied, reserved, reserved_for_copy};
 use crate::{Auth, AuthReader, Output, TokenChange};
 use bytes::Bytes;
 use drystone_api::adminpb::{Kept, Switch, Switched};
@@ -23,6 +24,7 @@ use drystone_mvcc::scope::Revisions;
 use drystone_mvcc::{KeyValue, Store};
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
+use drystone_types::lease_rule::{LeasedKey, Verdict, lost_lock_lease, queue_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -65,7 +67,7 @@ impl Incoming {
     /// The name of the lock or election, if the key ends with the lease ID that its client knew.
     fn queue_of<'a>(&self, pair: &'a KeyValue) -> Option<&'a [u8]> {
         let known = self.owner_of(LeaseId(pair.lease)).translate_lease(pair.lease);
-        pair.key.strip_suffix(format!("{:x}", known.unsigned_abs()).as_bytes())
+        queue_of(&pair.key, known)
     }
 
     /// Only for translating lease IDs.
@@ -90,25 +92,36 @@ impl Machine {
         let Some(incoming) = Incoming::parse(&self.read_standby(standby_id)?) else {
             return Ok(false);
         };
-        let mut next = self.take_standby_store(switch.kept_revision)?;
-
-        // Only a source from another cluster needs a minimum revision.
-        let is_foreign = switch.min_revision > 0;
+        let (mut next, numbered_at) = self.take_standby_store(switch.kept_revision)?;
         next.succeed(&mut self.batch, &self.store);
-        let leased_keys = self.merge_leased_keys(&mut next, &incoming, is_foreign, id, now)?;
+
+        let fates = self.tenant_fates(&incoming, switch.keeps_users);
+        let mut untouched = BTreeSet::new();
+        for (tenant, _) in fates.iter().filter(|(_, fate)| *fate == Fate::Untouched) {
+            self.keep_keys_of(tenant, &mut next)?;
+            untouched.insert(tenant.id);
+        }
+        let unheld = self.revoke_stand_ins(&untouched);
+        let omitted_keys =
+            self.apply_lease_rule(&mut next, &incoming, &unheld, (id, switch), now)?;
+        let leased_keys = self.keep_leased_keys(&mut next, &unheld)?;
+
+        // Clients kept writing while the keys were staged or copied.
+        if self.has_safe_switch() && !mutant!("machine.switch_lowers_mod_revisions") {
+            for revision in next.outdated_revisions(&self.store, numbered_at) {
+                next.carry_over(&mut self.batch, self.store.stored_pair(revision)?)?;
+            }
+        }
 
         self.keep_live_state(switch.time_ms)?;
         self.delete_standby_records(standby_id)?;
-        self.delete_meta_records(OwnRecord::PrefixCompaction.key())?;
-        self.delete_meta_records(OwnRecord::CompactionFloor.key())?;
+        self.forget_prefix_compactions()?;
         if switch.keeps_users {
             next.go_live(&mut self.batch, &*self.backend, switch.min_revision)?;
         } else {
             next.go_live(&mut self.batch, &incoming.records, switch.min_revision)?;
-            self.swap_accounts(incoming, output)?;
+            self.swap_accounts(incoming, fates, output)?;
         }
-        next.set_elastic_quotas(true);
-        self.lease_owners.follow_all(&self.auth, &mut self.lessor);
 
         self.standby.state.last = Some(Switched {
             id,
@@ -117,13 +130,25 @@ impl Machine {
             revision: next.revision(),
             keys: next.count_keys().0,
             leased_keys,
-            is_acknowledged: false,
+            omitted_keys: if self.has_safe_switch() { omitted_keys } else { 0 },
+            is_acknowledged: switch.is_acknowledged && self.has_safe_switch(),
             rolled_back_to: switch.kept_revision,
         });
-        self.standby.retired.retain(|users| users.strong_count() > 0);
-        self.standby.retired.push(self.store.users());
-        self.store = next;
+        self.replace_store(next);
         Ok(true)
+    }
+
+    fn tenant_fates(&self, incoming: &Incoming, keeps_users: bool) -> Vec<(Tenant, Fate)> {
+        let [present, source] = [&self.auth, &incoming.auth].map(|it| it.tenants().map(|it| &**it));
+        if self.has_safe_switch() {
+            return fates(present, source, &self.standby.state, keeps_users);
+        }
+
+        // Level 8 only keeps a tenant that has moved away from being served in two places.
+        let is_restored =
+            |it: &Tenant| incoming.auth.tenant(&it.name).is_some_and(|old| old.id == it.id);
+        let moved = present.filter(|it| !it.confirms_leases() && is_restored(it));
+        moved.map(|tenant| (tenant.clone(), Fate::KeepsPlace)).collect()
     }
 
     fn read_standby(&self, id: i64) -> Result<Batch, BackendError> {
@@ -136,18 +161,28 @@ impl Machine {
         Ok(tables)
     }
 
-    fn take_standby_store(&mut self, kept_revision: i64) -> Result<Store, MachineError> {
+    /// Also returns the revision that the live state had when the keys got their revisions.
+    fn take_standby_store(&mut self, kept_revision: i64) -> Result<(Store, i64), MachineError> {
         let state = &mut self.standby.state;
-        if let Some(at) = state.kept.iter().position(|kept| kept.revision == kept_revision) {
-            mark!("machine.rolled_back");
-            return Ok(self
-                .store
-                .open_standby(Revisions::decode(&state.kept.remove(at).revisions)?)?);
+        let Some(at) = state.kept.iter().position(|kept| kept.revision == kept_revision) else {
+            mark!("machine.restored_online");
+            let (staged, store) =
+                state.staged.take().zip(self.standby.staged.take()).expect("it was checked");
+            return Ok((store, reserved(&staged).end));
+        };
+
+        let kept = state.kept.remove(at);
+        let prepared =
+            state.prepared.filter(|it| it.kept_revision == kept_revision && is_copied(it));
+        if let Some(copied) = prepared.and_then(reserved_for_copy) {
+            mark!("machine.rolled_back_to_copy");
+            return Ok((self.standby.copy.take().expect("it is complete").store, copied.end));
         }
 
-        mark!("machine.restored_online");
-        state.staged = None;
-        Ok(self.standby.staged.take().expect("it was checked"))
+        // The command of 0.3.0 makes no copy. These keys are older than any record of deletes.
+        self.store.forget_deletes(&mut self.batch);
+        mark!("machine.rolled_back");
+        Ok((self.store.open_standby(Revisions::decode(&kept.revisions)?)?, 0))
     }
 
     fn keep_live_state(&mut self, replaced_at_ms: u64) -> Result<(), BackendError> {
@@ -172,16 +207,18 @@ impl Machine {
         Ok(())
     }
 
-    /// Applies the lease rule to `next`, and returns the number of keys that live leases have.
-    fn merge_leased_keys(
+    /// Decides the leased keys of `next`. Returns how many are left out because a live lease has given them up.
+    fn apply_lease_rule(
         &mut self,
         next: &mut Store,
         incoming: &Incoming,
-        is_foreign: bool,
-        id: u64,
+        unheld: &BTreeSet<Bytes>,
+        (id, switch): (u64, &Switch),
         now: Duration,
     ) -> Result<u64, MachineError> {
-        let unheld = self.revoke_stand_ins();
+        // Only a source from another cluster needs a minimum revision.
+        let is_foreign = switch.min_revision > 0;
+        let mut omitted = 0;
         let mut revived = BTreeMap::new();
         for key in next.leased_keys() {
             if self.store.is_leased(&key) && !unheld.contains(&key) {
@@ -191,21 +228,33 @@ impl Machine {
             let pair = next.pair(&key)?.expect("the index has it");
             let old = LeaseId(pair.lease);
             let queue = incoming.queue_of(&pair);
-            let is_released = self.lessor.exists(old)
-                || queue.is_some_and(|queue| !is_foreign || self.store.has_keys(queue));
+            let facts = LeasedKey {
+                has_live_lease: self.lessor.exists(old),
+                is_lock: queue.is_some(),
+                may_still_be_held: is_foreign && queue.is_some_and(|it| !self.store.has_keys(it)),
+                includes_owned: switch.includes_owned && self.has_safe_switch(),
+            };
 
             // A lock from a lost cluster may still have a holder, so its lease is no stand-in.
             let new = match queue {
+                Some(_) if self.has_safe_switch() => {
+                    incoming.owner_of(old).translate_lease(lost_lock_lease(id, revived.len()))
+                }
                 Some(_) => old.0 ^ (id >> 1).cast_signed(),
                 None => {
                     incoming.owner_of(old).translate_lease(LeaseId::stand_in(id, revived.len()).0)
                 }
             };
-            let lease = if is_released && !mutant!("machine.restore_revives_locks") {
-                None
-            } else {
-                let entry = revived.entry((old, queue.is_some()));
-                *entry.or_insert_with(|| self.revive(incoming, old, LeaseId(new), now))
+            let lease = match facts.verdict() {
+                Verdict::Leave if !mutant!("machine.restore_revives_locks") => {
+                    omitted += u64::from(!facts.is_lock);
+                    None
+                }
+                Verdict::Reattach => Some(old),
+                Verdict::Leave | Verdict::Revive => {
+                    let entry = revived.entry((old, facts.is_lock));
+                    *entry.or_insert_with(|| self.revive(incoming, old, LeaseId(new), now))
+                }
             };
 
             let pair = match lease {
@@ -220,7 +269,15 @@ impl Machine {
             };
             next.carry_over(&mut self.batch, pair)?;
         }
+        Ok(omitted)
+    }
 
+    /// Gives `next` the keys that live leases have, and returns their number.
+    fn keep_leased_keys(
+        &mut self,
+        next: &mut Store,
+        unheld: &BTreeSet<Bytes>,
+    ) -> Result<u64, MachineError> {
         let mut leased = self.store.leased_keys();
         leased.retain(|key| !unheld.contains(key));
         for key in leased.iter().filter(|_| !mutant!("machine.restore_robs_live_leases")) {
@@ -230,10 +287,12 @@ impl Machine {
     }
 
     /// Returns their keys, which stay in the state that is being replaced.
-    fn revoke_stand_ins(&mut self) -> BTreeSet<Bytes> {
+    fn revoke_stand_ins(&mut self, spared_tenants: &BTreeSet<i64>) -> BTreeSet<Bytes> {
         let mut keys = BTreeSet::new();
         for id in self.lessor.list() {
-            if self.lease_owners.is_stand_in(id) {
+            let is_spared =
+                self.lease_owners.owner_of(id).is_some_and(|it| spared_tenants.contains(&it));
+            if self.lease_owners.is_stand_in(id) && !is_spared {
                 keys.extend(self.lessor.revoke(&mut self.batch, id).expect("it was listed"));
                 self.lease_owners.remove(&mut self.batch, id);
             }
@@ -262,6 +321,7 @@ impl Machine {
     fn swap_accounts(
         &mut self,
         incoming: Incoming,
+        fates: Vec<(Tenant, Fate)>,
         output: &mut Output,
     ) -> Result<(), BackendError> {
         for (table, prefix) in ACCOUNTS {
@@ -278,12 +338,7 @@ impl Machine {
         output.tokens.extend(ended.into_iter().map(TokenChange::UserDropped));
         output.tokens.extend((!auth.is_enabled()).then_some(TokenChange::AllDropped));
 
-        // A tenant that has moved away since must not be served in two places.
-        for tenant in self.auth.tenants().filter(|tenant| !tenant.confirms_leases()) {
-            if auth.tenant(&tenant.name).is_some_and(|restored| restored.id == tenant.id) {
-                auth.set_tenant(&mut self.batch, Tenant::clone(tenant));
-            }
-        }
+        self.settle_tenants(fates, &mut auth, output);
 
         // Readers of the old keys keep the old permissions.
         self.auth_reader = AuthReader::new(auth.clone());

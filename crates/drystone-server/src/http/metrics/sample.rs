@@ -34,7 +34,7 @@ pub(super) fn prefixes(cluster: &Cluster) -> Registry {
     let registry = Registry::new();
     let auth = cluster.auth();
     let tenants = BTreeMap::from_iter(auth.tenants().map(|it| (it.prefix.as_bytes(), &*it.name)));
-    let store = cluster.view().reader(&Authority::of_this_member()).clone();
+    let store = cluster.view().reader_or_empty(&Authority::of_this_member()).clone();
     for used in store.prefix_uses() {
         let prefix = drystone_types::text::escape(&used.prefix);
         let labels = [&*prefix, tenants.get(&used.prefix[..]).copied().unwrap_or_default()];
@@ -168,7 +168,7 @@ fn queues(services: &Services, registry: &Registry) {
 
 fn keys(cluster: &Cluster, registry: &Registry) {
     let own = Authority::of_this_member();
-    let reader = cluster.view().reader(&own).clone();
+    let reader = cluster.view().reader_or_empty(&own).clone();
     let snapshot = reader.snapshot();
     size(registry, metric!("etcd_debugging_mvcc_keys_total"), snapshot.keys());
     for (name, revision) in [

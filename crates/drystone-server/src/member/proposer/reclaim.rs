@@ -28,7 +28,7 @@ impl Proposer {
 
     /// The compactions that tenants have requested, and whose history still exists.
     pub(crate) fn deferred_compactions(&self) -> Vec<TenantCompaction> {
-        let snapshot = self.cluster.view().reader(&Authority::of_this_member()).snapshot();
+        let snapshot = self.cluster.view().reader_or_empty(&Authority::of_this_member()).snapshot();
         let auth = self.cluster.auth();
         let deferred = auth.tenants().filter_map(|tenant| {
             let revision = snapshot.floor_of(tenant.prefix.as_bytes())?;
@@ -89,7 +89,7 @@ impl Proposer {
 
     /// Compactions of all history, largest first. Empty unless `cost` bytes fit only with them.
     fn forced_compactions(&self, cost: u64) -> Vec<TenantCompaction> {
-        let store = self.cluster.view().reader(&Authority::of_this_member()).clone();
+        let store = self.cluster.view().reader_or_empty(&Authority::of_this_member()).clone();
         let auth = self.cluster.auth();
         // An export or a restore may be reading the history of an inactive tenant.
         let active = auth.tenants().filter(|tenant| tenant.state == TenantState::Active);

@@ -91,6 +91,7 @@ impl Rounds {
         }
         let now = consensus.now();
         if now >= self.core.next_tick() {
+            self.core.erase_log(&cluster.log_erasure);
             self.core.set_priorities(cluster.applied.priorities());
             self.core.set_unreachable_voters(cluster.unreachable_voters().len());
             cluster.raft.set_needs_arbiter(self.core.node().needs_arbiter());
@@ -213,6 +214,11 @@ fn exit_unless_harmless(consensus: &Consensus, error: &StepError) {
     // It may have been sent before that member was removed.
     if consensus.cluster.view().membership.is_removed(*leader) {
         return;
+    }
+    // After `member replace`, the next start has no other way to find the cluster.
+    if let Some(peer) = consensus.cluster.transport.get().and_then(|it| it.peer(*leader)) {
+        let urls = Vec::from_iter(peer.urls.iter().map(ToString::to_string));
+        let _ = consensus.cluster.layout.set_peer_urls(&urls);
     }
     // Without the mark, each restart would acknowledge writes alone until the next heartbeat.
     if let Err(error) = consensus.cluster.layout.set_stale(*leader) {

@@ -1,28 +1,56 @@
-//! `Maintenance.Defragment`: erases compacted revisions from the store, while the member serves.
+//! `Maintenance.Defragment`: erases compacted revisions from the store and the WAL, while the member serves.
 
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
-use drystone_backend::{Backend, Reclaimer};
+use drystone_api::etcdserverpb::alarm_request::AlarmAction;
+use drystone_backend::Reclaimer;
+use drystone_machine::Alarm;
+use drystone_member::ErasureObstacle;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
 
 const POLL: Duration = Duration::from_millis(20);
+/// For each step of erasing the WAL. etcdctl gives up after five seconds.
+const LOG_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Once the store has begun, it continues if the caller gives up. As in etcd, it waits for snapshot downloads.
-pub(super) async fn run(proposer: &Proposer, authority: &Authority) -> Result<(), Status> {
+/// Returns a warning if the WAL still has old entries.
+pub(super) async fn run(
+    proposer: &Proposer,
+    authority: &Authority,
+) -> Result<Option<String>, Status> {
     let cluster = &proposer.cluster;
     let (allocated_bytes, _) = cluster.db_bytes();
 
     // Scripts compact on one member without `--physical`, and then defragment all of them.
     catch_up(&proposer.reader).await;
+    let erasure = &cluster.log_erasure;
+    // Each request starts a WAL segment, so they must not pile up behind one that cannot finish.
+    let blocker = || erasure.obstacle().filter(waits_for_others);
+    await_log(cluster, || blocker().is_none()).await;
+    let earlier = blocker();
+    if earlier.is_none() {
+        erasure.request();
+    }
+
     loop {
         proposer.swept(authority).await?;
-        if erase(cluster).await {
+        if erase(cluster, authority).await {
             break;
+        }
+    }
+
+    // The WAL can only drop entries that the store has flushed.
+    await_log(cluster, || erasure.is_covered_by(cluster.applied.position().index)).await;
+
+    // The backup always holds on to the newest entries, which an idle cluster would never replace.
+    if erasure.obstacle() == Some(ErasureObstacle::Backup) {
+        for _ in 0..drystone_archive::COMPARED_MAX {
+            let _ = proposer.propose_own_alarm(AlarmAction::Get, Alarm::NoSpace);
         }
     }
 
@@ -31,16 +59,40 @@ pub(super) async fn run(proposer: &Proposer, authority: &Authority) -> Result<()
     let member = cluster.clone();
     let flushed = tokio::task::spawn_blocking(move || crate::member::threads::flush(&member));
     flushed.await.map_err(|_| EtcdError::Stopped)?;
-    if let Some(error) = backend(cluster).reclaimer().and_then(Reclaimer::defragment_error) {
+    if let Some(error) = cluster.own_store().and_then(|it| it.reclaimer()?.defragment_error()) {
         return Err(Status::internal(format!("defragmentation failed: {error}")));
     }
+
+    await_log(cluster, || earlier.is_some() || erasure.obstacle().is_none()).await;
+    let warning = earlier.or(erasure.obstacle()).map(|obstacle| {
+        let next = if earlier.is_none() && waits_for_others(&obstacle) {
+            "The member will erase them as soon as it can, and log `erased old WAL entries`"
+        } else {
+            "To erase them, defragment again later"
+        };
+        format!("the WAL may still contain compacted values, because {obstacle}. {next}")
+    });
+    warning.iter().for_each(|warning| tracing::warn!("{warning}"));
 
     tracing::info!(
         "previous-db-size-bytes" = allocated_bytes,
         "current-db-size-bytes" = cluster.db_bytes().0,
         "finished defragmenting directory"
     );
-    Ok(())
+    Ok(warning)
+}
+
+fn waits_for_others(obstacle: &ErasureObstacle) -> bool {
+    matches!(obstacle, ErasureObstacle::Member(_) | ErasureObstacle::Backup)
+}
+
+async fn await_log(cluster: &Cluster, is_done: impl Fn() -> bool) {
+    // The erasure advances with consensus ticks.
+    let deadline = cluster.now() + LOG_WAIT_MAX + cluster.config.heartbeat_interval;
+    while !is_done() && cluster.now() < deadline {
+        cluster.log_erasure.hurry();
+        tokio::time::sleep(POLL).await;
+    }
 }
 
 /// Waits until this member has applied every acknowledged compaction. etcd also defragments without a quorum, which
@@ -62,20 +114,18 @@ async fn catch_up(reader: &Reader) {
 }
 
 /// Returns false if a snapshot from the leader has replaced the store meanwhile.
-async fn erase(cluster: &Cluster) -> bool {
-    // A strong reference would keep a replaced store on the disk.
-    let erased = Arc::downgrade(&backend(cluster));
-    if let Some(reclaimer) = backend(cluster).reclaimer() {
+async fn erase(cluster: &Cluster, authority: &Authority) -> bool {
+    let store = cluster.await_store(authority).await;
+    if let Some(reclaimer) = store.reclaimer() {
         reclaimer.defragment(cluster.applied.live_bytes());
     }
+    // A strong reference would keep a replaced store on the disk.
+    let erased = Arc::downgrade(&store);
+    drop(store);
 
-    while backend(cluster).reclaimer().is_some_and(Reclaimer::is_defragmenting) {
+    let current = || cluster.own_store().filter(|it| erased.ptr_eq(&Arc::downgrade(it)));
+    while current().is_some_and(|it| it.reclaimer().is_some_and(Reclaimer::is_defragmenting)) {
         tokio::time::sleep(POLL).await;
     }
-    let has_keys = cluster.view().has_keys();
-    has_keys && erased.ptr_eq(&Arc::downgrade(&backend(cluster)))
-}
-
-fn backend(cluster: &Cluster) -> Arc<dyn Backend> {
-    cluster.view().backend(&Authority::of_this_member()).clone()
+    current().is_some()
 }

@@ -7,14 +7,14 @@
 use crate::member::cluster::Cluster;
 use crate::services::snapshot::{Item, MESSAGE_BYTES, Messages, Outcome};
 use anyhow::Context;
-use drystone_access::Authority;
-use drystone_backend::Reclaimer;
+use drystone_backend::{Backend, Reclaimer};
 use drystone_snapshot::checkpoint::{FORMAT, FORMAT_WITH_DELTAS, MANIFEST};
 use drystone_types::Applied;
 use serde_json::json;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 
@@ -24,10 +24,10 @@ const BLOCK_BYTES: usize = 512;
 /// Makes a checkpoint and streams it.
 pub(crate) fn send(
     cluster: &Cluster,
-    authority: &Authority,
+    backend: Arc<dyn Backend>,
     out: &mpsc::Sender<Item>,
 ) -> anyhow::Result<Outcome> {
-    Checkpoint::make(cluster, authority)?.send(out)
+    Checkpoint::make(cluster, backend)?.send(out)
 }
 
 /// A checkpoint on disk. It is removed on drop.
@@ -50,7 +50,7 @@ impl Drop for Checkpoint {
 }
 
 impl Checkpoint {
-    fn make(cluster: &Cluster, authority: &Authority) -> anyhow::Result<Self> {
+    fn make(cluster: &Cluster, backend: Arc<dyn Backend>) -> anyhow::Result<Self> {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let dir = cluster.layout.snapshots().join(format!("download-{number}"));
@@ -60,7 +60,6 @@ impl Checkpoint {
             manifest: Vec::new(),
             version: String::new(),
         };
-        let backend = cluster.view().backend(authority).clone();
         let applied = backend.checkpoint(&dir).context("cannot create a checkpoint")?;
         for entry in fs::read_dir(&dir)? {
             let entry = entry?;

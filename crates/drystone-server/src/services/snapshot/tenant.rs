@@ -72,7 +72,7 @@ pub(crate) fn start(
     let tenant = authority.tenant().ok_or(EtcdError::PermissionDenied)?.clone();
     let cluster = reader.cluster.clone();
     let keys = reader.snapshot(authority)?.detach().map_err(crate::range::read_error)?;
-    let store = cluster.view().backend(authority).view();
+    let store = cluster.view().backend(authority)?.view();
     let store = store.map_err(|error| Status::internal(error.to_string()))?;
     // An import that began after the permission check may have replaced some of these keys.
     if cluster.auth().tenant(&tenant.name).is_some_and(|now| now.state.import().is_some()) {

@@ -10,6 +10,9 @@ use drystone_machine::tenancy::{Refusal, Verdict, changes_of, check_step};
 use prost::Message as _;
 use tonic::{Request, Response, Status};
 
+/// How far a step may exceed `--max-request-bytes`. It adds the tenant's name and a key's numbers to what a client wrote.
+const STEP_SLACK_BYTES: usize = 512;
+
 #[tonic::async_trait]
 impl Transfer for TenancyService {
     async fn statuses(&self, request: Request<pb::StatusesRequest>) -> Reply<pb::StatusesResponse> {
@@ -41,6 +44,10 @@ impl Transfer for TenancyService {
 
     async fn advance(&self, request: Request<pb::Step>) -> Reply<pb::AdvanceResponse> {
         let (step, authority) = self.authorize(request).await?;
+        if step.encoded_len() > self.cluster.config.max_request_bytes + STEP_SLACK_BYTES {
+            return Err(EtcdError::RequestTooLarge.into());
+        }
+
         let snapshot = self.reader.snapshot(&authority)?;
         let verdict =
             check_step(&step, &self.cluster.membership(), &self.cluster.auth(), &snapshot);

@@ -1,25 +1,7 @@
 //! `cluster restore`, `rollback` and `drop`.
 
-use super::Site;
+use super::{BACKUP, GRANT, Site};
 use drystone_process::{Signal, awaited};
-
-const BACKUP: &str = "--backup-url file://$PWD/backup --backup-interval 200ms";
-
-fn revision(site: &Site) -> i64 {
-    site.ok("ctl get k -w fields | sed -n 's/^.Revision. : //p'").trim().parse().unwrap()
-}
-
-fn wait_for_backup(site: &Site) {
-    let script = format!(
-        "drystone utl backup verify file://$PWD/backup | grep 'complete: revision {},'",
-        revision(site)
-    );
-    awaited(|| {
-        Some(site.run(&script))
-            .filter(|it| !it.status.success())
-            .map_or(Ok(()), |it| Err(format!("{it:?}")))
-    });
-}
 
 #[test]
 fn a_restore_keeps_locks_ends_watches_and_reaches_a_member_that_was_down() {
@@ -29,7 +11,7 @@ fn a_restore_keeps_locks_ends_watches_and_reaches_a_member_that_was_down() {
     let (former, holder) = (grant(), grant());
     site.ok(&format!("first; ctl put a old; ctl put b old; ctl put lock/{former} x --lease {former}; ctl snapshot save s.db"));
     site.ok(&format!("ctl lease revoke {former}; ctl put lock/{holder} y --lease {holder}; ctl put a new; ctl del b; ctl put c new"));
-    let (before, seen) = (site.contents(), revision(&site));
+    let (before, seen) = (site.contents(), site.revision());
     site.kill(3);
     site.wait_for_voters(2);
 
@@ -37,11 +19,11 @@ fn a_restore_keeps_locks_ends_watches_and_reaches_a_member_that_was_down() {
         site.spawn("watch", &format!("first; exec drystone ctl watch c --rev {seen} >&2"));
     awaited(|| watch.log().contains("new").then_some(()).ok_or("no event".into()));
     assert!(site.ok("ctl cluster restore s.db --dry-run").contains("m3 is unreachable"));
-    assert_eq!(revision(&site), seen);
+    assert_eq!(site.revision(), seen);
 
     site.ok("ctl cluster restore s.db -y");
     assert_eq!(site.contents(), format!("a old b old lock/{holder} y"));
-    assert!(revision(&site) > seen);
+    assert!(site.revision() > seen);
     assert!(
         !watch.wait_for_end().success() && watch.log().contains("compacted"),
         "{}",
@@ -104,16 +86,16 @@ fn an_interrupted_restore_changes_nothing_and_continues() {
 #[test]
 fn the_backup_and_the_audit_log_continue_and_a_total_loss_is_restored_the_same_way() {
     let mut site = Site::started(1, &format!("{BACKUP} --audit-log-path audit.json"));
-    wait_for_backup(&site);
+    site.wait_for_backup();
     site.ok("ctl put a 1; ctl put b 2");
-    wait_for_backup(&site);
+    site.wait_for_backup();
     site.ok("ctl cluster restore backup --to-revision 2 -y");
     assert_eq!(site.contents(), "a 1");
 
     // A replay from this image needs the state that was only kept at the time.
     site.ok("drystone utl backup image file://$PWD/backup; ctl cluster rollback -y; ctl put c 3
         id=$(ctl lease grant 600 | cut -d' ' -f2); ctl put lock/$id held --lease $id");
-    wait_for_backup(&site);
+    site.wait_for_backup();
     assert_eq!(site.ok("ls backup/* | wc -l").trim(), "1");
     let operations = site.ok(r#"grep -o '"cluster_r[a-z_]*"\|"gap"' audit.json | xargs"#);
     assert_eq!(operations, "cluster_restore_begin cluster_restore cluster_rollback\n");
@@ -127,7 +109,8 @@ fn the_backup_and_the_audit_log_continue_and_a_total_loss_is_restored_the_same_w
     );
     // The holder of the lock may not have noticed the loss yet.
     assert_eq!(site.ok("ctl get '' --prefix --print-value-only"), "1\n2\n3\nheld\n");
-    assert!(revision(&site) > 1_000_000_000);
+    assert!(site.revision() > 1_000_000_000);
+    assert!(site.field("a", "ModRevision") > 1_000_000_000);
 }
 
 #[test]
@@ -139,7 +122,7 @@ fn a_bad_source_is_refused_before_anything_changes() {
     site.start(1, "--quota-backend-bytes 40000");
     site.ok("ctl put k closed; ctl snapshot save closed.db; ctl user add alice:pw; ctl user grant-role alice root");
     site.ok("head -c -32 closed.db > bare.db");
-    let before = revision(&site);
+    let before = site.revision();
 
     for (arguments, message) in [
         ("missing.db", "cannot read missing.db"),
@@ -155,7 +138,7 @@ fn a_bad_source_is_refused_before_anything_changes() {
         site.fails(&format!("ctl cluster restore -y {arguments}"), message);
     }
     site.fails("ctl cluster rollback -y", "has no previous state");
-    assert_eq!(revision(&site), before);
+    assert_eq!(site.revision(), before);
 
     site.ok("ctl cluster restore -y open.db --keep-users --user alice:pw");
     assert_eq!(
@@ -230,4 +213,85 @@ fn keys_that_a_restore_brought_back_under_new_leases_do_not_outlast_the_next_one
         site.ok("ctl cluster rollback -y 2>&1").contains("this rollback has already been done")
     );
     assert_eq!(site.contents(), "a changed");
+}
+
+#[test]
+fn a_rollback_gives_every_key_a_new_mod_revision_in_the_same_order() {
+    let site = Site::started(1, "");
+    site.ok("ctl put z same; ctl put k old; ctl snapshot save s.db; ctl put k new; ctl cluster restore s.db -y");
+    let seen = site.revision();
+
+    site.ok("ctl cluster rollback -y");
+    assert_eq!(site.contents(), "k new z same");
+    let [z, k] = ["z", "k"].map(|key| site.field(key, "ModRevision"));
+    assert!(seen < z && z < k, "{seen} {z} {k}");
+    assert_eq!(["CreateRevision", "Version"].map(|name| site.field("k", name)), [3, 2]);
+}
+
+#[test]
+fn a_cluster_that_may_replace_a_lost_one_does_not_guess_its_backup() {
+    let mut site = Site::started(1, BACKUP);
+    site.ok("ctl put a 1; ctl put b 2; ctl put c 3");
+    site.wait_for_backup();
+    let lost = site.status()["cluster_id"].as_str().unwrap().to_owned();
+
+    site.kill(1);
+    site.ok(&format!("rm -r d1; drystone init --start-over m1={}", site.address(2)));
+    site.start(1, BACKUP);
+    site.wait_for_voters(1);
+    site.ok("ctl put early 1");
+    site.wait_for_backup();
+    site.fails("ctl cluster restore backup -y", "choose one with --backup-cluster");
+
+    let plan =
+        site.ok(&format!("ctl cluster restore backup --backup-cluster {lost} --to 3 -y 2>&1"));
+    assert!(plan.contains(&format!("the backup of cluster {lost} as of")), "{plan}");
+    assert_eq!(site.contents(), "a 1 b 2");
+
+    site.wait_for_backup();
+    site.ok("drystone utl backup export file://$PWD/backup --to 0 s.db 2>&1 | grep 'not a valid revision'");
+    assert!(!site.ok("ctl cluster restore backup --dry-run").contains(&lost));
+}
+
+#[test]
+fn a_restore_that_locked_its_caller_out_does_not_make_the_next_one_a_retry() {
+    let site = Site::started(1, "");
+    site.ok("ctl put k saved; ctl user add alice:old; ctl user grant-role alice root; ctl snapshot save s.db
+        echo new | ctl user passwd alice --interactive=false; ctl cluster restore s.db -y --force --user alice:new
+        ctl put k damaged; ctl cluster restore s.db -y");
+    assert_eq!(site.contents(), "k saved");
+}
+
+#[test]
+fn an_unreported_restore_is_neither_repeated_nor_claimed_after_later_writes() {
+    let site = Site::started(1, "");
+    site.ok("ctl put k saved; ctl snapshot save s.db; ctl del k; ! ctl cluster restore s.db -y > /dev/full");
+    assert_eq!(site.contents(), "k saved");
+
+    site.fails("ctl put k later; ctl cluster restore s.db -y", "keys have been written since");
+    site.fails("ctl cluster restore s.db -y --force", "keys have been written since");
+    assert_eq!(site.contents(), "k later");
+    site.ok("echo y | ctl cluster restore s.db");
+    assert_eq!(site.contents(), "k saved");
+}
+
+#[test]
+fn deleted_keys_of_a_live_lease_are_counted_and_return_on_request() {
+    let site = Site::started(1, "");
+    site.ok(&format!(
+        "id={GRANT}; echo $id > id; for key in a b c lock/$id; do ctl put $key 1 --lease $id; done
+        ctl snapshot save s.db; ctl del b --from-key"
+    ));
+
+    let printed = site.ok("ctl cluster restore s.db -y 2>&1");
+    assert!(
+        printed.contains("no longer have 2 keys") && printed.contains("Left out 2 keys"),
+        "{printed}"
+    );
+    assert_eq!(site.contents(), "a 1");
+
+    site.ok("ctl cluster restore s.db -y --include-owned");
+    assert_eq!(site.contents(), "a 1 b 1 c 1");
+    site.ok("ctl lease revoke $(cat id)");
+    assert_eq!(site.contents(), "");
 }

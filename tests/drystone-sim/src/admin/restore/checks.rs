@@ -1,15 +1,16 @@
 //! What must hold after a switch, and after all standby states are dropped.
 
-use super::clients::{LEASES, LOCK};
+use super::clients::LOCK;
 use crate::tenants::cluster::{Cluster, failed};
 use crate::tenants::{Broken, equal};
 use bytes::Bytes;
+use drystone_api::adminpb::Switch;
 use drystone_backend::own::{OwnRecord, meta_records, records};
 use drystone_backend::{MemBackend, Read as _, Table};
 use drystone_machine::{Machine, MachineConfig};
 use drystone_mvcc::scope::{Revisions, Scoped};
 use drystone_mvcc::{KeyValue, PrefixQuota, RangeQuery};
-use drystone_types::KeyRange;
+use drystone_types::{KeyRange, LeaseId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -26,10 +27,8 @@ pub(super) struct State {
 impl State {
     pub(super) fn of(cluster: &Cluster) -> Result<Self, Broken> {
         let machine = cluster.machine();
-        let all = RangeQuery::new(KeyRange::from_fields("a", "z"));
         let mut keys = BTreeMap::new();
-        for pair in cluster.snapshot(0).range(&all).map_err(failed)?.kvs {
-            let pair = KeyValue::decode(&pair).map_err(failed)?;
+        for pair in pairs(cluster)? {
             keys.insert(pair.key.clone(), KeyValue { mod_revision: 0, ..pair });
         }
 
@@ -51,16 +50,74 @@ impl State {
     }
 }
 
+fn pairs(cluster: &Cluster) -> Result<Vec<KeyValue>, Broken> {
+    let all = RangeQuery::new(KeyRange::from_fields("a", "z"));
+    let found = cluster.snapshot(0).range(&all).map_err(failed)?;
+    found.kvs.iter().map(|pair| KeyValue::decode(pair).map_err(failed)).collect()
+}
+
+/// The last modification revision and value that clients have seen of each key, even if it was deleted since.
+#[derive(Default)]
+pub(super) struct SeenKeys(BTreeMap<Bytes, (i64, Bytes)>);
+
+impl SeenKeys {
+    pub(super) fn read(&mut self, cluster: &Cluster) -> Result<(), Broken> {
+        for KeyValue { key, mod_revision, value, .. } in pairs(cluster)? {
+            let now = (mod_revision, value);
+            let before = self.0.insert(key.clone(), now.clone()).unwrap_or_default();
+            let rises = now == before || now.0 > before.0;
+            equal(
+                "a modification revision rises with every change",
+                &(key, before, now),
+                rises,
+                true,
+            )?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn assume_lost_writes(&mut self, state: &State, revision: i64) {
+        self.0.extend(state.keys.keys().map(|key| (key.clone(), (revision, "lost".into()))));
+    }
+}
+
+pub(super) fn recovered(before: &State, after: &State) -> Result<(), Broken> {
+    let renewable = before.leases.keys().find(|id| after.leases.contains_key(id));
+    equal("a recovery ends every lease", &(), renewable, None)?;
+
+    let mut expected = before.keys.clone();
+    for pair in expected.values_mut().filter(|pair| pair.lease != 0) {
+        let lease = after.leases.iter().find(|(_, keys)| keys.contains(&pair.key));
+        pair.lease = lease.map_or(-1, |(id, _)| *id);
+    }
+    equal(
+        "a recovery keeps all keys and accounts",
+        &(),
+        (&after.keys, &after.accounts),
+        (&expected, &before.accounts),
+    )
+}
+
 pub(super) fn switched(
     before: &State,
     wanted: &State,
     after: &State,
-    keeps_users: bool,
+    Switch { keeps_users, includes_owned, .. }: Switch,
 ) -> Result<(), Broken> {
     // Nobody holds the leases of an earlier restore, so they protect no key.
     let mut before = before.clone();
-    before.leases.retain(|id, _| LEASES.contains(id));
-    before.keys.retain(|_, pair| pair.lease == 0 || LEASES.contains(&pair.lease));
+    before.leases.retain(|id, _| !LeaseId(*id).is_stand_in());
+    before.keys.retain(|_, pair| !LeaseId(pair.lease).is_stand_in());
+
+    let is_lock = |key: &Bytes| key.starts_with(LOCK.as_bytes());
+    for (key, pair) in wanted.keys.iter().filter(|(key, _)| includes_owned && !is_lock(key)) {
+        if before.keys.get(key).is_none_or(|it| it.lease == 0)
+            && let Some(keys) = before.leases.get_mut(&pair.lease)
+        {
+            keys.insert(key.clone());
+            before.keys.insert(key.clone(), pair.clone());
+        }
+    }
     let before = &before;
 
     equal(
@@ -76,9 +133,7 @@ pub(super) fn switched(
     for key in [before, wanted, after].into_iter().flat_map(|state| state.keys.keys()) {
         let [old, source, new] = [before, wanted, after].map(|state| state.keys.get(key));
         match source.filter(|pair| pair.lease != 0) {
-            _ if key.starts_with(LOCK.as_bytes()) => {
-                equal("a lock keeps its holder and its queue", key, new, old)?
-            }
+            _ if is_lock(key) => equal("a lock keeps its holder and its queue", key, new, old)?,
             _ if old.is_some_and(|pair| pair.lease != 0) => {
                 equal("a live lease keeps its keys", key, new, old)?
             }

@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 
 pub(super) const LOCK: &str = "lock/";
 /// The leases that clients hold. All others are from a restore.
-pub(super) const LEASES: std::ops::Range<i64> = 0xa0..0xa4;
+const LEASES: std::ops::Range<i64> = 0xa0..0xa4;
 
 /// Many of the requests are refused, for example for a lease that does not exist.
 pub(super) fn act(cluster: &mut Cluster, random: &mut StdRng) -> Result<(), Broken> {

@@ -1,6 +1,6 @@
 //! Revisions that are not writes of the ledger, and the states that online restores and rollbacks bring back.
 
-use super::{KEYS, Ledger};
+use super::{KEYS, Ledger, key};
 use anyhow::{Context as _, bail, ensure};
 use drystone_api::mvccpb::KeyValue;
 use std::ops::RangeInclusive;
@@ -32,6 +32,7 @@ impl Ledger {
             ensure!(pair.mod_revision <= revision, "a restored key is newer than the restore");
         }
         self.check_versions(source, pairs)?;
+        self.check_mod_revisions(previous, pairs)?;
         self.switches.insert(revision, pairs.to_vec());
         Ok(())
     }
@@ -49,10 +50,33 @@ impl Ledger {
             self.newest
         );
 
-        let kept = pairs.iter().map(|pair| pair.mod_revision).fold(oldest, i64::max);
+        // Every key has a new mod revision, so only the versions tell which writes were kept.
+        let kept = std::iter::once(oldest)
+            .chain(self.unskipped_after(oldest))
+            .take(self.values.len() + 1)
+            .find(|at| self.check_versions(*at, pairs).is_ok())
+            .with_context(|| format!("the recovery lacks writes up to revision {oldest}"))?;
+
+        self.check_mod_revisions(self.newest, pairs)?;
         self.go_back(kept);
-        self.skip(kept + 1..=revision)?;
-        self.check(revision, pairs, oldest)
+        self.switch(kept, revision, kept, pairs)
+    }
+
+    /// No key may have a lower mod revision than it had at revision `before`.
+    fn check_mod_revisions(&self, before: i64, pairs: &[KeyValue]) -> anyhow::Result<()> {
+        for pair in pairs {
+            let written =
+                self.writes.range(..=before).rfind(|(_, number)| key(**number) == pair.key);
+            let restored = self.base(before).1.iter().find(|it| it.key == pair.key);
+            let seen =
+                written.map(|(at, _)| *at).max(restored.map(|it| it.mod_revision)).unwrap_or(0);
+            ensure!(
+                pair.mod_revision >= seen,
+                "a mod revision falls from {seen} to {}",
+                pair.mod_revision
+            );
+        }
+        Ok(())
     }
 
     pub(super) fn gap_at(&self, revision: i64) -> Option<&RangeInclusive<i64>> {

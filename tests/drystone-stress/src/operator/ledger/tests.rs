@@ -204,3 +204,19 @@ fn giving_up_revisions_forgets_their_restores() {
     write(&mut ledger, &mut old, 20);
     assert_eq!(old.read(&mut ledger, 61), Ok(()));
 }
+
+#[test]
+fn neither_a_rollback_nor_a_recovery_lowers_a_mod_revision() {
+    let (mut ledger, backup, old) = backed_up();
+    backup.restored_at(50).switch(&mut ledger, 41, 21).unwrap();
+    let rolled_back = Store { puts: 59, ..old }.switch(&mut ledger, 50, 41);
+    assert_eq!(rolled_back.unwrap_err(), "a mod revision falls from 49 to 34");
+
+    for is_renumbered in [true, false] {
+        let (mut ledger, survivor, _) = backed_up();
+        let survivor = if is_renumbered { survivor.restored_at(90) } else { survivor };
+        let pairs = Vec::from_iter(survivor.pairs.into_values());
+        assert!(ledger.recover(22, 90, &pairs).is_err());
+        assert_eq!(ledger.recover(15, 90, &pairs).is_ok(), is_renumbered);
+    }
+}

@@ -9,9 +9,10 @@ use crate::operator::cluster::Operator;
 use crate::operator::ledger::everything;
 use crate::operator::plan::{Dropped, Kill, Source, Victim};
 use crate::operator::{files, patience};
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use drystone_api::adminpb::admin_client::AdminClient;
-use drystone_api::adminpb::{DescribeRestoresRequest, Restores, Switched};
+use drystone_api::adminpb::restore_step::Action;
+use drystone_api::adminpb::{DescribeRestoresRequest, Empty, RestoreStep, Restores, Switched};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Watch, WatchOptions};
 use std::ops::RangeInclusive;
@@ -136,17 +137,29 @@ impl Operator {
         let lock = self.lock_keys().await?;
         let watch = self.open_idle_watch().await?;
 
+        let began_at = self.clients.newest();
         self.clients.hold_reads();
         self.has_skipped_revisions = true;
         let outcome = self.invoke(&attempt.args, kill).await?;
         if kill.is_none() {
             self.note(outcome.to_string());
         }
+        if attempt.has_switched && outcome.stderr.contains("an interrupted run already restored") {
+            // Otherwise the next restore of this source would ask for confirmation.
+            let (n, id) = (self.started()[0], before.last.as_ref().map_or(0, |last| last.id));
+            self.until("the acknowledgement", async |it| acknowledge(&it.clients.of(n), id).await)
+                .await?;
+        }
         let after = self.settled_restores().await?;
 
         if after.version != before.version {
             let skipped = skipped_revisions(&after)?;
             self.note(format!("staging has skipped the revisions {skipped:?}"));
+            self.clients.with_ledger(|ledger| ledger.skip(skipped))?;
+        }
+        if let Some(skipped) = copied_revisions(&before, &after).filter(|it| *it.start() > began_at)
+        {
+            self.note(format!("the rollback has skipped the revisions {skipped:?}"));
             self.clients.with_ledger(|ledger| ledger.skip(skipped))?;
         }
         let mut expected = kept(&before);
@@ -272,6 +285,12 @@ async fn describe(client: &Client) -> anyhow::Result<Restores> {
     Ok(description.restores.unwrap_or_default())
 }
 
+async fn acknowledge(client: &Client, id: u64) -> anyhow::Result<Restores> {
+    let step = RestoreStep { id, action: Some(Action::Acknowledge(Empty {})) };
+    let attempt = |to, step| async { AdminClient::new(to).advance_restore(step).await };
+    Ok(client.read_with("admin", step, attempt).await?)
+}
+
 fn kept(state: &Restores) -> Vec<i64> {
     state.kept.iter().map(|kept| kept.revision).collect()
 }
@@ -283,15 +302,25 @@ fn skipped_revisions(state: &Restores) -> anyhow::Result<RangeInclusive<i64>> {
         return Ok(staged.first_revision..=staged.first_revision + keys.cast_signed());
     }
 
-    // They are the last hole in the revision ranges of the state that it has replaced.
     let source = state.last.as_ref().and_then(|last| last.source.as_ref());
     let keys = source.context("a restore began, but is neither staged nor done")?.keys;
-    let replaced = state.kept.last().context("the previous state is gone")?;
-    let [.., first, _, _] = replaced.revisions.as_chunks::<8>().0 else {
-        bail!("the revisions of the previous state have no hole: {replaced:?}")
-    };
+    last_hole(state, keys).with_context(|| format!("the previous state has no hole: {state:?}"))
+}
+
+/// The same for the newest rollback.
+fn copied_revisions(before: &Restores, after: &Restores) -> Option<RangeInclusive<i64>> {
+    if let Some(copy) = after.prepared {
+        return Some(copy.first_revision..=copy.first_revision + copy.keys.cast_signed());
+    }
+    let target = after.last.as_ref()?.rolled_back_to;
+    last_hole(after, before.kept.iter().find(|it| it.revision == target)?.keys)
+}
+
+/// After a switch, the revisions that it took are the last hole in the ranges of the state that it has replaced.
+fn last_hole(state: &Restores, keys: u64) -> Option<RangeInclusive<i64>> {
+    let [.., first, _, _] = state.kept.last()?.revisions.as_chunks::<8>().0 else { return None };
     let first = i64::from_be_bytes(*first);
-    Ok(first..=first + keys.cast_signed())
+    Some(first..=first + keys.cast_signed())
 }
 
 async fn expect_compaction(mut watch: Watch) -> anyhow::Result<()> {

@@ -307,3 +307,80 @@ async fn the_import_for_members_of_version_0_2_keeps_leases_and_the_order_of_loc
     assert_eq!(import.run(import.hold().await.unwrap()).await.unwrap().keys, 3);
     assert_eq!(run(&site, list), exported);
 }
+
+#[tokio::test]
+async fn a_cluster_restore_never_changes_where_a_tenant_is_served() {
+    let old = with_tenant(&[]).await;
+    let new = without_tenant().await;
+    let state = |site| run(site, "ctl tenant list | awk '$1 == \"ada\" {printf $2}'");
+    run(&old, "ada put a old; ctl snapshot save before.db; printf %020000d 0 | ada put big");
+    fails(&old, &move_to(&new), "too large");
+    run(&new, "ctl put other 1; ctl snapshot save during.db");
+    run(
+        &old,
+        &format!(
+            "ada del big; {}; ctl tenant remove ada -y; ctl tenant purge ada -y",
+            move_to(&new)
+        ),
+    );
+    run(&new, &format!("ada put a new; ada put l 1 --lease {GRANT}"));
+    let pairs = run(&new, PAIRS);
+
+    for flag in ["", "--keep-users"] {
+        let plan = run(&new, &format!("ctl cluster restore during.db -y {flag} 2>&1"));
+        assert!(plan.contains("keep their current keys"), "{plan}");
+        assert_eq!(run(&new, PAIRS), pairs);
+        run(&new, &format!("ctl cluster rollback -y {flag}"));
+        assert_eq!(run(&new, PAIRS), pairs);
+    }
+
+    for (command, expected) in
+        [("restore before.db", "moved"), ("rollback", ""), ("restore before.db", "moved")]
+    {
+        run(&old, &format!("ctl cluster {command} -y"));
+        assert_eq!(state(&old), expected);
+    }
+
+    // Once the tenant is back, it is restored like any other.
+    run(&new, &move_to(&old));
+    assert_eq!(run(&old, PAIRS), pairs);
+    run(
+        &old,
+        "ctl tenant remove ada -y; ctl tenant purge ada -y; ctl cluster restore before.db -y",
+    );
+    assert_eq!(run(&old, "ada get a"), "a\nold\n");
+}
+
+#[tokio::test]
+async fn the_largest_value_is_restored_and_moved_and_its_mod_revision_only_rises() {
+    let old = with_tenant(&["--max-request-bytes=9000"]).await;
+    let new = without_tenant().await;
+    run(
+        &old,
+        "for n in $(seq 8970 -4 8900); do if printf %0${n}d 0 | ada put a; then break; fi; done",
+    );
+    let pairs = run(&old, PAIRS);
+    assert!(pairs.len() > 8900);
+    run(&old, &format!("point={REVISION}; ada del a; ctl tenant restore ada -y --to $point"));
+
+    let modified = |site| {
+        run(site, "ada get a -w fields | awk '/ModRevision/ {printf $3}'").parse::<i64>().unwrap()
+    };
+    for (source, target) in [(&old, &new), (&new, &old)] {
+        let before = modified(source);
+        run(source, &move_to(target));
+        assert_eq!(run(target, PAIRS), pairs);
+        assert!(modified(target) >= before);
+    }
+}
+
+#[tokio::test]
+async fn an_export_removes_only_the_files_of_killed_exports() {
+    let site = with_tenant(&[]).await;
+    let left = run(
+        &site,
+        "ada put a 1 >&2; for name in KILLED ACTIVE -mine; do echo data > .export$name.part; done
+        flock .exportACTIVE.part drystone ctl tenant export ada a.db >&2; LC_ALL=C ls .export*",
+    );
+    assert_eq!(left, ".export-mine.part\n.exportACTIVE.part\n");
+}

@@ -1,0 +1,87 @@
+//! Carries out [`crate::restore::tenants`].
+
+use crate::machine::{Machine, MachineError};
+use crate::restore::tenants::{Fate, departure};
+use crate::{Auth, Output};
+use drystone_api::adminpb::Whereabouts;
+use drystone_auth::{Phase, Tenant};
+use drystone_mvcc::{KeyValue, Store};
+
+/// The list is stored and sent with every step of a restore. The oldest entries are forgotten.
+const WHEREABOUTS_MAX: usize = 4_096;
+
+impl Machine {
+    /// Gives `next` the tenant's present keys. The lease rule adds those that have leases.
+    pub(super) fn keep_keys_of(
+        &mut self,
+        tenant: &Tenant,
+        next: &mut Store,
+    ) -> Result<(), MachineError> {
+        let prefix = tenant.prefix.as_bytes();
+        for revision in next.key_revisions(prefix) {
+            let pair = self.store.stored_pair(revision)?;
+            next.carry_over(&mut self.batch, KeyValue { version: 0, ..pair })?;
+        }
+
+        for revision in self.store.key_revisions(prefix) {
+            let pair = self.store.stored_pair(revision)?;
+            if pair.lease == 0 {
+                next.carry_over(&mut self.batch, pair)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Corrects the tenants of `auth`, which is about to replace the present accounts.
+    pub(super) fn settle_tenants(
+        &mut self,
+        fates: Vec<(Tenant, Fate)>,
+        auth: &mut Auth,
+        output: &mut Output,
+    ) {
+        for (tenant, fate) in fates {
+            match fate {
+                Fate::KeepsPlace | Fate::Untouched => auth.set_tenant(&mut self.batch, tenant),
+                Fate::Departed(stale) => auth.set_tenant(&mut self.batch, stale),
+                Fate::Missing => self.remember_departure(&tenant, output),
+                Fate::Returns | Fate::Restored => {
+                    let restored = auth.tenant(&tenant.name).expect("the source has it");
+                    if matches!(restored.phase(), Phase::Arriving | Phase::Ready) {
+                        let unknown =
+                            Whereabouts { tenant_id: tenant.id, ..Whereabouts::default() };
+                        self.remember(unknown, output);
+                    } else {
+                        self.forget_whereabouts(tenant.id, output);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Call this before a tenant's record is deleted or loses its transfer.
+    pub(in crate::machine) fn remember_departure(&mut self, tenant: &Tenant, output: &mut Output) {
+        if let Some(whereabouts) = departure(tenant, self.store.revision()) {
+            self.remember(whereabouts, output);
+        }
+    }
+
+    /// An earlier entry stays, because only restores have changed the tenant's record since.
+    fn remember(&mut self, whereabouts: Whereabouts, output: &mut Output) {
+        let is_supported = self.has_safe_switch();
+        let list = &mut self.standby.state.whereabouts;
+        if is_supported && list.iter().all(|it| it.tenant_id != whereabouts.tenant_id) {
+            list.push(whereabouts);
+            list.drain(..list.len().saturating_sub(WHEREABOUTS_MAX));
+            self.store_restores(output);
+        }
+    }
+
+    /// Call this when a tenant's own record says again where it is served.
+    pub(in crate::machine) fn forget_whereabouts(&mut self, tenant_id: i64, output: &mut Output) {
+        let list = &mut self.standby.state.whereabouts;
+        if let Some(at) = list.iter().position(|it| it.tenant_id == tenant_id) {
+            list.remove(at);
+            self.store_restores(output);
+        }
+    }
+}

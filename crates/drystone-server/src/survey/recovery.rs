@@ -1,0 +1,111 @@
+//! What a member finds out and agrees on before `utl recover` makes it a cluster of one.
+
+use super::{RESPONSE_MAX, Surveyor};
+use crate::member::transport::parse_urls;
+use drystone_admin::local::Request;
+use drystone_admin::recover::best_survivor;
+use drystone_admin::survey::label;
+use drystone_api::adminpb as pb;
+use drystone_types::MemberId;
+use drystone_types::text::with_sources;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// An outage of the backup store must not hold up a recovery.
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) fn is_best_survivor(survey: &pb::ClusterSurvey) -> bool {
+    best_survivor(survey).is_ok_and(|best| best.id == survey.surveyor)
+}
+
+impl Surveyor {
+    pub(super) async fn survey_for(&self, request: Request) -> pb::ClusterSurvey {
+        let mut survey = self.survey().await;
+        if request == Request::Survey || !is_best_survivor(&survey) {
+            return survey;
+        }
+
+        let holder = self.promise.lock().holder(self.log_term());
+        let mut agreed = require_holder(&survey, holder.map(MemberId));
+        match request {
+            Request::Recover if agreed.is_ok() => agreed = self.collect_promises(&survey).await,
+            Request::PlanRecovery => survey.archived = self.describe_backup().await,
+            Request::Recover | Request::Survey => {}
+        }
+        pb::ClusterSurvey { recovery_error: agreed.err().unwrap_or_default(), ..survey }
+    }
+
+    /// Returns the survivor that has this member's promise.
+    pub(crate) fn promise_recovery(&self, candidate: MemberId) -> MemberId {
+        MemberId(self.promise.lock().give(candidate.0, self.cluster.raft.term(), self.log_term()))
+    }
+
+    fn log_term(&self) -> u64 {
+        self.cluster.raft.log_end.lock().term.0
+    }
+
+    async fn collect_promises(&self, survey: &pb::ClusterSurvey) -> Result<(), String> {
+        assert!(survey.members.is_sorted_by_key(|it| it.id), "all candidates ask in one order");
+        for member in survey.members.iter().filter(|it| it.report.is_some()) {
+            require_holder(survey, self.ask_for_promise(member).await?)?;
+        }
+        Ok(())
+    }
+
+    async fn ask_for_promise(&self, member: &pb::Member) -> Result<Option<MemberId>, String> {
+        let cluster = &self.cluster;
+        if member.id == cluster.member.0 {
+            return Ok(Some(self.promise_recovery(cluster.member)));
+        }
+
+        let fetch = cluster.fetch.with_timeout(RESPONSE_MAX);
+        let mut cause = String::new();
+        for url in parse_urls(&member.peer_urls) {
+            match fetch.promise_recovery(&url, cluster.id, cluster.member).await {
+                Ok(holder) => return Ok(holder),
+                Err(error) => cause = with_sources(&error),
+            }
+        }
+        Err(format!(
+            "{} stopped responding ({cause}), so nothing was changed. Run this command again",
+            label(member)
+        ))
+    }
+
+    async fn describe_backup(&self) -> Option<pb::Archived> {
+        let url = super::report::location(&self.cluster.config.backup.as_ref()?.url);
+        Some(match self.newest_archived().await {
+            Ok(newest) => pb::Archived { url, ..newest },
+            Err(error) => pb::Archived { url, error: format!("{error:#}"), ..Default::default() },
+        })
+    }
+
+    async fn newest_archived(&self) -> anyhow::Result<pb::Archived> {
+        let cluster = &self.cluster;
+        let listings = match crate::backup::open_archive(&cluster.config)? {
+            Some(archive) => timeout(LIST_TIMEOUT, archive.listings(cluster.id)).await??,
+            None => Vec::new(),
+        };
+
+        let history = cluster.membership().history();
+        let own = listings.iter().filter(|listing| listing.history() == history);
+        let ends = own.filter_map(|it| Some((it.restorable(it.last().index)?, it.timeline.id)));
+        let (end, timeline) = ends.max_by_key(|(end, _)| end.index).unwrap_or_default();
+        Ok(pb::Archived {
+            revision: end.revision,
+            timeline,
+            index: end.index.0,
+            ..Default::default()
+        })
+    }
+}
+
+fn require_holder(survey: &pb::ClusterSurvey, holder: Option<MemberId>) -> Result<(), String> {
+    let Some(other) = holder.filter(|id| id.0 != survey.surveyor) else { return Ok(()) };
+    let name = survey.members.iter().find(|it| it.id == other.0).map_or(other.to_string(), label);
+    Err(format!(
+        "a recovery has already been started on {name}, so nothing was changed here. Finish that \
+         recovery, and then replace this member. If {name} has been lost since, restart the \
+         remaining members and run this command again"
+    ))
+}
