@@ -6,6 +6,9 @@
 //! processes) records one; the checkers read it when it is complete. [`Model`] is the reference
 //! model of a cluster's state that they use. The crate's README lists the checkers and their rules.
 //!
+//! [`promises`] needs no log. It checks each response at once, also across restores, recoveries and
+//! tenant moves.
+//!
 //! # What it is not
 //! It does not drive a cluster, and does not depend on a member's implementation: histories of etcd
 //! itself can be checked. The driver checks internal state (raft's state, queues) by itself.
@@ -47,6 +50,7 @@ mod answer;
 mod history;
 mod leases;
 mod model;
+pub mod promises;
 mod rebuild;
 mod replay;
 mod revisions;

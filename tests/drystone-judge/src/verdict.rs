@@ -8,7 +8,7 @@ pub const VIOLATIONS_MAX: usize = 64;
 /// A violated rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The name of the checker: `witness`, `watches` or `leases`.
+    /// The name of the checker, such as `witness`.
     pub judge: &'static str,
     /// The name of the rule, as in the table of the crate's README.
     pub rule: &'static str,
@@ -21,6 +21,8 @@ impl fmt::Display for Violation {
         write!(f, "{}: {}: {}", self.judge, self.rule, self.text)
     }
 }
+
+impl std::error::Error for Violation {}
 
 /// All violations, in the order in which they were found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! What a slow audit disk costs writes, and what a search of a large audit log costs in memory.
 
-use crate::chaos::trace::{Syncs, Tracer};
 use crate::options::Server;
 use crate::report::{Report, mib};
+use crate::trace::{Syncs, Tracer};
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;

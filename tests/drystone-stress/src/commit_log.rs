@@ -3,7 +3,7 @@
 
 use anyhow::Context as _;
 use drystone_api::etcdserverpb::InternalRaftRequest;
-use drystone_judge::{Committed, History, Outcome, Request, StreamMessage};
+use drystone_judge::{Committed, History, Outcome, Request, StreamMessage, Verdict};
 use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, MemberId};
 use drystone_wal::{Config, FsDisk, Identity, Wal};
 use prost::Message as _;
@@ -123,6 +123,17 @@ fn id(entry: &Committed) -> u64 {
     let command = entry.command.as_ref();
     let header = command.and_then(|command| command.header.as_ref());
     header.map_or(OF_CLUSTER, |header| header.id)
+}
+
+/// Runs all checkers. That of leases is last: what is noted in the log for it would mislead the
+/// others.
+pub(crate) fn check(history: &mut History) -> Verdict {
+    assign(history);
+    let mut verdict = drystone_judge::witness(history);
+    verdict.extend(drystone_judge::watches(history));
+    time_expiries(history);
+    verdict.extend(drystone_judge::leases(history));
+    verdict
 }
 
 /// Notes when the revokes of expired leases had been applied at the latest: when a client saw their

@@ -1,15 +1,9 @@
 //! Load and faults on clusters of real server processes, with every answer and event checked.
 //!
 //! # What it is
-//! One program with several runs. [`torture`] kills members and [`chaos`] also fails their disks and
-//! networks; both use one load and one recorder, and the checkers of `drystone-judge`.
-//! [`operator`] draws right and wrong actions and faults of files, and has presets of them. [`rejoin`] and
-//! [`upkeep`] each do one thing to a cluster under load.
-//! [`list`] and [`siege`] measure a server's memory:
-//! while it lists a large store, and in denial-of-service tests. [`rotation`] replaces certificates.
-//! [`archive`] restores many revisions of a continuous backup. [`snapshot`] saves a large store under
-//! load. [`mixed`] changes members between etcd and Drystone, and kills them meanwhile. [`audit`] measures a slow
-//! audit disk and a search of a large audit log.
+//! [`operator`] runs commands, mistakes and faults from a seed, and `drystone-judge` checks its clients.
+//! The other fault tests are its presets. [`list`], [`siege`], [`snapshot`] and [`audit`] measure one
+//! server. The README lists them all.
 //!
 //! # What it is not
 //! It knows nothing of Drystone's internals, except that [`chaos`], [`mixed`] and [`operator`] use what
@@ -39,10 +33,8 @@
 //! * Every wait has a limit.
 //! * Processes, mounts and namespaces are removed when a run ends.
 
-pub mod archive;
 pub mod audit;
 mod bulk_writer;
-pub mod chaos;
 mod churn;
 pub mod client_load;
 mod commit_log;
@@ -50,21 +42,18 @@ pub mod counts;
 pub mod list;
 mod load;
 mod members;
-pub mod mixed;
 mod normal_client;
 pub mod operator;
 pub mod options;
 mod recorder;
-pub mod rejoin;
 mod report;
-pub mod rotation;
 pub mod siege;
 pub mod snapshot;
 mod state;
 mod tools;
-pub mod upkeep;
+mod trace;
 mod volume;
 mod watch_recorder;
 
-pub use operator::torture;
+pub use operator::{archive, chaos, mixed, rejoin, rotation, torture};
 pub use report::{Report, Run};

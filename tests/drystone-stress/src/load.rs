@@ -5,8 +5,8 @@
 mod leases;
 mod requests;
 
-use crate::counts::Counts;
 use crate::recorder::{RecordedClient, Recorder, revision};
+use crate::report::Report;
 use crate::watch_recorder::{self, LastRevisions};
 use anyhow::Context as _;
 use drystone_api::etcdserverpb as pb;
@@ -85,15 +85,14 @@ impl RecordedWorkload {
         }
     }
 
-    /// Stops the load, and moves what was recorded into `history` and `counts`, even after an error.
+    /// Stops the load, and moves what was recorded into the report, even after an error.
     ///
     /// `injected` is the result of the fault injection. After a failure there, the cluster may make no
     /// progress, so leases and watches are not awaited, and that error is returned.
     pub(crate) async fn finish(
         mut self,
         injected: anyhow::Result<()>,
-        history: &mut History,
-        counts: &mut Counts,
+        Report { history, counts, .. }: &mut Report,
     ) -> anyhow::Result<()> {
         let settled = self.settle(injected, history).await;
         history.operations = self.recorder.take_operations();

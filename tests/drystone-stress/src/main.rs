@@ -6,7 +6,6 @@ use clap::{Args, Parser, Subcommand};
 use drystone_cluster::{Program, until_signalled};
 use drystone_stress::operator::{self, Plan, Preset};
 use drystone_stress::options::{Server, or_random};
-use drystone_stress::upkeep::Sequence;
 use drystone_stress::{
     Report, archive, audit, chaos, list, mixed, rejoin, rotation, siege, snapshot, torture,
 };
@@ -214,21 +213,21 @@ async fn dispatch(run: Run) -> anyhow::Result<ExitCode> {
             let from = Program::named(Some(&from))?;
             preset(Preset::Upgrade(server.program()?), &from, &server, seed, runs).await
         }
-        Run::Grow(args) => preset_on_either(Preset::Grow, &args).await,
-        Run::OldDisk(args) => preset_on_either(Preset::OldDisk, &args).await,
+        Run::Grow(args) => upkeep(Preset::Grow, &args.program()?, &args).await,
+        Run::OldDisk(args) => upkeep(Preset::OldDisk, &args.program()?, &args).await,
 
         Run::RollingRestart(RollingArgs { upkeep: args, from: None }) => {
-            upkeep(Sequence::RollingRestart(None), &args.program()?, &args).await
+            upkeep(Preset::RollingRestart(None), &args.program()?, &args).await
         }
         Run::RollingRestart(RollingArgs { upkeep: args, from }) => {
             let from = Program::named(from.as_deref())?;
-            upkeep(Sequence::RollingRestart(Some(args.server.program()?)), &from, &args).await
+            upkeep(Preset::RollingRestart(Some(args.server.program()?)), &from, &args).await
         }
         Run::Import(args) => {
-            upkeep(Sequence::Import(args.server.program()?), &Program::etcd()?, &args).await
+            upkeep(Preset::Import(args.server.program()?), &Program::etcd()?, &args).await
         }
         Run::RoundTrip(args) => {
-            upkeep(Sequence::RoundTrip(args.server.program()?), &Program::etcd()?, &args).await
+            upkeep(Preset::RoundTrip(args.server.program()?), &Program::etcd()?, &args).await
         }
 
         Run::Chaos(ChaosArgs { mode: Some(ChaosMode::Operator(config)), .. }) => {
@@ -246,36 +245,21 @@ async fn dispatch(run: Run) -> anyhow::Result<ExitCode> {
     }
 }
 
+async fn upkeep(what: Preset, program: &Program, args: &UpkeepArgs) -> anyhow::Result<ExitCode> {
+    preset(what, program, &args.server, or_random(args.seed), args.runs).await
+}
+
+/// Does `count` runs with consecutive seeds, and prints each result.
 async fn preset(
     preset: Preset,
     program: &Program,
     server: &Server,
-    seed: u64,
-    count: u64,
-) -> anyhow::Result<ExitCode> {
-    repeat(program, seed, count, async |seed| preset.run(program, &server.flags, seed).await).await
-}
-
-/// Runs a preset on Drystone, or with `--etcd` on etcd.
-async fn preset_on_either(what: Preset, args: &UpkeepArgs) -> anyhow::Result<ExitCode> {
-    preset(what, &args.program()?, &args.server, or_random(args.seed), args.runs).await
-}
-
-async fn upkeep(what: Sequence, program: &Program, args: &UpkeepArgs) -> anyhow::Result<ExitCode> {
-    let once = async |seed| what.run(program, &args.server.flags, seed).await;
-    repeat(program, or_random(args.seed), args.runs, once).await
-}
-
-/// Does `count` runs with consecutive seeds, and prints each result.
-async fn repeat(
-    program: &Program,
     first_seed: u64,
     count: u64,
-    once: impl AsyncFn(u64) -> drystone_stress::Run,
 ) -> anyhow::Result<ExitCode> {
     let mut runs = Vec::new();
     for number in 0..count {
-        let run = once(first_seed.wrapping_add(number)).await;
+        let run = preset.run(program, &server.flags, first_seed.wrapping_add(number)).await;
         print(&format!("{}, {run}\n", program.title()))?;
         runs.push(run);
     }

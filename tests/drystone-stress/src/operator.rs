@@ -3,7 +3,7 @@
 //! # The model
 //! A seed gives a plan: a new cluster with its flags, and steps. Steps are right actions, wrong actions
 //! and faults of files. After a few of them the operator does what the manual says to get a working
-//! cluster again. Meanwhile clients write and read.
+//! cluster again. Meanwhile clients write, read, watch, lock and save snapshots.
 //!
 //! The verdict comes from outside: from answers, exits, and the files of the data directories. The
 //! operator knows whose data the steps have harmed. Any other member is *intact*, and only
@@ -11,7 +11,7 @@
 //!
 //! # The files
 //! `plan` draws steps, and `steps` does them. `cluster` has the members and checks them between steps.
-//! `ledger` checks each answer of `clients`. `manual` has etcd's procedures. `presets` are
+//! `clients` show each response to the judge. `manual` has etcd's procedures. `presets` are
 //! fixed sequences of the same steps. `machine` and `relocation` have the steps for disk speeds, addresses
 //! and directory moves. `availability` runs a plan on etcd too, and compares where each serves.
 //! `tasks` uses Drystone's operator commands, such as `cluster restore` and `member replace`.
@@ -21,7 +21,6 @@ mod backups;
 mod clients;
 mod cluster;
 mod files;
-mod ledger;
 mod machine;
 mod manual;
 mod node;
@@ -30,11 +29,13 @@ mod plan;
 mod presets;
 mod property;
 mod relocation;
+mod runs;
+mod security;
 mod steps;
 mod tasks;
 
 pub use plan::{Plan, Selection};
-pub use presets::{Preset, torture};
+pub use presets::{Preset, archive, chaos, mixed, rejoin, rotation, torture};
 
 use crate::options::{Server, or_random};
 use crate::report::Run;
@@ -42,7 +43,7 @@ use crate::tools;
 use crate::volume;
 use anyhow::Context as _;
 use availability::Baseline;
-use cluster::{Operator, Setup};
+use cluster::{Operator, Setup, VOLUME_BYTES};
 use drystone_cluster::{Program, until_signalled};
 use parking_lot::Mutex;
 use std::time::Duration;
@@ -111,14 +112,15 @@ pub fn run(
     let dir = tempfile::tempdir().context("cannot make a temporary directory")?;
     machine::compile_injectors(dir.path())?;
 
-    let selection = supported_steps(program, config.steps)?;
+    let has_commands = tasks::are_supported_by(program)?;
+    let selection = if has_commands { config.steps } else { only_faults(program, config.steps)? };
     let etcd = match Program::etcd() {
         Err(error) if config.compare_etcd => return Err(error.into()),
         etcd => etcd.inspect_err(|error| eprintln!("operator: steps are left out: {error}")).ok(),
     };
     let common = Setup {
         etcd,
-        has_volumes: true,
+        volume_bytes: Some(VOLUME_BYTES),
         injectors: Some(dir.path().to_owned()),
         ..Setup::new(program, 0, &[EARLY_SNAPSHOTS.to_owned()])
     };
@@ -134,7 +136,11 @@ pub fn run(
     };
     let one_after_the_other = async || {
         while let Some(seed) = next_seed() {
-            let run = follow(&common, config, seed, Plan::select(seed, selection)).await;
+            let mut plan = Plan::select(seed, selection);
+            if !has_commands {
+                plan.options = plan.options.without_commands();
+            }
+            let run = Box::pin(follow(&common, config, seed, plan)).await;
             report(&run)?;
             runs.lock().push(run);
         }
@@ -150,12 +156,9 @@ pub fn run(
     Ok(runs.into_inner())
 }
 
-fn supported_steps(program: &Program, wanted: Selection) -> anyhow::Result<Selection> {
-    if wanted == Selection::Faults || tasks::are_supported_by(program)? {
-        return Ok(wanted);
-    }
+fn only_faults(program: &Program, wanted: Selection) -> anyhow::Result<Selection> {
     let reason = format!("{} has no operator commands", program.path().display());
-    anyhow::ensure!(wanted == Selection::All, "{reason}: use --steps faults");
+    anyhow::ensure!(wanted != Selection::Commands, "{reason}: use --steps faults");
     eprintln!("operator: steps are left out: {reason}");
     Ok(Selection::Faults)
 }
@@ -174,7 +177,8 @@ async fn follow(common: &Setup, config: &Config, seed: u64, plan: Plan) -> Run {
         && let Some(program) = setup.etcd.clone()
     {
         let options = plan.options.for_etcd();
-        let mut setup = Setup { program, etcd: None, is_baseline: true, options, ..setup.clone() };
+        let mut setup =
+            Setup { program, etcd: None, is_baseline: true, options, ..setup.clone() }.with_load();
         setup.load.first_writes = ETCD_FIRST_WRITES;
         match Baseline::record(setup, seed, &plan.steps).await {
             Ok(recorded) => baseline = Some(recorded),
@@ -183,15 +187,17 @@ async fn follow(common: &Setup, config: &Config, seed: u64, plan: Plan) -> Run {
     }
 
     setup.flags.extend_from_slice(&config.server.flags);
-    let run = Operator::run(setup, seed, async |operator| {
-        operator.check_all().await?;
-        let size = format!("{} steps on {} member(s)", plan.steps.len(), plan.members);
+    let run = Operator::run(setup.with_load(), seed, async |operator| {
+        operator.prepare().await?;
+        let mut seen = vec![format!("{} steps on {} member(s)", plan.steps.len(), plan.members)];
         match &baseline {
-            Some(baseline) => {
-                Ok(format!("{size}; {}", operator.compare(&plan.steps, baseline).await?))
-            }
-            None => operator.steps(&plan.steps).await.map(|()| size),
+            Some(baseline) => seen.push(operator.compare(&plan.steps, baseline).await?),
+            None => operator.steps(&plan.steps).await?,
         }
+
+        let counts = operator.clients.state().counts.clone();
+        seen.push(Vec::from_iter(counts.iter().map(|(what, n)| format!("{n} {what}"))).join(", "));
+        Ok(seen.join("; "))
     })
     .await;
     Run { took: begun.elapsed(), ..run }

@@ -20,10 +20,13 @@ impl Server {
         Ok(Program::named(self.bin.as_deref())?)
     }
 
-    /// A cluster with a subcommand's own flags. The user's flags come last, so they take precedence.
+    /// A subcommand's own flags. The user's flags come last, so they take precedence.
+    pub(crate) fn flags_after(&self, own: &[&str]) -> Vec<String> {
+        own.iter().map(ToString::to_string).chain(self.flags.clone()).collect()
+    }
+
     pub(crate) fn launch(&self, members: usize, own: &[&str]) -> Launch {
-        let flags = own.iter().map(ToString::to_string).chain(self.flags.clone()).collect();
-        Launch { flags, ..Launch::of(members) }
+        Launch { flags: self.flags_after(own), ..Launch::of(members) }
     }
 }
 

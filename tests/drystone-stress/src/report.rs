@@ -64,6 +64,7 @@ pub struct Report {
     pub faults: Vec<String>,
     /// Where data and logs are kept after a failure.
     pub kept: Option<PathBuf>,
+    pub(crate) history: History,
 }
 
 impl Report {
@@ -72,7 +73,8 @@ impl Report {
     }
 
     /// Adds the faults and the recorded history to the kept files, if there are any.
-    pub(crate) fn save(&self, history: &History) -> anyhow::Result<()> {
+    pub(crate) fn save(&self) -> anyhow::Result<()> {
+        let history = &self.history;
         let Some(dir) = &self.kept else { return Ok(()) };
         let write = |name: &str, lines: &mut dyn Iterator<Item = String>| {
             let written = File::create(dir.join(name)).map(BufWriter::new).and_then(|mut file| {

@@ -1,9 +1,10 @@
 //! What the clients of a run share with the faults: which members there are, how far the store is,
 //! and whether writes are acknowledged.
 
-use crate::members::client;
+use crate::members::{config, with_timeout};
 use drystone_client::Client;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,7 +23,7 @@ pub(crate) struct RunState {
     /// The highest revision of all linearizable answers so far.
     revision: AtomicI64,
     /// How often each member's process was started again.
-    pub(crate) restarts: Vec<AtomicU64>,
+    pub(crate) restarts: Vec<Arc<AtomicU64>>,
     /// Writes that were acknowledged.
     acknowledged: AtomicU64,
     gap: Mutex<Gap>,
@@ -37,10 +38,10 @@ struct Gap {
 }
 
 impl RunState {
-    pub(crate) fn new(endpoints: Vec<String>) -> RunState {
+    pub(crate) fn new(endpoints: Vec<String>, restarts: Vec<Arc<AtomicU64>>) -> RunState {
         let now = Instant::now();
         RunState {
-            restarts: endpoints.iter().map(|_| AtomicU64::new(0)).collect(),
+            restarts,
             endpoints,
             epoch: now,
             revision: AtomicI64::new(1),
@@ -56,7 +57,7 @@ impl RunState {
             Some(member) => &self.endpoints[member..=member],
             None => &self.endpoints[..],
         };
-        client(endpoints, CALL_MAX)
+        with_timeout(config(endpoints), CALL_MAX)
     }
 
     /// Asks the tasks of the load to end after their current call.
@@ -105,10 +106,5 @@ impl RunState {
     /// The highest revision of all linearizable answers so far.
     pub(crate) fn revision(&self) -> i64 {
         self.revision.load(Ordering::Acquire)
-    }
-
-    /// Notes that a member's process is gone.
-    pub(crate) fn count_restart(&self, member: usize) {
-        self.restarts[member].fetch_add(1, Ordering::AcqRel);
     }
 }

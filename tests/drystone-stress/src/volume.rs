@@ -79,11 +79,6 @@ impl Volume {
         Ok(())
     }
 
-    /// Takes all free space.
-    pub(crate) fn fill(&self) -> anyhow::Result<()> {
-        self.fill_but(0)
-    }
-
     /// Takes all free space but so many bytes.
     pub(crate) fn fill_but(&self, free_bytes: u64) -> anyhow::Result<()> {
         let ballast = File::create(self.ballast()).context("cannot create the ballast file")?;

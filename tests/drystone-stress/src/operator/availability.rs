@@ -75,7 +75,7 @@ impl Baseline {
     pub(super) async fn record(setup: Setup, seed: u64, steps: &[Step]) -> Result<Baseline, Run> {
         let mut baseline = Baseline::default();
         let run = Operator::run(setup, seed, async |etcd| {
-            etcd.check_all().await.context("etcd does not work even without faults")?;
+            etcd.prepare().await.context("etcd does not work even without faults")?;
 
             // Nothing is compared after the last probe.
             let count = steps.iter().rposition(|step| *step == Step::Probe).map_or(0, |at| at + 1);

@@ -4,6 +4,7 @@ use super::cluster::{Backup, Operator};
 use super::files;
 use super::node::{Node, WAIT_MAX};
 use super::plan::Source;
+use super::security::CTL_FILES;
 use crate::tools;
 use anyhow::Context as _;
 use drystone_cluster::Stop;
@@ -12,34 +13,64 @@ use std::time::{Duration, UNIX_EPOCH};
 use tokio::process::Command;
 
 impl Operator {
-    /// Runs the program with these arguments. For etcd, `ctl` and `utl` are programs beside it.
-    pub(super) async fn command(&self, args: &[&str]) -> anyhow::Result<()> {
-        let program = self.setup.program.path();
-        let (mut command, args) = match args {
+    /// The program with these arguments. For etcd, `ctl` and `utl` are programs beside it. By default, `ctl`
+    /// gets the endpoints of all members, including those that are down.
+    pub(super) fn command_line(&self, args: &[&str]) -> anyhow::Result<Command> {
+        let program = std::path::absolute(self.setup.program.path())?;
+        let (program, rest) = match args {
             [tool, rest @ ..] if self.setup.is_baseline => {
-                (Command::new(program.with_file_name(format!("etcd{tool}"))), rest)
+                (program.with_file_name(format!("etcd{tool}")), rest)
             }
-            _ => (Command::new(program), args),
+            _ => (program, args),
         };
-        let done = tokio::time::timeout(WAIT_MAX, tools::finish(command.args(args))).await;
-        done.with_context(|| format!("{args:?} does not end"))?.map(drop)
+
+        let mut command = Command::new(program);
+        command.args(rest);
+        if args[0] == "ctl" {
+            command.args(["--dial-timeout=5s", "--command-timeout=15s"]);
+            command.args(self.certificates.flags(CTL_FILES));
+            if !args.contains(&"--endpoints") {
+                command.args(["--endpoints", &self.endpoints(&self.members()).join(",")]);
+            }
+        }
+        Ok(command)
     }
 
-    /// Runs `ctl` until it succeeds.
-    pub(super) async fn ctl(&mut self, members: &[usize], args: &[&str]) -> anyhow::Result<()> {
-        let endpoints = format!("--endpoints={}", self.endpoints(members).join(","));
-        let timeouts = ["--dial-timeout=10s", "--command-timeout=30s"];
-        let args = [&["ctl", &endpoints], &timeouts[..], args].concat();
-        self.until("ctl to succeed", async |operator| operator.command(&args).await).await
+    /// Runs a command once, and returns what it printed.
+    pub(super) async fn command(&self, args: &[&str]) -> anyhow::Result<String> {
+        let mut command = self.command_line(args)?;
+        let done = tokio::time::timeout(WAIT_MAX, tools::finish(&mut command)).await;
+        done.with_context(|| format!("{args:?} does not end"))?
     }
 
     /// Saves a snapshot. Every member must have applied revision `oldest`.
     pub(super) async fn back_up(&mut self, oldest: i64) -> anyhow::Result<()> {
         let file = self.path("snapshot.db");
-        self.ctl(&self.members()[..1], &["snapshot", "save", &file]).await?;
+        let endpoint = self.endpoints(&self.members()).remove(0);
+        self.expect_success(&["ctl", "snapshot", "save", &file, "--endpoints", &endpoint]).await?;
+        if self.setup.load.saves_snapshots {
+            self.clients.check_snapshot("snapshots", std::fs::read(&file)?, oldest)?;
+            self.check_archive().await?;
+        }
         let time = UNIX_EPOCH.elapsed()?;
         self.until_writes_go_on().await?;
         self.backup = Backup { oldest, newest: self.clients.newest(), time };
+        Ok(())
+    }
+
+    /// The continuous backup may lack the previous snapshot's revision, but must not have a wrong state for it.
+    async fn check_archive(&self) -> anyhow::Result<()> {
+        let (url, file, key) = (self.archive_url(), self.path("export.db"), self.path("key"));
+        let revision = self.backup.revision_flag();
+        let mut args = vec!["utl", "backup", "export", &url, &file, &revision];
+        if self.setup.options.has_key {
+            args.extend(["--key-file", &key]);
+        }
+
+        if self.setup.options.has_archive && self.command(&args).await.is_ok() {
+            self.clients.check_snapshot("backups", std::fs::read(&file)?, self.backup.oldest)?;
+            std::fs::remove_file(file)?;
+        }
         Ok(())
     }
 
@@ -77,7 +108,7 @@ impl Operator {
         args.extend(["--initial-advertise-peer-urls", &node.initial_peer_url]);
         args.extend(["--data-dir", tools::path_arg(to)?]);
         files::remove(to)?;
-        self.command(&[&args, more].concat()).await
+        self.command(&[&args, more].concat()).await.map(drop)
     }
 
     /// Stops members, and gives them restored directories; what they were restored from. If the
@@ -115,7 +146,7 @@ impl Operator {
     /// Runs a cluster from the last snapshot beside the real one, with its id and its archive.
     pub(super) async fn drill(&mut self, time: Duration) -> anyhow::Result<()> {
         let dir = self.dir.join("drill");
-        let mut drill = Node::new(&self.setup.program, 0, &self.launcher(self.nodes.len()), &dir)?;
+        let mut drill = Node::new(&self.setup.program, 0, self.host(self.nodes.len()), &dir)?;
         self.restore_into(0, Source::Snapshot, &drill.data_dir(), &[]).await?;
         let common = self.common_flags();
         let mut flags: Vec<&str> = common.iter().map(String::as_str).collect();

@@ -1,11 +1,19 @@
-//! Clients that write and read all the time, with every answer checked by the ledger.
+//! The clients of one keyspace. They run all the time, and the judge checks each response at once.
 
-use super::ledger::{Ledger, everything};
-use crate::members::client;
-use anyhow::Context as _;
+mod lock;
+mod snapshots;
+mod watcher;
+
+use crate::members::with_timeout;
+use anyhow::{Context as _, ensure};
+use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::KeyValue;
-use drystone_client::Client;
-use parking_lot::Mutex;
+use drystone_client::{Client, Config, TlsSettings};
+use drystone_judge::Violation;
+use drystone_judge::promises::{Home, Ledger, Lock};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -15,15 +23,15 @@ use tokio::time::{Instant, sleep};
 pub(super) const CALL_MAX: Duration = Duration::from_secs(5);
 /// Pause between two reads of a member.
 const READ_PAUSE: Duration = Duration::from_secs(1);
-/// The same while reads are held, so that more of them meet a restore.
-const HELD_READ_PAUSE: Duration = Duration::from_millis(100);
-/// Pause after a write that failed.
+/// The same during a restore, so that more reads meet it.
+const SHORT_READ_PAUSE: Duration = Duration::from_millis(100);
+/// Pause after a call that failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// For how long a writer stays with one member, unless a write fails.
+/// For how long a client stays with one member, unless a call fails.
 const TURN: Duration = Duration::from_secs(3);
 
-/// How much is written.
-#[derive(Clone, Copy, Debug)]
+/// What the clients do.
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Load {
     /// Without writers nothing is read either.
     pub(super) writers: usize,
@@ -31,121 +39,173 @@ pub(super) struct Load {
     pub(super) pause: Duration,
     /// So many writes are made first, without a pause.
     pub(super) first_writes: u64,
+    pub(super) locks: bool,
+    pub(super) watches: bool,
+    pub(super) saves_snapshots: bool,
 }
 
-#[derive(Debug)]
-struct Endpoint {
-    address: String,
-    /// Set if it may belong to a cluster that was restored from this revision or a later one. That is
-    /// another cluster than the clients': they do not write to it, and it need not have their writes.
-    restored_from: Option<i64>,
-    answers: u64,
-}
-
-/// The response to a read, which must not be older than `oldest`.
-#[derive(Debug)]
-struct Read {
-    member: usize,
-    revision: i64,
-    pairs: Vec<KeyValue>,
-    oldest: i64,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    ledger: Ledger,
-    endpoints: Vec<Endpoint>,
-    acknowledged: u64,
-    /// The first wrong answer.
-    wrong: Option<String>,
-    /// See [`Clients::hold_reads`].
-    held: Option<Vec<Read>>,
-}
-
-/// What the clients know. Members have the numbers that they were added in.
+/// A member as clients know it. Clones share what the operator says about it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Clients(Arc<Mutex<State>>);
+pub(super) struct Endpoint {
+    pub(super) cluster: usize,
+    pub(super) url: String,
+    /// Set if it may belong to a cluster that was restored offline, from this revision or a later one.
+    /// That is another cluster than the clients': they do not write to it, and it need not have their writes.
+    pub(super) restored_from: Arc<Mutex<Option<i64>>>,
+    /// How many reads it has answered.
+    pub(super) answers: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) ledger: Ledger,
+    pub(super) lock: Lock,
+    pub(super) home: Home,
+    /// Members have the numbers that they were added in.
+    pub(super) endpoints: Vec<Endpoint>,
+    /// The first violation of each promise since each announcement, by the number of that.
+    pub(super) violations: BTreeMap<(u32, &'static str), String>,
+    announcements: u32,
+    /// What has passed the judge.
+    pub(super) counts: BTreeMap<&'static str, u64>,
+    expects_loss: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Clients {
+    /// The user's name, which is also the prefix of the keys.
+    user: &'static str,
+    tls: Option<TlsSettings>,
+    epoch: Instant,
+    state: Arc<Mutex<State>>,
+}
 
 impl Clients {
-    pub(super) fn add_member(&self, address: &str) {
-        let endpoint = Endpoint { address: address.to_owned(), restored_from: None, answers: 0 };
-        self.0.lock().endpoints.push(endpoint);
+    pub(super) fn new(user: &'static str, tls: Option<TlsSettings>, epoch: Instant) -> Clients {
+        let (lock, home, endpoints, violations, counts, expects_loss) = Default::default();
+        let ledger = Ledger::new(user);
+        let state = State {
+            ledger,
+            lock,
+            home,
+            endpoints,
+            violations,
+            announcements: 0,
+            counts,
+            expects_loss,
+        };
+        Clients { user, tls, epoch, state: Arc::new(Mutex::new(state)) }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
     }
 
     pub(super) fn set_restored_from(&self, member: usize, revision: Option<i64>) {
-        self.0.lock().endpoints[member].restored_from = revision;
+        *self.state().endpoints[member].restored_from.lock() = revision;
     }
 
-    /// How many reads a member has answered.
-    pub(super) fn answers(&self, member: usize) -> u64 {
-        self.0.lock().endpoints[member].answers
+    fn restored_from(&self, member: usize) -> Option<i64> {
+        *self.state().endpoints[member].restored_from.lock()
     }
 
-    /// How many writes were acknowledged.
-    pub(super) fn acknowledged(&self) -> u64 {
-        self.0.lock().acknowledged
-    }
-
-    /// The revision of the newest of them.
-    pub(super) fn newest(&self) -> i64 {
-        self.0.lock().ledger.newest()
-    }
-
-    /// Gives up the writes after a revision. No client may run meanwhile.
-    pub(super) fn go_back(&self, revision: i64) {
-        self.0.lock().ledger.go_back(revision);
-    }
-
-    /// Puts off checking reads, while the operator makes revisions that the ledger does not know yet.
-    pub(super) fn hold_reads(&self) {
-        self.0.lock().held.get_or_insert_default();
-    }
-
-    pub(super) fn with_ledger<T>(&self, work: impl FnOnce(&mut Ledger) -> T) -> T {
-        work(&mut self.0.lock().ledger)
-    }
-
-    /// Ends [`Clients::hold_reads`].
-    pub(super) fn check_held_reads(&self) -> anyhow::Result<()> {
-        let mut state = self.0.lock();
-        for read in state.held.take().unwrap_or_default() {
-            let member = read.member;
-            state.check(read).with_context(|| format!("wrong response from member {member}"))?;
-        }
+    fn ensure_current(&self, member: usize) -> anyhow::Result<()> {
+        ensure!(self.restored_from(member).is_none(), "member {member} was restored offline");
         Ok(())
     }
 
-    fn holds_reads(&self) -> bool {
-        self.0.lock().held.is_some()
+    pub(super) fn answers(&self, member: usize) -> u64 {
+        self.state().endpoints[member].answers
     }
 
-    pub(super) fn wrong_answer(&self) -> Option<String> {
-        self.0.lock().wrong.clone()
+    pub(super) fn acknowledged(&self) -> u64 {
+        self.state().counts.get("writes").copied().unwrap_or(0)
+    }
+
+    pub(super) fn newest(&self) -> i64 {
+        self.state().ledger.newest().0
+    }
+
+    /// The settings of a client that retries.
+    pub(super) fn config(&self, members: &[usize]) -> Config {
+        let urls = Vec::from_iter(members.iter().map(|n| self.state().endpoints[*n].url.clone()));
+        let mut config = Config::parse(urls).expect("the harness makes valid endpoints");
+        config.tls.clone_from(&self.tls);
+        config
     }
 
     /// A new client of one member. An older one would remember that the port was closed.
     pub(super) fn of(&self, member: usize) -> Client {
-        client(std::slice::from_ref(&self.0.lock().endpoints[member].address), CALL_MAX)
+        self.patient(member, CALL_MAX)
     }
 
-    /// Starts writers, and a reader for each member. They end with the returned value.
-    pub(super) fn start(&self, load: Load) -> JoinSet<()> {
-        let mut tasks = JoinSet::new();
-        if load.writers == 0 {
-            return tasks;
+    pub(super) fn patient(&self, member: usize, call_max: Duration) -> Client {
+        with_timeout(self.config(&[member]), call_max)
+    }
+
+    /// Counts what passes a check. A violation is kept, so that retrying cannot hide it.
+    fn judge<T>(
+        &self,
+        what: &'static str,
+        check: impl FnOnce(&mut State) -> Result<T, Violation>,
+    ) -> anyhow::Result<T> {
+        let mut state = self.state();
+        let checked = check(&mut state);
+        match &checked {
+            Ok(_) => *state.counts.entry(what).or_default() += 1,
+            Err(violation) => {
+                let text = format!(
+                    "{violation} ({what} of {}, at {:.1?})",
+                    self.user,
+                    self.epoch.elapsed()
+                );
+                let place = (state.announcements, violation.rule);
+                state.violations.entry(place).or_insert(text);
+            }
         }
+        Ok(checked?)
+    }
+
+    pub(super) fn announce(&self, sources: RangeInclusive<i64>) {
+        let mut state = self.state();
+        state.ledger.announce(sources);
+        state.announcements += 1;
+        state.expects_loss = true;
+    }
+
+    /// See [`Ledger::conclude`].
+    pub(super) fn conclude(&self, times: RangeInclusive<usize>) -> anyhow::Result<()> {
+        self.state().expects_loss = false;
+        self.judge("commands", |state| state.ledger.conclude(times))
+    }
+
+    pub(super) fn start(&self, load: Load, tasks: &mut JoinSet<()>) {
         for writer in 0..load.writers {
             tasks.spawn(self.clone().write_on(writer, load));
         }
-        for member in 0..self.0.lock().endpoints.len() {
+        let members = if load.writers > 0 { self.state().endpoints.len() } else { 0 };
+        for member in 0..members {
             tasks.spawn(self.clone().read_on(member));
+            if load.saves_snapshots {
+                tasks.spawn(self.clone().save_snapshots(member));
+            }
         }
-        tasks
+        if load.locks {
+            tasks.spawn(self.clone().contend(0));
+            tasks.spawn(self.clone().contend(1));
+        }
+        if load.watches {
+            tasks.spawn(self.clone().watch_on());
+        }
+    }
+
+    /// Goes round the members forever.
+    fn turns(&self, first: usize) -> impl Iterator<Item = usize> + use<> {
+        (0..self.state().endpoints.len()).cycle().skip(first)
     }
 
     async fn write_on(self, first: usize, load: Load) {
-        for turn in first.. {
-            let member = turn % self.0.lock().endpoints.len();
+        for member in self.turns(first) {
             let client = self.of(member);
             let begun = Instant::now();
             while begun.elapsed() < TURN {
@@ -161,58 +221,102 @@ impl Clients {
     }
 
     async fn read_on(self, member: usize) {
+        let mut client = self.of(member);
         for serializable in [false, true].into_iter().cycle() {
-            // Members may refuse. A wrong answer is noted.
-            let _ = self.read(member, serializable).await;
             let until = Instant::now() + READ_PAUSE;
-            sleep(HELD_READ_PAUSE).await;
-            while Instant::now() < until && !self.holds_reads() {
-                sleep(HELD_READ_PAUSE).await;
+            if self.read_with(member, &client, serializable).await.is_err() {
+                client = self.of(member);
+                sleep(READ_PAUSE / 2).await;
+            }
+
+            sleep(SHORT_READ_PAUSE).await;
+            while Instant::now() < until && !self.state().expects_loss {
+                sleep(SHORT_READ_PAUSE).await;
             }
         }
     }
 
     /// Makes one write through a member.
     pub(super) async fn write(&self, member: usize, client: &Client) -> anyhow::Result<()> {
-        let (oldest, (number, put)) = {
-            let mut state = self.0.lock();
-            anyhow::ensure!(state.endpoints[member].restored_from.is_none(), "it was restored");
-            (state.ledger.newest(), state.ledger.begin())
-        };
-        let revision = client.put(put).await?.header.context("no header")?.revision;
-        let mut state = self.0.lock();
-        state.acknowledged += 1;
-        let checked = state.ledger.acknowledge(number, revision, oldest);
-        state.note(member, checked)
+        self.ensure_current(member)?;
+        let (called_at, oldest) = (self.epoch.elapsed(), self.newest());
+        let (id, txn) = self.state().ledger.begin();
+        let response = client.txn(txn).await?;
+
+        self.judge("writes", |state| {
+            state.home.served(state.endpoints[member].cluster, called_at..self.epoch.elapsed())?;
+            state.ledger.acknowledge(id, &response, oldest)
+        })
     }
 
-    /// Reads everything from a member; the revision.
-    pub(super) async fn read(&self, member: usize, serializable: bool) -> anyhow::Result<i64> {
-        let newest = self.newest();
-        let answer = self.of(member).range(everything(serializable)).await?;
-        let revision = answer.header.context("no header")?.revision;
-        let mut state = self.0.lock();
-        let endpoint = &mut state.endpoints[member];
-        endpoint.answers += 1;
-        let oldest = if serializable { 0 } else { endpoint.restored_from.unwrap_or(newest) };
-        state.check(Read { member, revision, pairs: answer.kvs, oldest }).map(|()| revision)
+    /// Reads everything from a member, and returns the revision.
+    pub(super) async fn read(&self, member: usize) -> anyhow::Result<i64> {
+        self.read_with(member, &self.of(member), false).await
+    }
+
+    async fn read_with(
+        &self,
+        member: usize,
+        client: &Client,
+        serializable: bool,
+    ) -> anyhow::Result<i64> {
+        let (called_at, newest) = (self.epoch.elapsed(), self.newest());
+        let (revision, pairs) = self.list(client, serializable, 0).await?;
+        let restored_from = self.restored_from(member);
+        let oldest = if serializable { 0 } else { restored_from.unwrap_or(newest) };
+
+        self.judge("reads", |state| {
+            let endpoint = &mut state.endpoints[member];
+            endpoint.answers += 1;
+            if restored_from.is_some() {
+                return state.ledger.read_copy(&pairs, &(oldest..=i64::MAX)).map(drop);
+            }
+            if !serializable {
+                state.home.served(endpoint.cluster, called_at..self.epoch.elapsed())?;
+            }
+            state.ledger.read(revision, &pairs, oldest)
+        })?;
+        Ok(revision)
+    }
+
+    /// At the `revision` of a switch, a member must have the state of revision `source`.
+    pub(super) async fn read_switch(
+        &self,
+        member: usize,
+        revision: i64,
+        source: i64,
+    ) -> anyhow::Result<()> {
+        let (_, pairs) = self.list(&self.of(member), false, revision).await?;
+        self.judge("reads", |state| {
+            state.ledger.read_copy(&pairs, &(source..=source))?;
+            state.ledger.read(revision, &pairs, 0)
+        })
+    }
+
+    /// A member that was restored offline must have the state of one of the `sources`. Returns what
+    /// [`Ledger::rewind`] needs.
+    pub(super) async fn read_copy(
+        &self,
+        member: usize,
+        sources: &RangeInclusive<i64>,
+    ) -> anyhow::Result<(i64, usize)> {
+        let (revision, pairs) = self.list(&self.of(member), false, 0).await?;
+        Ok((revision, self.judge("reads", |state| state.ledger.read_copy(&pairs, sources))?))
+    }
+
+    async fn list(
+        &self,
+        client: &Client,
+        serializable: bool,
+        revision: i64,
+    ) -> anyhow::Result<(i64, Vec<KeyValue>)> {
+        let request = pb::RangeRequest { serializable, revision, ..below(self.user) };
+        let response = client.range(request).await?;
+        Ok((response.header.context("no header")?.revision, response.kvs))
     }
 }
 
-impl State {
-    fn check(&mut self, read: Read) -> anyhow::Result<()> {
-        if let Some(held) = &mut self.held {
-            held.push(read);
-            return Ok(());
-        }
-        let checked = self.ledger.check(read.revision, &read.pairs, read.oldest);
-        self.note(read.member, checked)
-    }
-
-    fn note(&mut self, member: usize, checked: anyhow::Result<()>) -> anyhow::Result<()> {
-        if let Err(error) = &checked {
-            self.wrong.get_or_insert_with(|| format!("member {member}: {error:#}"));
-        }
-        checked
-    }
+fn below(prefix: &str) -> pb::RangeRequest {
+    let [key, range_end] = ['/', '0'].map(|last| format!("{prefix}{last}").into());
+    pb::RangeRequest { key, range_end, ..Default::default() }
 }

@@ -1,22 +1,25 @@
 //! The operator's cluster: it starts members, and checks them whenever it waits.
 
-use super::clients::{Clients, Load};
+use super::clients::{Clients, Endpoint, Load};
 use super::files;
-use super::ledger::LIVE_BYTES;
 use super::node::{Data, Membership, Node, free_address};
 use super::patience;
-use super::plan::{Mistake, Options, Source, Who};
+use super::plan::{Mistake, Options, Security, Source, Who};
 use super::property::Property;
+use super::security::{Certificates, ROOT, SERVER_FILES};
+use super::tasks::Tenant;
 use crate::members::leader;
-use crate::report::Run;
 use crate::tools;
 use crate::volume::{PROGRAMS, Volume};
 use anyhow::{Context as _, anyhow, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, describe};
+use drystone_judge::promises::{LIVE_BYTES, Promise};
+use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::ExitStatus;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -26,7 +29,7 @@ const POLL: Duration = Duration::from_millis(100);
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 const RESTART_PAUSE_MAX: Duration = Duration::from_secs(10);
 const TIMING: [&str; 2] = ["--heartbeat-interval=", "--election-timeout="];
-const VOLUME_BYTES: u64 = 512 << 20;
+pub(super) const VOLUME_BYTES: u64 = 512 << 20;
 
 /// The cluster that a run begins with.
 #[derive(Clone, Debug)]
@@ -37,8 +40,10 @@ pub(super) struct Setup {
     pub(super) options: Options,
     /// More flags for every member.
     pub(super) flags: Vec<String>,
-    /// Whether each member has a file system of its own, which needs root.
-    pub(super) has_volumes: bool,
+    /// The size of each member's own file system, which needs root.
+    pub(super) volume_bytes: Option<u64>,
+    /// For members in network namespaces: the command that enters each, and its address.
+    pub(super) hosts: Vec<(Vec<String>, Ipv4Addr)>,
     /// The directory of the compiled fault injectors.
     pub(super) injectors: Option<PathBuf>,
     /// Whether the program is the etcd of a comparison. Only its responses are checked.
@@ -47,7 +52,7 @@ pub(super) struct Setup {
 }
 
 impl Setup {
-    /// Members in plain directories, with their default flags, under a light load.
+    /// Members in plain directories, with their default flags, and without clients.
     pub(super) fn new(program: &Program, members: usize, flags: &[String]) -> Setup {
         Setup {
             program: program.clone(),
@@ -55,11 +60,23 @@ impl Setup {
             members,
             options: Options::default(),
             flags: flags.to_vec(),
-            has_volumes: false,
+            volume_bytes: None,
+            hosts: Vec::new(),
             injectors: None,
             is_baseline: false,
-            load: Load { writers: 1, pause: Duration::from_millis(150), first_writes: 200 },
+            load: Load::default(),
         }
+    }
+
+    /// Adds the judged workload.
+    pub(super) fn with_load(self) -> Setup {
+        // A deposed etcd ends leases early, and a native snapshot is not a database file.
+        let locks = self.program.kind() != "etcd";
+        let saves_snapshots = locks && !self.flags.iter().any(|it| it.contains("native-snapshot"));
+        let pause = Duration::from_millis(150);
+        let load =
+            Load { writers: 1, pause, first_writes: 200, locks, watches: true, saves_snapshots };
+        Setup { load, ..self }
     }
 }
 
@@ -97,39 +114,40 @@ pub(super) struct Operator {
     pub(super) clients: Clients,
     pub(super) load: JoinSet<()>,
     pub(super) backup: Backup,
+    pub(super) certificates: Certificates,
+    /// 1 for the second cluster.
+    pub(super) number: usize,
+    pub(super) second: Option<Box<Operator>>,
+    pub(super) tenant: Option<Tenant>,
     /// How often writes were given up. Each history has its own archive.
     pub(super) history: u32,
     /// The member whose file was damaged by the last step that changed anything.
     pub(super) just_damaged: Option<usize>,
     /// Whether an online restore or `utl recover` was run, so that history may be compacted and other states kept.
     pub(super) has_skipped_revisions: bool,
-    begun: Instant,
+    pub(super) begun: Instant,
     /// What was done so far.
-    journal: Vec<String>,
+    pub(super) journal: Vec<String>,
 }
 
 impl Operator {
-    /// Starts a cluster, and works on it. After a failure the result has the steps so far, and the
-    /// files are kept.
-    pub(super) async fn run(
+    pub(super) fn found(
         setup: Setup,
-        seed: u64,
-        work: impl AsyncFnOnce(&mut Operator) -> anyhow::Result<String>,
-    ) -> Run {
-        let begun = Instant::now();
-        let dir = match tempfile::Builder::new().prefix("drystone-operator-").tempdir() {
-            Ok(dir) => dir,
-            Err(error) => {
-                let seen = Err(format!("cannot make a temporary directory: {error}"));
-                return Run { seed, seen, took: begun.elapsed(), kept: None };
-            }
-        };
+        number: usize,
+        dir: PathBuf,
+        certificates: Certificates,
+        begun: Instant,
+    ) -> anyhow::Result<Operator> {
         let mut operator = Operator {
-            dir: dir.path().to_owned(),
+            dir,
             nodes: Vec::new(),
-            clients: Clients::default(),
+            clients: Clients::new(ROOT, certificates.of(ROOT), begun),
             load: JoinSet::new(),
             backup: Backup::default(),
+            certificates,
+            number,
+            second: None,
+            tenant: None,
             history: 0,
             just_damaged: None,
             has_skipped_revisions: false,
@@ -137,27 +155,24 @@ impl Operator {
             journal: Vec::new(),
             setup,
         };
-        let seen = match operator.found() {
-            Ok(()) => work(&mut operator).await,
-            Err(error) => Err(error),
-        };
-        let seen = seen.map_err(|error| format!("{error:#}\n{}\n", operator.journal.join("\n")));
-        drop(operator);
-        let kept = seen.is_err().then(|| dir.keep());
-        Run { seed, seen, took: begun.elapsed(), kept }
+        operator.clients.state().home.destination = number;
+        operator.start_founders().map(|()| operator)
     }
 
-    fn found(&mut self) -> anyhow::Result<()> {
-        if self.setup.has_volumes {
+    fn start_founders(&mut self) -> anyhow::Result<()> {
+        if self.setup.volume_bytes.is_some() {
             tools::check_for(&PROGRAMS)?;
         }
+        std::fs::create_dir_all(&self.dir)?;
         for (name, digit) in [("key", "1"), ("other-key", "2")] {
             std::fs::write(self.dir.join(name), digit.repeat(64))?;
         }
         self.note(format!("{} member(s) with {:?}", self.setup.members, self.common_flags()));
         for _ in 0..self.setup.members {
             let n = self.add_node()?;
-            self.nodes[n].membership = Membership::Voter;
+            if n == 0 || !self.setup.options.is_grown {
+                self.nodes[n].membership = Membership::Voter;
+            }
         }
         self.members().into_iter().try_for_each(|n| self.start(n))
     }
@@ -165,22 +180,37 @@ impl Operator {
     /// Makes room for one more member; its number.
     pub(super) fn add_node(&mut self) -> anyhow::Result<usize> {
         let n = self.nodes.len();
-        let mut node = Node::new(&self.setup.program, n, &self.launcher(n), &self.dir)?;
+        let mut node = Node::new(&self.setup.program, n, self.host(n), &self.dir)?;
         node.peer_url = self.peer_url(n, node.process.peer_address());
         node.initial_peer_url.clone_from(&node.peer_url);
-        if self.setup.has_volumes {
-            node.volume = Some(Volume::create(&self.dir, &format!("disk{n}"), VOLUME_BYTES)?);
+        if let Some(bytes) = self.setup.volume_bytes {
+            node.volume = Some(Volume::create(&self.dir, &format!("disk{n}"), bytes)?);
         }
-        self.clients.add_member(node.process.client_address());
+        let url = self.certificates.url(node.process.client_address());
+        let endpoint = Endpoint { cluster: self.number, url, ..Endpoint::default() };
+        self.clients.state().endpoints.push(endpoint);
         self.nodes.push(node);
+
         self.publish_ip(n)?;
-        self.load = self.clients.start(self.setup.load);
+        self.restart_load();
         Ok(n)
+    }
+
+    pub(super) fn restart_load(&mut self) {
+        self.load = JoinSet::new();
+        self.clients.start(self.setup.load, &mut self.load);
+        if let Some(tenant) = self.tenant.as_ref().filter(|_| self.number == 0) {
+            let load =
+                Load { first_writes: 0, watches: false, saves_snapshots: false, ..self.setup.load };
+            tenant.clients.start(load, &mut self.load);
+        }
     }
 
     pub(super) fn note(&mut self, what: impl AsRef<str>) {
         let seconds = self.begun.elapsed().as_secs_f64();
         self.journal.push(format!("{seconds:8.1} s  {}", what.as_ref()));
+        // Only for following a run. A failure prints the same lines.
+        let _ = std::fs::write(self.dir.join("steps.log"), self.journal.join("\n") + "\n");
     }
 
     /// The nodes that are members of the cluster.
@@ -201,12 +231,12 @@ impl Operator {
     }
 
     pub(super) fn endpoints(&self, members: &[usize]) -> Vec<String> {
-        members.iter().map(|n| self.nodes[*n].process.client_address().to_owned()).collect()
+        members.iter().map(|n| self.clients.state().endpoints[*n].url.clone()).collect()
     }
 
     pub(super) async fn leader(&self) -> Option<usize> {
         let members = self.members();
-        leader(&self.endpoints(&members)).await.map(|leader| members[leader.member])
+        leader(&self.clients.config(&members)).await.map(|leader| members[leader])
     }
 
     pub(super) async fn until_there_is_a_leader(&mut self) -> anyhow::Result<usize> {
@@ -271,9 +301,16 @@ impl Operator {
         let node = &self.nodes[n];
         let mut program = node.program.clone();
         let mut flags = vec![
-            format!("--listen-peer-urls={}", node.listen_peer_url()),
+            format!("--listen-peer-urls={}", self.certificates.url(&node.listen_peer_address())),
             format!("--initial-advertise-peer-urls={}", node.initial_peer_url),
+            format!("--listen-metrics-urls=http://{}", node.metrics_address),
         ];
+        if self.setup.options.security != Security::Open {
+            let url = self.certificates.url(node.process.client_address());
+            flags.extend(["listen", "advertise"].map(|it| format!("--{it}-client-urls={url}")));
+            flags.extend(["--client-cert-auth", "--peer-client-cert-auth"].map(str::to_owned));
+            flags.extend(self.certificates.flags(SERVER_FILES));
+        }
         if let (Some(Mistake::Etcd), Some(etcd)) = (node.mistake, &self.setup.etcd) {
             program = etcd.clone();
         }
@@ -287,7 +324,7 @@ impl Operator {
         flags.extend_from_slice(&node.flags);
         flags.extend(match node.mistake {
             Some(Mistake::PeerUrl) => {
-                Some(format!("--listen-peer-urls=http://{}", free_address()?))
+                Some(format!("--listen-peer-urls={}", self.certificates.url(&free_address()?)))
             }
             Some(Mistake::Name) => Some("--name=other".to_owned()),
             Some(Mistake::Token) => Some("--initial-cluster-token=other".to_owned()),
@@ -297,7 +334,14 @@ impl Operator {
             }
             Some(Mistake::Etcd | Mistake::BackupKey) | None => None,
         });
-        let initial = self.initial_cluster();
+        if program.kind() == "etcd" && program.version() < "3.6" {
+            for flag in &mut flags {
+                *flag = flag.replace("--snapshot-catchup", "--experimental-snapshot-catchup");
+            }
+        }
+
+        node.restarts.fetch_add(1, Ordering::AcqRel);
+        let initial = node.initial_cluster.clone().unwrap_or_else(|| self.initial_cluster());
         let process = &mut self.nodes[n].process;
         process.replace(&program, process.data_dir().to_owned());
         process.expect_cluster(&initial);
@@ -305,10 +349,22 @@ impl Operator {
         Ok(process.spawn()?)
     }
 
+    pub(super) fn check_promises(&self, except: Option<Promise>) -> anyhow::Result<()> {
+        let tenant = self.tenant.as_ref().map(|it| &it.clients);
+        let all = [Some(&self.clients), tenant, self.second.as_ref().map(|it| &it.clients)];
+        let violations = all.into_iter().flatten().flat_map(|it| it.state().violations.clone());
+        let violations =
+            violations.filter(|((_, rule), _)| except.map(Promise::rule) != Some(rule));
+        let text = Vec::from_iter(violations.map(|(_, text)| text)).join("; ");
+        if text.is_empty() { Ok(()) } else { Err(Property::RightAnswers.broken_by(anyhow!(text))) }
+    }
+
     /// Checks what must hold at all times, and starts members that have exited.
     pub(super) fn supervise(&mut self) -> anyhow::Result<()> {
-        if let Some(wrong) = self.clients.wrong_answer() {
-            return Err(Property::RightAnswers.broken_by(anyhow!(wrong)));
+        // With wrong mod revisions the round can still be finished, which may show more.
+        self.check_promises(Some(Promise::ModRevisionsRise))?;
+        if let Some(second) = &mut self.second {
+            second.supervise().context("in the second cluster")?;
         }
         for n in self.members() {
             let node = &mut self.nodes[n];
@@ -391,11 +447,18 @@ impl Operator {
     /// Waits until a member answers a linearizable read, and can read its whole store.
     pub(super) async fn until_it_serves(&mut self, n: usize) -> anyhow::Result<i64> {
         let serves = async |operator: &mut Operator| {
-            let revision = operator.clients.read(n, false).await?;
+            let revision = operator.clients.read(n).await?;
             operator.clients.of(n).hash_kv(pb::HashKvRequest { revision }).await?;
             Ok(revision)
         };
         self.until(&format!("member {n} to serve"), serves).await
+    }
+
+    pub(super) async fn until_all_serve(&mut self) -> anyhow::Result<()> {
+        for n in self.members() {
+            self.until_it_serves(n).await?;
+        }
+        Ok(())
     }
 
     /// Retries writes through a member until `count` have succeeded.

@@ -25,12 +25,16 @@ pub(super) fn compile_injectors(dir: &Path) -> anyhow::Result<()> {
 }
 
 fn host_name(n: usize) -> String {
-    format!("member{n}.test")
+    format!("m{n}.members.test")
 }
 
 impl Operator {
-    /// The command that goes before member `n`'s own.
-    pub(super) fn launcher(&self, n: usize) -> Vec<String> {
+    /// The command that goes before member `n`'s own, and its IP address.
+    pub(super) fn host(&self, n: usize) -> (Vec<String>, Ipv4Addr) {
+        self.setup.hosts.get(n).cloned().unwrap_or_else(|| (self.launcher(n), Ipv4Addr::LOCALHOST))
+    }
+
+    fn launcher(&self, n: usize) -> Vec<String> {
         let Some(injectors) = &self.setup.injectors else { return Vec::new() };
         let injectors = injectors.display();
 
@@ -50,9 +54,9 @@ impl Operator {
     pub(super) fn peer_url(&self, n: usize, address: &str) -> String {
         match address.rsplit_once(':') {
             Some((_, port)) if self.setup.options.has_host_names => {
-                format!("http://{}:{port}", host_name(n))
+                self.certificates.url(&format!("{}:{port}", host_name(n)))
             }
-            _ => format!("http://{address}"),
+            _ => self.certificates.url(address),
         }
     }
 

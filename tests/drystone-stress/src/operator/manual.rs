@@ -5,11 +5,11 @@ use super::files;
 use super::node::{Data, Membership, free_address};
 use super::plan::Source;
 use super::property::Property;
-use crate::members::{hashes, metric};
+use crate::members::metric;
 use anyhow::{Context as _, anyhow, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
-use drystone_cluster::Stop;
+use drystone_cluster::{Program, Stop};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -19,7 +19,34 @@ const REPAIR_LEVEL: f64 = 4.0;
 const BEFORE_REPLACING: Duration = Duration::from_secs(4);
 const BEFORE_GIVING_UP: Duration = Duration::from_secs(12);
 
+/// Limit on one hash, which reads the whole store.
+const HASH_MAX: Duration = Duration::from_secs(600);
+
 impl Operator {
+    /// All members must have the same hash at this revision, or else at the newest. Returns both.
+    pub(super) async fn check_hashes(&mut self, at: Option<i64>) -> anyhow::Result<(i64, u32)> {
+        let hash_all = async |it: &mut Operator| {
+            let mut at = at;
+            let mut found = Vec::new();
+            for n in it.members() {
+                let client = it.clients.patient(n, HASH_MAX);
+                let read = pb::RangeRequest { key: "settle".into(), ..Default::default() };
+                let newest = client.range(read).await?.header.unwrap_or_default().revision;
+                let revision = *at.get_or_insert(newest);
+                let response = client.hash_kv(pb::HashKvRequest { revision }).await?;
+                found.push((response.compact_revision, (revision, response.hash)));
+            }
+            ensure!(found.iter().all(|it| it.0 == found[0].0), "compactions differ: {found:?}");
+            Ok(found)
+        };
+
+        let found = self.until("hashes", hash_all).await?;
+        if found.iter().any(|it| *it != found[0]) {
+            return Err(Property::RightAnswers.broken_by(anyhow!("hashes differ: {found:?}")));
+        }
+        Ok(found[0].1)
+    }
+
     /// Checks that all members are voters, take writes, and have the same data.
     pub(super) async fn check_members(&mut self) -> anyhow::Result<i64> {
         self.until_acknowledged(self.setup.load.first_writes).await?;
@@ -29,12 +56,7 @@ impl Operator {
             self.until_it_serves(n).await?;
             self.write_through(n, 1).await?;
         }
-        let endpoints = self.endpoints(&members);
-        let (at, hashes) = self.until("hashes", async |_| hashes(&endpoints).await).await?;
-        if hashes.iter().any(|hash| *hash != hashes[0]) {
-            let error = anyhow!("hashes differ at revision {at}: {hashes:?}");
-            return Err(Property::RightAnswers.broken_by(error));
-        }
+        self.check_hashes(None).await?;
         let listed =
             self.until("a list", async |it| list(&it.clients.of(members[0])).await).await?;
         let are_voters = listed.iter().all(|member| !member.is_learner);
@@ -53,7 +75,8 @@ impl Operator {
     }
 
     pub(super) async fn until_feature_level(&mut self, needed: f64) -> anyhow::Result<()> {
-        for endpoint in self.endpoints(&self.members()) {
+        for n in self.members() {
+            let endpoint = self.nodes[n].metrics_address.clone();
             self.until("the newest feature level", async |_| {
                 let level = metric(&endpoint, "drystone_feature_level").await?;
                 ensure!(level >= needed, "{endpoint} is at level {level}");
@@ -92,6 +115,11 @@ impl Operator {
                 None if self.put_missing_file_back().await? => {}
                 None => self.restore_all(Source::ArchiveByRevision).await?,
             }
+        }
+        self.until_tenant_is_served().await?;
+        self.check_promises(None)?;
+        if let Some(second) = &mut self.second {
+            second.check_all().await.context("in the second cluster")?;
         }
         self.check_all().await
     }
@@ -175,6 +203,11 @@ impl Operator {
             if is_added { Ok(()) } else { Err(error.into()) }
         })
         .await?;
+        // A new member compares its flags with the list of any other.
+        for other in self.others(n).into_iter().filter(|_| is_learner) {
+            self.until("a list", async |it| list(&it.clients.of(other)).await).await?;
+        }
+
         self.update_initial_urls();
         self.nodes[n].membership = Membership::Joining;
         self.nodes[n].flags = vec!["--initial-cluster-state=existing".to_owned()];
@@ -217,12 +250,19 @@ impl Operator {
         Ok(())
     }
 
-    /// Lets the clients go on from this revision.
-    pub(super) fn begin_history(&mut self, revision: i64) {
-        self.note(format!("the cluster goes on from revision {revision}"));
-        self.clients.go_back(revision);
+    /// Lets the clients go on from the state that the members have now, which is not older than the backup.
+    pub(super) async fn begin_history(&mut self) -> anyhow::Result<()> {
+        let (n, sources) = (self.members()[0], self.backup.oldest..=i64::MAX);
+        for clients in [Some(self.clients.clone()), self.resident_tenant()].into_iter().flatten() {
+            let read = async |_: &mut Operator| clients.read_copy(n, &sources).await;
+            let (revision, head) = self.until("the restored keys", read).await?;
+            self.note(format!("clients go on from write {head} at revision {revision}"));
+            clients.state().ledger.rewind(revision, head);
+        }
+
         self.members().into_iter().for_each(|n| self.forget_harm(n));
-        self.load = self.clients.start(self.setup.load);
+        self.restart_load();
+        Ok(())
     }
 
     /// Recovers from the loss of the quorum. The survivor must have what it had at the last check.
@@ -243,7 +283,7 @@ impl Operator {
         self.nodes[survivor].stop(Stop::Terminate).await?;
         self.nodes[survivor].flags.clear();
         self.start(survivor)?;
-        self.begin_history(revision);
+        self.begin_history().await?;
         for n in others {
             self.join(n).await?;
         }
@@ -276,16 +316,15 @@ impl Operator {
         self.give_up_cluster().await?;
         let source = self.restore(&self.members(), source).await?;
 
-        let revision = self.start_restored(self.backup.revisions(source)).await?;
-        self.begin_history(revision);
-        Ok(())
+        self.start_restored(self.backup.revisions(source)).await?;
+        self.begin_history().await
     }
 
-    /// Starts all members together. They must agree on one of the expected revisions, which is returned.
+    /// Starts all members together. They must agree on the state of one of the expected revisions.
     pub(super) async fn start_restored(
         &mut self,
         expected: RangeInclusive<i64>,
-    ) -> anyhow::Result<i64> {
+    ) -> anyhow::Result<()> {
         let members = self.members();
         self.history += 1;
         for n in &members {
@@ -293,17 +332,20 @@ impl Operator {
             self.start(*n)?;
         }
 
-        let mut revisions = Vec::new();
         for n in members {
-            let served = self.until_it_serves(n).await;
-            revisions.push(served.context(Property::RightRestore)?);
+            let read = async |it: &mut Operator| it.clients.read_copy(n, &expected).await;
+            let (revision, _) =
+                self.until("the restored keys", read).await.context(Property::RightRestore)?;
+            // Leases expire, so the revision may have moved on.
+            ensure!(revision >= *expected.start(), "member {n} is at revision {revision}");
         }
-        if revisions.iter().any(|it| *it != revisions[0] || !expected.contains(it)) {
-            let error =
-                anyhow!("the members have revisions {revisions:?}, not one of {expected:?}");
-            return Err(Property::RightRestore.broken_by(error));
-        }
-        Ok(revisions[0])
+        self.check_hashes(None).await.map(drop)
+    }
+
+    pub(super) async fn status(&mut self, n: usize) -> anyhow::Result<pb::StatusResponse> {
+        let ask =
+            async |it: &mut Operator| Ok(it.clients.of(n).status(pb::StatusRequest {}).await?);
+        self.until(&format!("the status of member {n}"), ask).await
     }
 
     pub(super) async fn id(&self, n: usize) -> anyhow::Result<u64> {
@@ -340,19 +382,13 @@ impl Operator {
     /// Goes back to etcd in place, and converts its directory again. The conversion is killed once.
     pub(super) async fn visit_etcd(&mut self, n: usize, life: Duration) -> anyhow::Result<()> {
         let etcd = self.setup.etcd.clone().context("there is no etcd")?;
-        let minor = etcd.version().split('.').take(2).collect::<Vec<_>>().join(".");
         if self.has_skipped_revisions {
             // etcd cannot keep staged or previous states.
-            self.ctl(&self.members(), &["cluster", "drop", "all", "--yes"]).await?;
+            self.expect_success(&["ctl", "cluster", "drop", "all", "--yes"]).await?;
         }
-        self.ctl(&self.members(), &["migrate", "reopen", "--to", &minor]).await?;
+        self.reopen_for(&etcd).await?;
         self.nodes[n].stop(Stop::Terminate).await?;
-        let from = self.nodes[n].data_dir();
-        let to = self.nodes[n].beside("exported");
-        let paths = [&from, &to].map(|path| path.display().to_string());
-        self.command(&["utl", "export", "--data-dir", &paths[0], "--to-data-dir", &paths[1]])
-            .await?;
-        files::replace(&to, &from)?;
+        self.export_in_place(n).await?;
         let drystone = std::mem::replace(&mut self.nodes[n].program, etcd);
         self.start(n)?;
         self.until_it_serves(n).await?;
@@ -364,7 +400,20 @@ impl Operator {
         self.nodes[n].stop(Stop::Kill).await?;
         self.start(n)?;
         self.until_it_serves(n).await?;
-        self.ctl(&self.members(), &["migrate", "finish"]).await
+        self.expect_success(&["ctl", "migrate", "finish"]).await.map(drop)
+    }
+
+    pub(super) async fn reopen_for(&mut self, etcd: &Program) -> anyhow::Result<()> {
+        let minor = etcd.version().split('.').take(2).collect::<Vec<_>>().join(".");
+        self.expect_success(&["ctl", "migrate", "reopen", "--to", &minor]).await.map(drop)
+    }
+
+    /// Converts the directory of a stopped member for etcd.
+    pub(super) async fn export_in_place(&self, n: usize) -> anyhow::Result<()> {
+        let paths = [self.nodes[n].data_dir(), self.nodes[n].beside("exported")];
+        let [from, to] = paths.each_ref().map(|path| path.display().to_string());
+        self.command(&["utl", "export", "--data-dir", &from, "--to-data-dir", &to]).await?;
+        files::replace(&paths[1], &paths[0])
     }
 }
 

@@ -6,7 +6,11 @@ use anyhow::Context as _;
 use drystone_cluster::{Launch, Limits, Member, Place, Program, Stop, free_ports};
 use rustix::process::Signal;
 use std::net::Ipv4Addr;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -60,6 +64,14 @@ pub(super) struct Node {
     pub(super) ip: Ipv4Addr,
     /// What its host name resolves to.
     pub(super) published_ip: Ipv4Addr,
+    /// Its `--initial-cluster`, if that does not list the present members.
+    pub(super) initial_cluster: Option<String>,
+    /// Where it serves metrics without TLS.
+    pub(super) metrics_address: String,
+    /// Rises whenever its process starts or is stopped.
+    pub(super) restarts: Arc<AtomicU64>,
+    /// How its process ended when the operator last stopped it.
+    pub(super) stopped_with: Option<ExitStatus>,
     /// Flags of this member alone.
     pub(super) flags: Vec<String>,
     pub(super) mistake: Option<Mistake>,
@@ -90,21 +102,27 @@ impl Node {
     pub(super) fn new(
         program: &Program,
         n: usize,
-        launcher: &[String],
+        (launcher, ip): (Vec<String>, Ipv4Addr),
         dir: &Path,
     ) -> anyhow::Result<Node> {
-        let place = Place {
-            launcher: launcher.to_vec(),
-            log_path: dir.join(format!("member{n}.log")),
-            ..Place::local(&dir.join(format!("disk{n}")))?
-        };
-        let limits = Limits { stop: WAIT_MAX, ..Limits::default() };
+        let mut place = Place::local(&dir.join(format!("disk{n}")))?;
+        place.launcher = launcher;
+        place.log_path = dir.join(format!("member{n}.log"));
+        for address in [&mut place.client_address, &mut place.peer_address] {
+            *address = address.replace("127.0.0.1", &ip.to_string());
+        }
+
+        let limits = Limits { start: WAIT_MAX, stop: WAIT_MAX, ..Limits::default() };
         let process = Member::new(program, n, place, &Launch { limits, ..Launch::default() });
         Ok(Node {
             peer_url: process.peer_url(),
             initial_peer_url: process.peer_url(),
-            ip: Ipv4Addr::LOCALHOST,
-            published_ip: Ipv4Addr::LOCALHOST,
+            ip,
+            published_ip: ip,
+            initial_cluster: None,
+            metrics_address: free_address()?,
+            restarts: Arc::default(),
+            stopped_with: None,
             freeze: None,
             process,
             volume: None,
@@ -124,9 +142,9 @@ impl Node {
         })
     }
 
-    pub(super) fn listen_peer_url(&self) -> String {
+    pub(super) fn listen_peer_address(&self) -> String {
         let (_, port) = self.peer_url.rsplit_once(':').expect("a peer URL has a port");
-        format!("http://{}:{port}", self.ip)
+        format!("{}:{port}", self.ip)
     }
 
     pub(super) fn data_dir(&self) -> PathBuf {
@@ -165,8 +183,23 @@ impl Node {
             self.process.signal(Signal::KILL)?;
         }
         self.thaw()?;
-        self.process.stop(how).await?;
+        self.stopped_with = self.process.stop(how).await?;
+        self.restarts.fetch_add(1, Ordering::AcqRel);
         Ok(())
+    }
+
+    /// The same, but it must have been running, and must end by that signal or without an error.
+    pub(super) async fn stop_cleanly(&mut self, how: Stop) -> anyhow::Result<()> {
+        self.stop(how).await?;
+        let signal = if how == Stop::Kill { Signal::KILL } else { Signal::TERM };
+        let status = self.stopped_with.context("the member was not running")?;
+        let is_clean = status.success() || status.signal() == Some(signal.as_raw());
+        anyhow::ensure!(is_clean, "it ended with {status}\n{}", self.process.log_tail());
+        Ok(())
+    }
+
+    pub(super) fn pid(&self) -> anyhow::Result<i32> {
+        self.process.pid().context("the member has no process")
     }
 
     /// The last line of its output, which says why it has exited.

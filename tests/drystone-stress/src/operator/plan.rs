@@ -2,7 +2,7 @@
 
 mod tasks;
 
-pub(super) use tasks::{Condition, Dropped, Kill, Task, Victim};
+pub(super) use tasks::{Condition, Dropped, Kill, Move, Recovery, Task, TenantSource, Victim};
 
 use drystone_cluster::Stop;
 use rand::rngs::StdRng;
@@ -112,6 +112,8 @@ pub(super) enum Step {
     HangDisk(Who),
     /// Leaves so many MiB free.
     FillDisk(Who, u64),
+    /// The other members write more than their logs keep.
+    Outrun(Who),
     /// Ends the faults of this group and the mistakes of the command line, and starts the member.
     Resume(Who),
     Damage(Who, Damage),
@@ -133,6 +135,8 @@ pub(super) enum Step {
 
     /// Uses Drystone's operator commands, rightly or wrongly.
     Task(Task),
+    /// The same on the second cluster, which has one member.
+    OnSecond(Task),
 
     /// Does what the manual says until all members serve, checks them, and takes a backup.
     Recover,
@@ -153,6 +157,7 @@ impl Step {
             | Step::KillAll
             | Step::Drill(_)
             | Step::Task(_)
+            | Step::OnSecond(_)
             | Step::Recover => None,
             Step::MoveLeader(who)
             | Step::ChangePeerUrl(who)
@@ -169,6 +174,7 @@ impl Step {
             | Step::HangDisk(who)
             | Step::FillDisk(who, _)
             | Step::Resume(who)
+            | Step::Outrun(who)
             | Step::Damage(who, _)
             | Step::Mistake(who, _)
             | Step::Wipe(who)
@@ -181,9 +187,25 @@ impl Step {
     }
 }
 
+/// Each includes the one before.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Security {
+    #[default]
+    Open,
+    Tls,
+    Auth,
+    /// With a tenant, and a second cluster that it can move to.
+    Tenants,
+}
+
 /// Choices among the flags of a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Options {
+    pub(super) security: Security,
+    /// Whether the first member starts alone, and the others use `--join`.
+    pub(super) is_grown: bool,
+    /// Whether the store has enough keys for restores and snapshots to take several steps.
+    pub(super) has_ballast: bool,
     pub(super) has_short_log: bool,
     pub(super) scans: bool,
     pub(super) checks_hashes: bool,
@@ -205,8 +227,12 @@ impl Options {
             auto_join: false,
             no_auto_repair: false,
             has_archive: false,
-            ..self
+            ..self.without_commands()
         }
+    }
+
+    pub(super) fn without_commands(self) -> Options {
+        Options { security: self.security.min(Security::Auth), is_grown: false, ..self }
     }
 }
 
@@ -232,14 +258,17 @@ pub struct Plan {
 impl Plan {
     /// The plan of a seed. Commands have their own random numbers, so they do not change its faults.
     pub fn select(seed: u64, selection: Selection) -> Plan {
-        let Plan { members, mut options, steps } = Plan::draw(seed);
+        let Plan { mut members, mut options, steps } = Plan::draw(seed);
         let random = StdRng::seed_from_u64(!seed);
-        let mut draw = Draw { random, members, has_archive: options.has_archive };
+        let mut draw = Draw { random, members, options };
         let steps = match selection {
             Selection::All => [draw.some_tasks(), steps].concat(),
             Selection::Commands => {
                 options.has_slow_disks = false;
                 options.has_archive |= draw.random.random_bool(0.5);
+                // Only then can a loss of quorum leave two survivors.
+                members = draw.weighted(&[(members, 3), (5, 1)]);
+                draw.members = members;
                 draw.all_tasks()
             }
             Selection::Faults => steps,
@@ -249,10 +278,11 @@ impl Plan {
 
     /// Up to two right actions, then one or two rounds of trouble.
     fn draw(seed: u64) -> Plan {
-        let mut draw = Draw { random: StdRng::seed_from_u64(seed), members: 0, has_archive: false };
+        let mut draw =
+            Draw { random: StdRng::seed_from_u64(seed), members: 0, options: Options::default() };
         draw.members = draw.weighted(&[(1, 1), (3, 10), (5, 1)]);
         let mut options = draw.options();
-        draw.has_archive = options.has_archive;
+        draw.options = options;
         let mut steps = Vec::new();
         for _ in 0..draw.weighted(&[(0, 1), (1, 2), (2, 2)]) {
             let action = draw.right_action();
@@ -263,15 +293,23 @@ impl Plan {
             );
         }
         for _ in 0..draw.random.random_range(1..=2) {
-            let rounds: [(Round, u32); 3] =
-                [(Draw::harmful_round, 5), (Draw::slow_round, 2), (Draw::address_round, 1)];
+            let rounds: [(Round, u32); 4] = [
+                (Draw::lag_round, 2),
+                (Draw::harmful_round, 5),
+                (Draw::slow_round, 2),
+                (Draw::address_round, 1),
+            ];
             let round = draw.weighted(&rounds);
             steps.extend(round(&mut draw));
             steps.push(Step::Recover);
         }
 
         // Otherwise the log drops no segment between the passes.
-        options.has_short_log |= steps.iter().any(|step| matches!(step, Step::CopyInTwoPasses(_)));
+        options.has_short_log |=
+            steps.iter().any(|step| matches!(step, Step::CopyInTwoPasses(_) | Step::Outrun(_)));
+        if steps.iter().any(|step| matches!(step, Step::VisitEtcd(..))) {
+            options.security = options.security.min(Security::Auth);
+        }
         options.has_host_names = steps.iter().any(|step| matches!(step, Step::ChangeIp(_)));
         options.has_slow_disks = steps.iter().any(|step| matches!(step, Step::SlowDisk(..)));
         Plan { members: draw.members, options, steps }
@@ -290,7 +328,7 @@ type Round = fn(&mut Draw) -> Vec<Step>;
 struct Draw {
     random: StdRng,
     members: usize,
-    has_archive: bool,
+    options: Options,
 }
 
 impl Draw {
@@ -308,6 +346,14 @@ impl Draw {
             no_auto_repair: self.random.random_bool(0.1),
             has_archive: self.random.random_bool(0.3),
             has_key: self.random.random_bool(0.5),
+            security: self.weighted(&[
+                (Security::Open, 3),
+                (Security::Tls, 1),
+                (Security::Auth, 1),
+                (Security::Tenants, 5),
+            ]),
+            is_grown: self.random.random_bool(0.5),
+            has_ballast: self.random.random_bool(0.3),
             ..Options::default()
         }
     }
@@ -395,6 +441,15 @@ impl Draw {
         steps
     }
 
+    /// A member falls so far behind that it needs a snapshot.
+    fn lag_round(&mut self) -> Vec<Step> {
+        let who = self.member();
+        let stop = Step::Stop(who, self.stop());
+        let fault = self.weighted(&[(Step::Pause(who), 3), (Step::HangDisk(who), 1), (stop, 1)]);
+        let [before, after] = [self.seconds(5, 15), self.seconds(1, 5)].map(Step::Wait);
+        vec![fault, before, Step::Outrun(who), Step::Resume(who), after, Step::Probe]
+    }
+
     /// A rolling restart of pods. A DNS cache may keep a pod's old address while the next one restarts.
     fn address_round(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
@@ -409,7 +464,7 @@ impl Draw {
 
     fn disturbance(&mut self) -> Step {
         let who = self.who();
-        let archive = u32::from(self.has_archive);
+        let archive = u32::from(self.options.has_archive);
         let mistakes = [
             (Mistake::PeerUrl, 1),
             (Mistake::Name, 1),

@@ -1,14 +1,22 @@
 //! Fixed sequences of the operator's steps, each with checks of its own besides the operator's.
 
+pub mod archive;
+pub mod chaos;
 mod frozen_leader;
 mod grow;
+mod import;
+pub mod mixed;
 mod old_disk;
+pub mod rejoin;
+mod rolling_restart;
+pub mod rotation;
+mod round_trip;
 pub mod torture;
 mod turnover;
 mod upgrade;
 
 use super::clients::Load;
-use super::cluster::{Operator, Setup};
+use super::cluster::{Operator, Setup, VOLUME_BYTES};
 use crate::report::Run;
 use drystone_cluster::Program;
 use rand::SeedableRng as _;
@@ -36,6 +44,13 @@ pub enum Preset {
     FrozenLeader(Duration),
     /// All members are upgraded to this program, while one is quarantined or repairs itself.
     Upgrade(Program),
+    /// Three members are restarted six times in all, and etcd's own Go client gets no error that etcd would
+    /// not have given. With a program, each member is upgraded to it once, and no error is allowed.
+    RollingRestart(Option<Program>),
+    /// etcd is killed, by turns with one and with three members, and this program goes on with its data.
+    Import(Program),
+    /// A snapshot of etcd is restored into this program, and one of that into etcd.
+    RoundTrip(Program),
 }
 
 /// How often a member may exit that joins, or that has an old disk.
@@ -44,19 +59,22 @@ const EXITS_MAX: u32 = 5;
 impl Preset {
     /// Does it once on a new cluster. The seed gives its delays and its choices of members.
     pub async fn run(&self, program: &Program, flags: &[String], seed: u64) -> Run {
-        let mut setup = Setup::new(program, 3, flags);
+        let mut setup = Setup::new(program, 3, flags).with_load();
         setup.load.pause = Duration::from_millis(10);
         match self {
             Preset::Grow => setup.members = 1,
             Preset::OldDisk => {}
+            Preset::RollingRestart(_) => setup.load = Load::default(),
+            Preset::Import(_) => setup.members = if seed.is_multiple_of(2) { 1 } else { 3 },
+            Preset::RoundTrip(_) => setup = Setup::new(program, 1, flags),
             // A start reads the newest values, so the damage must lie well before them.
             Preset::Upgrade(_) => setup.load.first_writes = 500,
             Preset::Turnover { writes, .. } => {
                 let pause = Duration::from_millis(40);
-                setup.load = Load { writers: 8, pause, first_writes: *writes };
+                setup.load = Load { writers: 8, pause, first_writes: *writes, ..setup.load };
             }
             Preset::FrozenLeader(_) => {
-                setup.has_volumes = true;
+                setup.volume_bytes = Some(VOLUME_BYTES);
                 setup.load = Load { writers: 8, pause: Duration::ZERO, ..setup.load };
             }
         }
@@ -70,6 +88,14 @@ impl Preset {
                 }
                 Preset::FrozenLeader(time) => frozen_leader::run(operator, *time).await?,
                 Preset::Upgrade(to) => upgrade::run(operator, to, seed, random).await?,
+                Preset::RollingRestart(to) => {
+                    return rolling_restart::run(operator, to.as_ref(), random).await;
+                }
+                Preset::Import(to) => import::run(operator, to, random).await?,
+                Preset::RoundTrip(to) => {
+                    return round_trip::run(&mut operator.nodes[0].process, program, to, random)
+                        .await;
+                }
             };
             operator.check_members().await?;
             Ok(format!("{seen}; {} writes", operator.clients.acknowledged()))

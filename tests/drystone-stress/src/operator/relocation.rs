@@ -80,7 +80,7 @@ impl Operator {
             self.forget_harm(n);
             self.start(n)?;
         }
-        self.load = self.clients.start(self.setup.load);
+        self.restart_load();
         self.until_writes_go_on().await.map_err(|error| Property::LastCopy.broken_by(error))
     }
 
@@ -92,7 +92,6 @@ impl Operator {
         files::rsync(&from, &to)?;
 
         self.fill_log(n).await?;
-        self.write_through(n, WRITES_BETWEEN_PASSES).await?;
         self.nodes[n].stop(Stop::Terminate).await?;
 
         files::rsync(&from, &to)?;
@@ -100,8 +99,8 @@ impl Operator {
         self.start(n)
     }
 
-    /// Grows the log without creating revisions: each put is in the branch that is not taken.
-    async fn fill_log(&mut self, n: usize) -> anyhow::Result<()> {
+    /// Writes more than a short log keeps. The store hardly grows: each large put is in the branch that is not taken.
+    pub(super) async fn fill_log(&mut self, n: usize) -> anyhow::Result<()> {
         let value = vec![1; FILLER_BYTES].into();
         let put = pb::PutRequest { key: "filler".into(), value, ..Default::default() };
         let put = pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) };
@@ -111,7 +110,7 @@ impl Operator {
             let send = async |it: &mut Operator| Ok(it.clients.of(n).txn(txn.clone()).await?);
             self.until("a transaction", send).await?;
         }
-        Ok(())
+        self.write_through(n, WRITES_BETWEEN_PASSES).await
     }
 
     /// Snapshots the volumes one after the other with writes in between, beginning with `first`.
@@ -135,8 +134,7 @@ impl Operator {
         for n in members {
             files::copy(&snapshot(n), &self.nodes[n].data_dir())?;
         }
-        let revision = self.start_restored(self.backup.oldest..=self.clients.newest()).await?;
-        self.begin_history(revision);
-        Ok(())
+        self.start_restored(self.backup.oldest..=self.clients.newest()).await?;
+        self.begin_history().await
     }
 }

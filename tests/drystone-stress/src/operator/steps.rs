@@ -33,12 +33,17 @@ impl Operator {
         if !matches!(step, Step::Wait(_)) {
             self.just_damaged = None;
         }
+        // etcd's procedures rewrite the flags of the first member. Drystone's commands do not.
+        if !matches!(step, Step::Task(_) | Step::OnSecond(_) | Step::Recover) {
+            self.nodes[0].initial_cluster = None;
+        }
         self.supervise()?;
         self.note(format!("{step:?}"));
         self.perform(step).await.map_err(|error| Property::ManualWorks.broken_by(error))
     }
 
-    async fn perform(&mut self, step: Step) -> anyhow::Result<()> {
+    /// Without supervising the members first.
+    pub(super) async fn perform(&mut self, step: Step) -> anyhow::Result<()> {
         let n = match step.who() {
             Some(who) => self.find(who).await,
             None => 0,
@@ -102,6 +107,8 @@ impl Operator {
             Step::RestoreSome(_, count, source) => self.restore_some(n, count, source).await,
             Step::Drill(time) => self.drill(time).await,
             Step::Task(task) => Box::pin(self.task(task)).await,
+            Step::OnSecond(task) => Box::pin(self.on_second(task)).await,
+            Step::Outrun(_) => self.fill_log(self.others(n)[0]).await,
             Step::Recover => self.recover().await,
         }
     }
@@ -114,8 +121,11 @@ impl Operator {
                 Some("there is no etcd")
             }
             Step::Drill(_) if self.setup.is_baseline => Some("etcd has no archive"),
-            Step::Task(_) if self.setup.is_baseline => Some("etcd has no such command"),
-            Step::Replace(_)
+            Step::Task(_) | Step::OnSecond(_) if self.setup.is_baseline => {
+                Some("etcd has no such command")
+            }
+            Step::Outrun(_)
+            | Step::Replace(_)
             | Step::Task(
                 Task::Join(..) | Task::Replace(..) | Task::RiskQuorum(_) | Task::LoseQuorum(..),
             ) if is_alone => Some("there is no other member"),

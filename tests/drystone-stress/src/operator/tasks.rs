@@ -2,13 +2,17 @@
 
 mod guards;
 mod invocation;
-mod lock;
 mod membership;
 mod restores;
+mod tenants;
+mod upkeep;
+
+pub(super) use tenants::Tenant;
 
 use super::cluster::Operator;
-use super::plan::Task;
+use super::plan::{Security, Task};
 use super::property::Property;
+use super::security::ROOT;
 use crate::tools;
 use drystone_cluster::Program;
 
@@ -22,6 +26,35 @@ pub(super) fn are_supported_by(program: &Program) -> anyhow::Result<bool> {
 }
 
 impl Operator {
+    /// Gives a new cluster the users, members, keys and tenant of its plan, and checks it.
+    pub(super) async fn prepare(&mut self) -> anyhow::Result<()> {
+        let options = self.setup.options;
+        self.until_writes_go_on().await?;
+        if options.security >= Security::Auth {
+            self.create(&["ctl", "user", "add", ROOT, "--no-password"]).await?;
+            self.expect_success(&["ctl", "user", "grant-role", ROOT, ROOT]).await?;
+            self.expect_success(&["ctl", "auth", "enable"]).await?;
+        }
+
+        if options.is_grown {
+            self.grow().await?;
+        }
+        if options.has_ballast {
+            self.add_ballast().await?;
+        }
+        if options.security == Security::Tenants {
+            Box::pin(self.add_tenants()).await?;
+        }
+        self.check_all().await
+    }
+
+    /// A run that failed may have created it.
+    async fn create(&mut self, args: &[&str]) -> anyhow::Result<()> {
+        self.invoke_until(args, |it| it.status.success() || it.stderr.contains("already exists"))
+            .await
+            .map(drop)
+    }
+
     pub(super) async fn task(&mut self, task: Task) -> anyhow::Result<()> {
         self.until_feature_level(TASK_LEVEL).await?;
         self.expect_status(0).await?;
@@ -32,8 +65,12 @@ impl Operator {
             Task::Replace(who, condition, kill) => self.replace_member(who, condition, kill).await,
             Task::RollingRestart => self.rolling_restart().await,
             Task::RiskQuorum(who) => self.risk_quorum(who).await,
-            Task::LoseQuorum(who, condition) => self.lose_quorum(who, condition).await,
-            Task::PassLock => self.pass_lock().await,
+            Task::LoseQuorum(who, condition, how) => self.lose_quorum(who, condition, how).await,
+            Task::MoveTenant(how, kill) => self.move_tenant(how, kill).await,
+            Task::RestoreTenant(source, kill) => self.restore_tenant(source, kill).await,
+            Task::SuspendTenant(verb) => self.suspend_tenant(verb).await,
+            Task::Revert(kill) => self.revert(kill).await,
+            Task::Defragment => self.defragment().await,
             Task::Restore(source, kill) => {
                 self.restore_online(source, kill).await.map_err(of_restore)
             }

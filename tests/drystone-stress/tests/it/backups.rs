@@ -5,8 +5,8 @@
 use crate::{alone, options};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Cluster, Launch, Program, Stop};
+use drystone_stress::operator::Preset;
 use drystone_stress::snapshot;
-use drystone_stress::upkeep::Sequence;
 use std::fs;
 use std::io::{PipeReader, PipeWriter, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
@@ -139,7 +139,7 @@ async fn an_interrupted_restore_starts_no_member_and_is_continued() {
 #[tokio::test(flavor = "multi_thread")]
 async fn data_goes_from_etcd_to_drystone_and_back() {
     let _turn = alone().await;
-    let trip = Sequence::RoundTrip(Program::drystone().unwrap());
+    let trip = Preset::RoundTrip(Program::drystone().unwrap());
     for seed in [1, 2] {
         let run = trip.run(&Program::etcd().unwrap(), &["--bcrypt-cost=4".to_owned()], seed).await;
         assert!(run.seen.is_ok(), "{run}");

@@ -1,6 +1,5 @@
 //! Finds out which members serve.
 
-use crate::members::client;
 use crate::operator::clients::Clients;
 use crate::operator::cluster::Operator;
 use std::collections::BTreeMap;
@@ -27,10 +26,9 @@ impl Operator {
         let mut probes = JoinSet::new();
         for n in members.iter().copied() {
             let clients = self.clients.clone();
-            let endpoint = self.endpoints(&[n]);
             probes.spawn(async move {
                 loop {
-                    match serves(&clients, n, &endpoint).await {
+                    match serves(&clients, n).await {
                         Ok(()) => return None,
                         Err(error) if begun.elapsed() > patience => {
                             return Some((n, error.to_string()));
@@ -50,15 +48,15 @@ impl Operator {
         }
 
         self.supervise()?;
-        self.load = self.clients.start(self.setup.load);
+        self.restart_load();
         Ok(failures)
     }
 }
 
-async fn serves(clients: &Clients, n: usize, endpoint: &[String]) -> anyhow::Result<()> {
-    let client = client(endpoint, WRITE_MAX);
+async fn serves(clients: &Clients, n: usize) -> anyhow::Result<()> {
+    let client = clients.patient(n, WRITE_MAX);
     for _ in 0..WRITES_IN_A_ROW {
         clients.write(n, &client).await?;
     }
-    clients.read(n, false).await.map(drop)
+    clients.read(n).await.map(drop)
 }

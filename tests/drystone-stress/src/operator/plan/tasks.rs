@@ -1,6 +1,6 @@
 //! The steps that use Drystone's operator commands, and which of them a seed gives.
 
-use super::{Draw, Round, Source, Step, Who};
+use super::{Draw, Round, Security, Source, Step, Who};
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 use std::time::Duration;
@@ -18,6 +18,8 @@ pub(in crate::operator) enum Victim {
     AbsentMember(Who),
     /// The command and all members, as in a power failure.
     Everything,
+    /// Instead, another machine runs the same command at the same time.
+    Nobody,
 }
 
 /// A SIGKILL in the middle of a command.
@@ -46,6 +48,28 @@ pub(in crate::operator) enum Dropped {
     All,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::operator) struct Recovery {
+    /// Whether the survivors were down for the last writes.
+    pub(in crate::operator) survivors_lag: bool,
+    /// Whether the command runs on all survivors at once.
+    pub(in crate::operator) runs_everywhere: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::operator) struct Move {
+    /// Whether both clusters are backed up after the first run, which may have been interrupted.
+    pub(in crate::operator) backs_up: bool,
+    pub(in crate::operator) purges_source: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::operator) enum TenantSource {
+    History,
+    Snapshot,
+    Export,
+}
+
 /// Each task begins and ends with the same members, all of them healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::operator) enum Task {
@@ -57,9 +81,16 @@ pub(in crate::operator) enum Task {
     /// Stops this member and as many more as the quorum allows, and tries to take out another.
     RiskQuorum(Who),
     /// Loses a majority that excludes this member, runs `utl recover`, and brings the others back.
-    LoseQuorum(Who, Condition),
-    /// Gives the lock a new holder, so that earlier states have the wrong one.
-    PassLock,
+    LoseQuorum(Who, Condition, Recovery),
+    /// To the cluster that does not serve it.
+    MoveTenant(Move, Option<Kill>),
+    RestoreTenant(TenantSource, Option<Kill>),
+    /// Runs this verb of `tenant`, and then `tenant resume`.
+    SuspendTenant(&'static str),
+    /// Deletes keys, and reverts that.
+    Revert(Option<Kill>),
+    /// Compacts, and defragments all members.
+    Defragment,
     Restore(Source, Option<Kill>),
     /// Kills `cluster restore` after that time, and leaves behind what it has staged.
     AbandonRestore(Duration),
@@ -69,7 +100,9 @@ pub(in crate::operator) enum Task {
     BadInput(Who),
 }
 
-const ROUNDS: [(Round, u32); 6] = [
+const ROUNDS: [(Round, u32); 8] = [
+    (Draw::tenant_round, 3),
+    (Draw::upkeep_round, 1),
     (Draw::restore_round, 6),
     (Draw::replace_round, 4),
     (Draw::join_round, 1),
@@ -115,18 +148,70 @@ impl Draw {
             (Some(Victim::Member(who)), 2),
             (Some(Victim::AbsentMember(who)), 2 * absent),
             (Some(Victim::Everything), 1),
+            (Some(Victim::Nobody), 2),
         ])?;
         Some(Kill { victim, delay: self.delay(max_ms) })
     }
 
+    fn has_tenant(&self) -> bool {
+        self.options.security == Security::Tenants
+    }
+
+    fn moves(&mut self, max: usize) -> Vec<Task> {
+        let count = if self.has_tenant() { self.random.random_range(0..=max) } else { 0 };
+        let one = |_| {
+            let how = Move { backs_up: self.random.random(), purges_source: self.random.random() };
+            Task::MoveTenant(how, self.kill(SLOW_COMMAND_MS / 4, true))
+        };
+        (0..count).map(one).collect()
+    }
+
+    fn tenant_round(&mut self) -> Vec<Step> {
+        if !self.has_tenant() {
+            return Vec::new();
+        }
+        let sources = [TenantSource::History, TenantSource::Snapshot, TenantSource::Export];
+        let source = self.weighted(&sources.map(|it| (it, 1)));
+        let mut tasks = self.moves(3);
+        tasks.push(Task::RestoreTenant(source, self.kill(FAST_COMMAND_MS, true)));
+        tasks.push(Task::SuspendTenant(self.weighted(&[("freeze", 1), ("remove", 1)])));
+        tasks.shuffle(&mut self.random);
+        checked(tasks)
+    }
+
+    fn upkeep_round(&mut self) -> Vec<Step> {
+        checked([Task::Revert(self.kill(FAST_COMMAND_MS, true)), Task::Defragment])
+    }
+
+    /// Restores either cluster, while the tenant moves between them.
     fn restore_round(&mut self) -> Vec<Step> {
-        let mut tasks = vec![Task::PassLock];
+        let is_second = self.has_tenant() && self.random.random_bool(0.4);
+        let members = self.members;
+        self.members = if is_second { 1 } else { members };
+        let tasks = self.restores();
+        self.members = members;
+
+        let mut steps = Vec::new();
+        for task in tasks {
+            let moves = match task {
+                Task::Restore(..) => self.moves(2),
+                Task::Rollback(_) => self.moves(1),
+                _ => Vec::new(),
+            };
+            steps.extend(moves.into_iter().map(Step::Task));
+            steps.push(if is_second { Step::OnSecond(task) } else { Step::Task(task) });
+        }
+        [steps, vec![Step::Recover]].concat()
+    }
+
+    fn restores(&mut self) -> Vec<Task> {
+        let mut tasks = Vec::new();
         if self.random.random_bool(0.3) {
             tasks.push(Task::AbandonRestore(self.delay(SLOW_COMMAND_MS / 2)));
         }
         tasks.push(Task::Restore(self.source(), self.kill(SLOW_COMMAND_MS, true)));
         for _ in 0..self.weighted(&[(0, 1), (1, 3), (2, 1)]) {
-            tasks.extend([Task::PassLock, Task::Rollback(self.kill(FAST_COMMAND_MS, true))]);
+            tasks.push(Task::Rollback(self.kill(FAST_COMMAND_MS, true)));
         }
         let leaves_staged = self.random.random_bool(0.3);
         if leaves_staged {
@@ -138,8 +223,7 @@ impl Draw {
             tasks.push(Task::Drop(dropped, self.kill(FAST_COMMAND_MS, true)));
         }
 
-        // The first check takes a backup in which the lock has an earlier holder.
-        [checked([Task::PassLock]), checked(tasks)].concat()
+        tasks
     }
 
     fn condition(&mut self, running_weight: u32) -> Condition {
@@ -165,7 +249,9 @@ impl Draw {
     }
 
     fn quorum_loss_round(&mut self) -> Vec<Step> {
-        checked([Task::LoseQuorum(self.who(), self.condition(0))])
+        let how =
+            Recovery { survivors_lag: self.random.random(), runs_everywhere: self.random.random() };
+        checked([Task::LoseQuorum(self.who(), self.condition(0), how)])
     }
 
     fn bad_input_round(&mut self) -> Vec<Step> {

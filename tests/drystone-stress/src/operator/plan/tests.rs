@@ -21,7 +21,7 @@ fn plans_have_every_step_and_every_fault_of_every_file_and_end_with_a_recovery()
             }
         }
     }
-    assert_eq!((steps.len(), damages.len()), (30, 5 * 4));
+    assert_eq!((steps.len(), damages.len()), (31, 5 * 4));
 }
 
 #[test]
@@ -70,6 +70,6 @@ fn plans_have_every_task_and_kill_every_victim() {
             }
         }
         // A replacement needs the other members, so none of them stays down.
-        assert_eq!((tasks.len(), kills.len()), (11, 4 * 4 - 1));
+        assert_eq!((tasks.len(), kills.len()), (15, 4 * 5 - 1));
     }
 }

@@ -4,7 +4,7 @@
 //! the leadership, the others must go on serving, no lease may expire early, and after the thaw it must
 //! catch up.
 
-use crate::members::client;
+use crate::members::with_timeout;
 use crate::operator::cluster::Operator;
 use crate::operator::plan::Step;
 use crate::operator::plan::Who::Member;
@@ -35,7 +35,8 @@ pub(super) async fn run(operator: &mut Operator, time: Duration) -> anyhow::Resu
     let mut leases = JoinSet::new();
     let renewed = RENEWED_TTLS.map(|ttl| (ttl, true));
     for (ttl, renews) in renewed.into_iter().chain(LEFT_TTLS.map(|ttl| (ttl, false))) {
-        let lease = Lease::grant(client(&operator.endpoints(&others), CALL_MAX), ttl).await?;
+        let lease =
+            Lease::grant(with_timeout(operator.clients.config(&others), CALL_MAX), ttl).await?;
         leases.spawn(lease.follow(renews));
     }
     operator.steps(&[Step::Wait(BEFORE), Step::HangDisk(Member(leader))]).await?;

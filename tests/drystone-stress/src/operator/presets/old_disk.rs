@@ -57,7 +57,7 @@ pub(super) async fn run(operator: &mut Operator, mut random: SmallRng) -> anyhow
 
     let heals = async |operator: &mut Operator| {
         let advises = operator.nodes[old].process.log_tail().contains(ADVICE);
-        if advises { Ok(false) } else { operator.clients.read(old, false).await.map(|_| true) }
+        if advises { Ok(false) } else { operator.clients.read(old).await.map(|_| true) }
     };
     if !operator.until("the member with the old disk to serve or to give advice", heals).await? {
         operator.replace(&[old]).await?;

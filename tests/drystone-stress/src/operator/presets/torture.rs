@@ -16,12 +16,8 @@ mod kills;
 use crate::load::{self, KEYS_MAX, RecordedWorkload};
 use crate::operator::cluster::{Operator, Setup};
 use crate::options::Server;
-use crate::recorder::Recorder;
-use crate::report::{self, Report, Run};
-use crate::state::RunState;
-use anyhow::{Context as _, ensure};
-use drystone_judge::{History, Verdict};
-use std::sync::Arc;
+use crate::report::{self, Report};
+use anyhow::Context as _;
 use std::time::Duration;
 
 /// The options of the subcommand.
@@ -57,39 +53,22 @@ pub struct Config {
 /// # Errors
 /// What kept it from being done; what it found is in the [`Report`].
 pub async fn run(config: &Config) -> anyhow::Result<Report> {
-    let mut setup = Setup::new(&config.server.program()?, 3, &config.server.flags);
-    // The recorded load takes the place of the operator's clients.
-    setup.load.writers = 0;
-
-    let mut report = Report::default();
-    let mut history = History::default();
-    let run = Operator::run(setup, config.seed, async |operator| {
-        kill_under_load(operator, config, &mut history, &mut report).await?;
-        check(&operator.endpoints(&operator.members()), &mut history, &mut report).await?;
-        ensure!(report.faults.is_empty(), "after these steps:");
-        Ok(String::new())
-    });
-    let Run { seen, kept, .. } = run.await;
-
-    report.faults.extend(seen.err());
-    report.kept = kept;
-    report.save(&history)?;
-    Ok(report)
+    let setup = Setup::new(&config.server.program()?, 3, &config.server.flags);
+    Operator::report(setup, async |operator, report| {
+        kill_under_load(operator, config, report).await?;
+        check(operator, report).await
+    })
+    .await
 }
 
 async fn kill_under_load(
     operator: &mut Operator,
     config: &Config,
-    history: &mut History,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let mut ids = Vec::new();
-    for n in operator.members() {
-        operator.nodes[n].process.ready().await?;
-        ids.push(operator.id(n).await?);
-    }
     let program = operator.setup.program.clone();
-    let state = Arc::new(RunState::new(operator.endpoints(&operator.members())));
+    let recorder = operator.recorder().await?;
+    let state = recorder.state.clone();
     eprintln!("torture: {} on {:?}", program.title(), state.endpoints);
 
     let load = load::Config {
@@ -103,13 +82,13 @@ async fn kill_under_load(
         sort_ties: program.kind() != "etcd",
         watch_pause: Duration::from_secs(1),
     };
-    let load = RecordedWorkload::start(&Arc::new(Recorder::new(state.clone(), ids)), &load);
+    let load = RecordedWorkload::start(&recorder, &load);
 
     let mut kills = kills::Figures::default();
     let limit = Duration::from_secs(config.minutes_max.saturating_mul(60));
     let killed = tokio::time::timeout(limit, kills::run(operator, &state, config, &mut kills));
     let killed = killed.await.with_context(|| format!("not done within {limit:?}")).flatten();
-    let finished = load.finish(killed, history, &mut report.counts).await;
+    let finished = load.finish(killed, report).await;
 
     report.figure("server", program.title());
     report.figure("time", format!("{:.1?}", state.epoch.elapsed()));
@@ -118,26 +97,22 @@ async fn kill_under_load(
 }
 
 /// Checks the members' final state and the recorded history.
-async fn check(
-    endpoints: &[String],
-    history: &mut History,
-    report: &mut Report,
-) -> anyhow::Result<()> {
+async fn check(operator: &mut Operator, report: &mut Report) -> anyhow::Result<()> {
+    let endpoints = &operator.endpoints(&operator.members());
     let last = report.counts.revisions;
     eprintln!("torture: reading the history, {last} revisions");
     let events = final_state::events(endpoints, last, &mut report.faults).await;
-    report.counts.hashes = final_state::compare(endpoints, last, &events, &mut report.faults).await;
+    final_state::compare(endpoints, last, &events, &mut report.faults).await;
 
+    let history = &mut report.history;
     eprintln!("torture: checking {} calls", history.operations.len());
-    let mut checked = std::mem::take(history);
-    let checking = tokio::task::spawn_blocking(move || {
-        let rebuilt = drystone_judge::rebuild_log(&mut checked, &events);
-        let verdicts =
-            [drystone_judge::revisions(&checked), rebuilt, drystone_judge::check(&checked)];
-        (checked, verdicts)
-    });
-    let verdicts: [Verdict; 3];
-    (*history, verdicts) = checking.await.context("the checkers panicked")?;
+    let rebuilt = drystone_judge::rebuild_log(history, &events);
+    let verdicts = [drystone_judge::revisions(history), rebuilt, drystone_judge::check(history)];
     report.faults.extend(verdicts.iter().flat_map(report::violations));
+
+    for revision in [last / 3, last / 3 * 2, last] {
+        let (_, hash) = operator.check_hashes(Some(revision)).await?;
+        report.counts.hashes.push((revision, hash, endpoints.len()));
+    }
     Ok(())
 }

@@ -167,9 +167,10 @@ impl Operator {
     async fn join_as_namesake(&mut self, n: usize) -> anyhow::Result<()> {
         let before = self.metadata().await?;
         let dir = self.dir.join("namesake");
-        let flag = self.join_flag(&self.members());
-        let mut node = Node::new(&self.setup.program, n, &self.launcher(self.nodes.len()), &dir)?;
-        node.process.set_flags(&[&flag]);
+        let flags = self.join_flags(&self.members());
+        let flags = Vec::from_iter(flags.iter().map(String::as_str));
+        let mut node = Node::new(&self.setup.program, n, self.host(self.nodes.len()), &dir)?;
+        node.process.set_flags(&flags);
         node.process.expect_cluster(&node.process.entry());
 
         let is_refused = async |_: &mut Operator| {
@@ -183,7 +184,7 @@ impl Operator {
         };
         let refused = self.until("--join to refuse a name that is taken", is_refused).await;
         refused.map_err(|error| Property::Guards.broken_by(error))?;
-        self.expect_metadata(&before, &[&flag]).await?;
+        self.expect_metadata(&before, &flags).await?;
         files::remove(&dir)
     }
 }

@@ -8,7 +8,7 @@ use std::fmt;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tempfile::NamedTempFile;
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::time::Instant;
 
 const POLL: Duration = Duration::from_millis(50);
@@ -31,7 +31,7 @@ impl Invocation {
     }
 }
 
-pub(super) struct Outcome {
+pub(in crate::operator) struct Outcome {
     line: String,
     pub(super) status: ExitStatus,
     pub(super) stdout: String,
@@ -52,20 +52,21 @@ impl fmt::Display for Outcome {
 }
 
 impl Operator {
-    /// `ctl` gets the endpoints of all members, including those that are down.
     pub(super) fn launch(&self, args: &[&str]) -> anyhow::Result<Invocation> {
-        let mut command = Command::new(self.setup.program.path());
-        command.args(args);
-        if args[0] == "ctl" {
-            command.arg(format!("--endpoints={}", self.endpoints(&self.members()).join(",")));
-            command.args(["--dial-timeout=5s", "--command-timeout=15s"]);
-        }
+        self.launch_on("machine", args)
+    }
+
+    /// Machines share neither their working directory nor their temporary files.
+    fn launch_on(&self, machine: &str, args: &[&str]) -> anyhow::Result<Invocation> {
+        let dir = self.dir.join(machine);
+        std::fs::create_dir_all(&dir)?;
+        let mut command = self.command_line(args)?;
 
         let stdout = NamedTempFile::new_in(&self.dir)?;
         let stderr = NamedTempFile::new_in(&self.dir)?;
         command.stdin(Stdio::null()).stdout(stdout.reopen()?).stderr(stderr.reopen()?);
         // A command that is killed leaves its temporary files behind.
-        command.env("TMPDIR", &self.dir).kill_on_drop(true);
+        command.current_dir(&dir).env("TMPDIR", &dir).kill_on_drop(true);
 
         let line = args.join(" ");
         let child = command.spawn().with_context(|| format!("cannot start `{line}`"))?;
@@ -106,6 +107,7 @@ impl Operator {
                 victims.retain(|n| *n == chosen);
             }
             Victim::Everything => {}
+            Victim::Nobody => return self.invoke_twice(args).await,
         }
 
         let mut running = self.launch(args)?;
@@ -132,6 +134,14 @@ impl Operator {
         Ok(outcome)
     }
 
+    /// Returns the better outcome of two simultaneous runs.
+    async fn invoke_twice(&mut self, args: &[&str]) -> anyhow::Result<Outcome> {
+        let (one, other) = (self.launch(args)?, self.launch_on("other-machine", args)?);
+        let (one, other) = (self.outcome(one).await?, self.outcome(other).await?);
+        self.note(format!("at the same time: {one}, and {other}"));
+        Ok(if one.status.success() { one } else { other })
+    }
+
     /// Reruns a command until its outcome `is_final`. On a busy machine, any run may meet an election.
     pub(super) async fn invoke_until(
         &mut self,
@@ -149,7 +159,10 @@ impl Operator {
         }
     }
 
-    pub(super) async fn expect_success(&mut self, args: &[&str]) -> anyhow::Result<Outcome> {
+    pub(in crate::operator) async fn expect_success(
+        &mut self,
+        args: &[&str],
+    ) -> anyhow::Result<Outcome> {
         self.invoke_until(args, |outcome| outcome.status.success()).await
     }
 }

@@ -2,17 +2,40 @@
 
 use crate::operator::cluster::Operator;
 use crate::operator::files;
-use crate::operator::ledger::everything;
 use crate::operator::node::{Membership, free_address};
-use crate::operator::plan::{Condition, Kill, Who};
+use crate::operator::plan::{Condition, Kill, Recovery, Victim, Who};
 use crate::operator::property::Property;
+use crate::operator::security::JOIN_FILES;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use drystone_cluster::Stop;
+use drystone_judge::promises::Promise;
 use std::time::Duration;
 
+/// For how long survivors miss writes. The lock changes hands meanwhile.
+const LAG: Duration = Duration::from_secs(4);
+
 impl Operator {
-    pub(super) fn join_flag(&self, members: &[usize]) -> String {
-        format!("--join=http://{}", self.endpoints(members).join(",http://"))
+    pub(super) fn join_flags(&self, members: &[usize]) -> Vec<String> {
+        let join = format!("--join={}", self.endpoints(members).join(","));
+        [vec![join], self.certificates.flags(JOIN_FILES)].concat()
+    }
+
+    /// The first member keeps the flags with which it started alone.
+    pub(super) async fn grow(&mut self) -> anyhow::Result<()> {
+        self.nodes[0].initial_cluster = Some(self.initial_cluster());
+        for n in 1..self.nodes.len() {
+            self.start_joining(n)?;
+            self.until_it_votes(n).await?;
+            self.forget_join_flag(n);
+        }
+        Ok(())
+    }
+
+    fn start_joining(&mut self, n: usize) -> anyhow::Result<()> {
+        self.nodes[n].flags = self.join_flags(&self.others(n));
+        self.nodes[n].initial_cluster = None;
+        self.nodes[n].membership = Membership::Joining;
+        self.start(n)
     }
 
     pub(super) async fn join_by_flag(
@@ -25,9 +48,7 @@ impl Operator {
         self.remove(n).await?;
         files::remove(&self.nodes[n].data_dir())?;
 
-        self.nodes[n].flags = vec![self.join_flag(&self.others(n))];
-        self.nodes[n].membership = Membership::Joining;
-        self.start(n)?;
+        self.start_joining(n)?;
         if let Some(life) = life {
             self.wait(life).await?;
             self.nodes[n].stop(Stop::Kill).await?;
@@ -90,6 +111,10 @@ impl Operator {
         if condition == Condition::Moved {
             args.push(&url);
         }
+        // To the slower of two runs, the name might mean the new member already.
+        if kill.is_some_and(|it| it.victim == Victim::Nobody) {
+            args[3] = &old;
+        }
         self.dry_run(&args).await?;
 
         self.nodes[n].membership = Membership::Joining;
@@ -129,7 +154,8 @@ impl Operator {
         }
         if condition == Condition::Moved {
             self.nodes[n].peer_url = self.peer_url(n, &free_address()?);
-            self.nodes[n].flags = vec![self.join_flag(&self.others(n))];
+            self.nodes[n].flags = self.join_flags(&self.others(n));
+            self.nodes[n].initial_cluster = None;
             self.update_initial_urls();
         }
         Ok(())
@@ -154,6 +180,7 @@ impl Operator {
         &mut self,
         who: Who,
         condition: Condition,
+        how: Recovery,
     ) -> anyhow::Result<()> {
         let members = self.members();
         let mut ids = Vec::new();
@@ -162,12 +189,22 @@ impl Operator {
         }
         let (survivors, lost) = self.split_around(self.find(who).await);
         let applied = self.until_it_serves(survivors[0]).await?;
+        if how.survivors_lag {
+            self.kill_at_once(&survivors).await?;
+            self.until_writes_go_on().await?;
+            self.wait(LAG).await?;
+        }
         self.kill_at_once(&lost).await?;
-        self.load.shutdown().await;
+        for n in survivors.iter().copied() {
+            self.start(n)?;
+            let args = ["ctl", "cluster", "status", &self.data_dir_flag(n), "--write-out=json"];
+            self.invoke_until(&args, |it| it.stdout.contains("has_quorum")).await?;
+        }
         self.expect_status(2).await?;
 
         let best = self.best_survivor(&survivors).await?;
-        self.recover_by_command(best, applied).await?;
+        let candidates = if how.runs_everywhere { survivors } else { vec![best] };
+        let best = self.recover_by_command(&candidates, applied).await?;
         for (n, old) in ids.into_iter().filter(|(n, _)| *n != best) {
             self.replace_by_command(n, old, condition, None).await?;
         }
@@ -204,23 +241,52 @@ impl Operator {
         bail!("each survivor names another as the best")
     }
 
-    /// Some survivor has `applied` that revision, so it must not be lost.
-    async fn recover_by_command(&mut self, best: usize, applied: i64) -> anyhow::Result<()> {
-        let others = self.others(best);
-        others.iter().for_each(|n| self.nodes[*n].membership = Membership::Removed);
-        let data_dir = self.data_dir_flag(best);
-        let args = ["utl", "recover", &data_dir, "--yes"];
-        self.expect_success(&args).await?;
-        self.kill_at_once(&others).await?;
+    /// Returns the recovered member. Some survivor has `applied` that revision, so it must not be lost.
+    async fn recover_by_command(
+        &mut self,
+        candidates: &[usize],
+        applied: i64,
+    ) -> anyhow::Result<usize> {
+        let keyspaces = [Some(self.clients.clone()), self.resident_tenant()];
+        for clients in keyspaces.iter().flatten() {
+            clients.announce(applied..=clients.newest().max(applied));
+            clients.state().lock.announce_expiry();
+        }
 
-        let read =
-            async |it: &mut Operator| Ok(it.clients.of(best).range(everything(false)).await?);
-        let state = self.until("the recovered keys", read).await?;
-        let revision = state.header.unwrap_or_default().revision;
-        self.clients.with_ledger(|ledger| ledger.recover(applied, revision, &state.kvs))?;
         self.has_skipped_revisions = true;
+        let members = self.members();
+        members.iter().for_each(|n| self.nodes[*n].membership = Membership::Removed);
+        let recover = async |it: &mut Operator| it.recover_on_each(candidates).await;
+        let recovered = self.until("`utl recover` to succeed", recover).await?;
+        for n in recovered.iter().copied() {
+            self.nodes[n].membership = Membership::Voter;
+            self.write_through(n, 1).await?;
+        }
+        let [best] = recovered[..] else {
+            bail!(
+                Promise::OneHistory.violation(format!("members {recovered:?} each accept writes"))
+            );
+        };
+
+        self.kill_at_once(&Vec::from_iter(members.into_iter().filter(|n| *n != best))).await?;
         self.until_it_serves(best).await?;
-        self.begin_history(revision);
-        self.expect_refusal(&args, "has a quorum").await
+        self.until_tenant_is_served().await?;
+        keyspaces.iter().flatten().try_for_each(|clients| clients.conclude(1..=1))?;
+
+        let args = ["utl", "recover", &self.data_dir_flag(best), "--yes"];
+        self.expect_refusal(&args, "has a quorum").await.map(|()| best)
+    }
+
+    /// Runs the command on these members at once, and returns those on which it succeeded.
+    async fn recover_on_each(&mut self, members: &[usize]) -> anyhow::Result<Vec<usize>> {
+        let launch = |n: &usize| self.launch(&["utl", "recover", &self.data_dir_flag(*n), "--yes"]);
+        let mut recovered = Vec::new();
+        for (n, running) in members.iter().zip(Vec::from_iter(members.iter().map(launch))) {
+            let outcome = self.outcome(running?).await?;
+            self.note(outcome.to_string());
+            recovered.extend(outcome.status.success().then_some(*n));
+        }
+        ensure!(!recovered.is_empty(), "it fails on every member");
+        Ok(recovered)
     }
 }

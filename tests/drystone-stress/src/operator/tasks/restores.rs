@@ -1,12 +1,9 @@
 //! `cluster restore`, `rollback` and `drop`, while clients keep writing.
 //!
-//! Nobody knows in advance at which revision a command will switch, or whether it gets that far. So
-//! reads are held back during each run. Afterwards the cluster says what has happened, that is
-//! compared with what was asked for, and the ledger checks every response against it.
+//! Before each run, the judge is told which state may come back. Afterward the cluster says what has
+//! happened, and that is compared with what was asked for and with what the clients saw.
 
-use crate::members::retrying_client;
 use crate::operator::cluster::Operator;
-use crate::operator::ledger::everything;
 use crate::operator::plan::{Dropped, Kill, Source, Victim};
 use crate::operator::{files, patience};
 use anyhow::{Context as _, ensure};
@@ -86,7 +83,7 @@ impl Operator {
             Source::ArchiveByTime => self.archive_args(self.backup.time_flag()),
         };
         let mut attempt = Attempt::new("restore", &args, self.backup.revisions(source));
-        self.dry_run(&attempt.args).await?;
+        self.preview(&mut attempt).await?;
         self.run_attempt(&mut attempt, kill).await?;
         self.complete(&mut attempt).await
     }
@@ -108,11 +105,25 @@ impl Operator {
         let args = if is_default { Vec::new() } else { vec![target.to_string()] };
 
         let mut attempt = Attempt::new("rollback", &args, target..=target);
-        self.dry_run(&attempt.args).await?;
+        self.preview(&mut attempt).await?;
         self.run_attempt(&mut attempt, kill).await?;
         self.complete(&mut attempt).await?;
         // Repeating a rollback must not undo it.
         self.run_attempt(&mut attempt, None).await
+    }
+
+    /// Makes a dry run, and follows its advice.
+    async fn preview(&mut self, attempt: &mut Attempt<'_>) -> anyhow::Result<()> {
+        let args = [&attempt.args[..], &["--dry-run"]].concat();
+        let advice = "--keep-users";
+        let outcome = self
+            .invoke_until(&args, |it| it.status.success() || it.stderr.contains(advice))
+            .await?;
+        if !outcome.status.success() {
+            self.note(outcome.to_string());
+            attempt.args.push(advice);
+        }
+        self.dry_run(&attempt.args).await
     }
 
     async fn complete(&mut self, attempt: &mut Attempt<'_>) -> anyhow::Result<()> {
@@ -134,11 +145,10 @@ impl Operator {
         kill: Option<Kill>,
     ) -> anyhow::Result<()> {
         let before = self.restores().await?;
-        let lock = self.lock_keys().await?;
         let watch = self.open_idle_watch().await?;
 
-        let began_at = self.clients.newest();
-        self.clients.hold_reads();
+        let keyspaces = [Some((self.clients.clone(), true)), self.tenant_at(&attempt.sources)];
+        keyspaces.iter().flatten().for_each(|(it, _)| it.announce(attempt.sources.clone()));
         self.has_skipped_revisions = true;
         let outcome = self.invoke(&attempt.args, kill).await?;
         if kill.is_none() {
@@ -152,17 +162,10 @@ impl Operator {
         }
         let after = self.settled_restores().await?;
 
-        if after.version != before.version {
-            let skipped = skipped_revisions(&after)?;
-            self.note(format!("staging has skipped the revisions {skipped:?}"));
-            self.clients.with_ledger(|ledger| ledger.skip(skipped))?;
-        }
-        if let Some(skipped) = copied_revisions(&before, &after).filter(|it| *it.start() > began_at)
-        {
-            self.note(format!("the rollback has skipped the revisions {skipped:?}"));
-            self.clients.with_ledger(|ledger| ledger.skip(skipped))?;
-        }
+        self.until_tenant_is_served().await?;
+
         let mut expected = kept(&before);
+        let mut switches = 0;
         let previous = before.last.as_ref().map(|last| last.id);
         if let Some(last) = after.last.as_ref().filter(|last| Some(last.id) != previous) {
             ensure!(!attempt.has_switched, "a rerun has switched the cluster again");
@@ -170,15 +173,23 @@ impl Operator {
             self.check_switch(last, &attempt.sources).await?;
             expect_compaction(watch).await?;
             expected.retain(|state| *state != last.rolled_back_to);
+            // The slower of two simultaneous restores may begin after the other has finished.
+            let is_doubled = kill.is_some_and(|it| it.victim == Victim::Nobody)
+                && last.source.is_some()
+                && after.kept.len() == expected.len() + 2;
+            expected.extend(is_doubled.then(|| after.kept[expected.len()].revision));
             expected.push(last.kept_revision);
+            switches = 1 + usize::from(is_doubled);
         }
-        self.clients.check_held_reads()?;
+        for (clients, is_certain) in keyspaces.into_iter().flatten() {
+            clients.conclude(if is_certain { switches } else { 0 }..=switches)?;
+        }
 
         ensure!(kept(&after) == expected, "expected the states {expected:?} in {after:?}");
         ensure!(attempt.has_switched || !outcome.status.success(), "no switch after {outcome}");
         attempt.is_complete =
             attempt.has_switched && after.last.is_some_and(|last| last.is_acknowledged);
-        self.check_lock(&lock).await
+        Ok(())
     }
 
     /// A write through each member follows whatever that member has proposed for the command.
@@ -204,16 +215,11 @@ impl Operator {
         ));
         ensure!(sources.contains(&source), "revision {source} is back, instead of {sources:?}");
 
-        let request = pb::RangeRequest { revision, ..everything(false) };
-        let mut states = Vec::new();
         for n in self.members() {
-            let read =
-                async |it: &mut Operator| Ok(it.clients.of(n).range(request.clone()).await?.kvs);
-            states.push(self.until("the restored keys", read).await?);
+            let read = async |it: &mut Operator| it.clients.read_switch(n, revision, source).await;
+            self.until("the restored keys", read).await?;
         }
-        ensure!(states.iter().all(|it| *it == states[0]), "members differ at revision {revision}");
-        self.clients
-            .with_ledger(|ledger| ledger.switch(last.kept_revision, revision, source, &states[0]))
+        Ok(())
     }
 
     /// Watches a key that nobody writes. Such a watcher is up to date, so a plain compaction would miss it.
@@ -224,7 +230,7 @@ impl Operator {
             ..Default::default()
         };
         let options = WatchOptions { created_notify: true, ..WatchOptions::default() };
-        let mut watch = retrying_client(&self.endpoints(&self.members())).watch(request, options);
+        let mut watch = Client::new(self.clients.config(&self.members()))?.watch(request, options);
         let created =
             timeout(patience::current(), watch.next()).await.context("cannot watch")??;
         ensure!(created.is_some_and(|it| !it.canceled), "a new watch was canceled");
@@ -293,34 +299,6 @@ async fn acknowledge(client: &Client, id: u64) -> anyhow::Result<Restores> {
 
 fn kept(state: &Restores) -> Vec<i64> {
     state.kept.iter().map(|kept| kept.revision).collect()
-}
-
-/// The revisions that the newest restore took when it began: one per key, and one more.
-fn skipped_revisions(state: &Restores) -> anyhow::Result<RangeInclusive<i64>> {
-    if let Some(staged) = &state.staged {
-        let keys = staged.source.as_ref().context("the restore has no source")?.keys;
-        return Ok(staged.first_revision..=staged.first_revision + keys.cast_signed());
-    }
-
-    let source = state.last.as_ref().and_then(|last| last.source.as_ref());
-    let keys = source.context("a restore began, but is neither staged nor done")?.keys;
-    last_hole(state, keys).with_context(|| format!("the previous state has no hole: {state:?}"))
-}
-
-/// The same for the newest rollback.
-fn copied_revisions(before: &Restores, after: &Restores) -> Option<RangeInclusive<i64>> {
-    if let Some(copy) = after.prepared {
-        return Some(copy.first_revision..=copy.first_revision + copy.keys.cast_signed());
-    }
-    let target = after.last.as_ref()?.rolled_back_to;
-    last_hole(after, before.kept.iter().find(|it| it.revision == target)?.keys)
-}
-
-/// After a switch, the revisions that it took are the last hole in the ranges of the state that it has replaced.
-fn last_hole(state: &Restores, keys: u64) -> Option<RangeInclusive<i64>> {
-    let [.., first, _, _] = state.kept.last()?.revisions.as_chunks::<8>().0 else { return None };
-    let first = i64::from_be_bytes(*first);
-    Some(first..=first + keys.cast_signed())
 }
 
 async fn expect_compaction(mut watch: Watch) -> anyhow::Result<()> {

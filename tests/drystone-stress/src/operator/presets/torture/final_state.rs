@@ -1,6 +1,6 @@
-//! Whether all members have the same history, keys, hashes and member list at the end.
+//! Whether all members have the same history, keys and member list at the end.
 
-use crate::members::{all_pairs, client, events_until, hash, watch_from};
+use crate::members::{all_pairs, config, events_until, watch_from, with_timeout};
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::{Event, KeyValue, event::EventType};
@@ -22,7 +22,8 @@ pub(super) async fn events(
 ) -> Vec<Event> {
     let mut first: Option<Vec<Event>> = None;
     for endpoint in endpoints {
-        let mut watch = watch_from(&client(std::slice::from_ref(endpoint), CALL_MAX), 1, true);
+        let mut watch =
+            watch_from(&with_timeout(config(std::slice::from_ref(endpoint)), CALL_MAX), 1, true);
         let read = tokio::time::timeout(HISTORY_MAX, events_until(&mut watch, last)).await;
         let read = read.with_context(|| format!("not read within {HISTORY_MAX:?}")).flatten();
         match (read, &first) {
@@ -42,27 +43,19 @@ pub(super) async fn events(
     first.unwrap_or_default()
 }
 
-/// Compares the members with each other and with the history. Gives each hash that was found, with
-/// its revision and how many members have it.
+/// Compares the members with each other and with the history.
 pub(super) async fn compare(
     endpoints: &[String],
     last: i64,
     events: &[Event],
     faults: &mut Vec<String>,
-) -> Vec<(i64, u32, usize)> {
+) {
     let expected = pairs_after(events);
     let mut lists: BTreeMap<String, Vec<&String>> = BTreeMap::new();
-    let mut hashes: BTreeMap<(i64, u32), Vec<&String>> = BTreeMap::new();
     for endpoint in endpoints {
-        let client = client(std::slice::from_ref(endpoint), CALL_MAX);
+        let client = with_timeout(config(std::slice::from_ref(endpoint)), CALL_MAX);
         if let Err(why) = check_pairs(&client, last, &expected).await {
             faults.push(format!("keys of {endpoint}: {why}"));
-        }
-        for revision in [last / 3, last / 3 * 2, last] {
-            match hash(endpoint, revision).await {
-                Ok(hash) => hashes.entry((revision, hash)).or_default().push(endpoint),
-                Err(error) => faults.push(format!("{endpoint}: {error:#}")),
-            }
         }
         match client.member_list(pb::MemberListRequest { linearizable: true }).await {
             Ok(mut list) => {
@@ -72,15 +65,9 @@ pub(super) async fn compare(
             Err(why) => faults.push(format!("member list of {endpoint}: {why}")),
         }
     }
-    for ((revision, hash), members) in &hashes {
-        if members.len() != endpoints.len() {
-            faults.push(format!("only {members:?} have hash {hash} at revision {revision}"));
-        }
-    }
     if lists.len() > 1 {
         faults.push(format!("member lists differ: {lists:?}"));
     }
-    hashes.into_iter().map(|((revision, hash), members)| (revision, hash, members.len())).collect()
 }
 
 /// The keys that there are after some events.

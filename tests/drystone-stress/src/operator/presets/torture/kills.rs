@@ -2,12 +2,11 @@
 
 use super::Config;
 use crate::counts::spread;
-use crate::members::{Leader, leader};
 use crate::operator::cluster::Operator;
 use crate::operator::plan::Step;
 use crate::report::Report;
 use crate::state::RunState;
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use std::time::Duration;
 
 /// From a kill until the member is started again.
@@ -50,19 +49,18 @@ pub(super) async fn run(
     config: &Config,
     figures: &mut Figures,
 ) -> anyhow::Result<()> {
-    let first = find_leader(operator, state).await?;
+    let first_term = operator.status(0).await?.raft_term;
     until_written(operator, state).await?;
     for round in 0..config.kills + config.all_kills {
         operator.step(Step::Wait(PAUSE)).await?;
         let (members, gaps) = if round < config.kills {
-            (vec![find_leader(operator, state).await?.member], &mut figures.leader_gaps)
+            (vec![operator.until_there_is_a_leader().await?], &mut figures.leader_gaps)
         } else {
             (operator.members(), &mut figures.all_gaps)
         };
         state.take_gap();
         operator.note(format!("members {members:?} are killed"));
         operator.kill_at_once(&members).await?;
-        members.iter().for_each(|n| state.count_restart(*n));
         figures.kills += members.len();
         operator.step(Step::Wait(DOWN)).await?;
         members.iter().try_for_each(|n| operator.start(*n))?;
@@ -75,12 +73,8 @@ pub(super) async fn run(
         eprintln!("torture: killed members {members:?}; no write was acknowledged for {gap:.2?}");
     }
     operator.step(Step::Wait(PAUSE)).await?;
-    figures.terms = (first.term, find_leader(operator, state).await?.term);
+    figures.terms = (first_term, operator.status(0).await?.raft_term);
     Ok(())
-}
-
-async fn find_leader(operator: &mut Operator, state: &RunState) -> anyhow::Result<Leader> {
-    operator.until("a leader", async |_| leader(&state.endpoints).await.context("none")).await
 }
 
 /// Waits for one more acknowledged write.

@@ -6,20 +6,20 @@ mod fleet;
 mod log;
 mod steps;
 
-use crate::chaos::finish::check;
 use crate::commit_log;
 use crate::counts::Counts;
 use crate::load::{self, RecordedWorkload};
-use crate::members::leader;
+use crate::members::{config, leader};
+use crate::operator::cluster::{Operator, Setup};
 use crate::options::{Server, or_random};
 use crate::recorder::Recorder;
 use crate::report::{self, Report};
 use crate::state::RunState;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
-use drystone_cluster::{Member, Program, Stop};
+use drystone_cluster::{Program, Stop};
 use drystone_judge::{History, Request};
-use fleet::{Fleet, Kinds, MEMBERS};
+use fleet::{Fleet, Kinds, LOG_ENTRIES, MEMBERS};
 use rand::Rng as _;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -61,9 +61,22 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
     let seed = or_random(config.seed);
     eprintln!("mixed: {} and {}, seed {seed}", drystone.title(), etcd.title());
 
-    let mut fleet = Fleet::found(&drystone, &etcd, seed, &config.server.flags).await?;
-    let ids = fleet.cluster.members().iter().map(Member::id).collect();
-    let recorder = Arc::new(Recorder::new(fleet.state.clone(), ids));
+    let flags = ["count", "catchup-entries"].map(|it| format!("--snapshot-{it}={LOG_ENTRIES}"));
+    let setup = Setup::new(&etcd, MEMBERS, &[&flags[..], &config.server.flags].concat());
+    Operator::report(setup, async |operator, report| {
+        mix(Fleet::new(operator, drystone, seed), config, seed, report).await
+    })
+    .await
+}
+
+async fn mix(
+    mut fleet: Fleet<'_>,
+    config: &Config,
+    seed: u64,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let recorder = fleet.operator.recorder().await?;
+    fleet.epoch = recorder.state.epoch;
     fill(&mut fleet, &recorder, config.store_mib).await?;
     let load = load::Config {
         seed,
@@ -76,36 +89,31 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
         watch_pause: Duration::from_secs(10),
     };
     let load = RecordedWorkload::start(&recorder, &load);
-    let led = tokio::spawn(time_leaders(fleet.state.clone(), fleet.kinds.clone()));
+    let led = tokio::spawn(time_leaders(recorder.state.clone(), fleet.kinds.clone()));
     let time = Duration::from_secs(config.minutes.saturating_mul(60));
     let stepped = steps::run(&mut fleet, time).await;
 
-    let mut report = Report::default();
-    let mut history = History::default();
-    let mut done = load.finish(stepped, &mut history, &mut report.counts).await;
-    if done.is_ok() {
-        done = compare_and_stop(&mut fleet, &mut report.counts).await;
-    }
-    match done.and_then(|()| fleet.log.complete(&mut history)) {
-        Ok(()) => report.faults = judge(&mut fleet, &mut history),
-        Err(error) => report.faults.push(format!("{error:#}")),
-    }
+    let done = async {
+        load.finish(stepped, report).await?;
+        compare_and_stop(&mut fleet, &mut report.counts).await?;
+        fleet.log.complete(&mut report.history)?;
+        report.faults = judge(&mut fleet, &mut report.history);
+        Ok(())
+    };
+    let done = done.await;
 
     fleet.happened.extend(led.await?.into_iter().map(|(name, time)| (name, time.as_secs())));
     fleet.happened.iter().for_each(|(name, times)| report.figure(name, times));
-    report.kept = if report.faults.is_empty() { None } else { fleet.cluster.keep() };
-    report.save(&history)?;
-    Ok(report)
+    done
 }
 
 /// What the checkers find, without the known bugs of etcd, which are counted.
-fn judge(fleet: &mut Fleet, history: &mut History) -> Vec<String> {
+fn judge(fleet: &mut Fleet<'_>, history: &mut History) -> Vec<String> {
     let dropped = fleet.evidence.drop_answers(history);
     let revoked = fleet.evidence.revoked_by_deposed(history);
     log::mark_expiries(history);
-    commit_log::assign(history);
     let (known, faults): (Vec<_>, _) =
-        report::violations(&check(history)).into_iter().partition(|fault| {
+        report::violations(&commit_log::check(history)).into_iter().partition(|fault| {
             revoked.iter().any(|id| fault.contains(&format!("lease-early: lease {id} ")))
         });
     fleet.happened.extend([
@@ -116,14 +124,14 @@ fn judge(fleet: &mut Fleet, history: &mut History) -> Vec<String> {
 }
 
 /// Fills the store, and compacts so that watches do not receive all that.
-async fn fill(fleet: &mut Fleet, recorder: &Arc<Recorder>, mib: u64) -> anyhow::Result<()> {
+async fn fill(fleet: &mut Fleet<'_>, recorder: &Arc<Recorder>, mib: u64) -> anyhow::Result<()> {
     let mut client = recorder.client(None);
     for n in 0..(mib << 20) / FILL_VALUE_BYTES {
         let value = (0..FILL_VALUE_BYTES).map(|_| fleet.random.random_range(b'a'..=b'z')).collect();
         let put = pb::PutRequest { key: format!("fill/{n}").into(), value, ..Default::default() };
         client.call(Request::Put(put)).await;
     }
-    let compaction = pb::CompactionRequest { revision: fleet.state.revision(), physical: false };
+    let compaction = pb::CompactionRequest { revision: recorder.state.revision(), physical: false };
     client.call(Request::Compaction(compaction)).await.context("etcd does not compact").map(drop)
 }
 
@@ -133,9 +141,9 @@ async fn time_leaders(state: Arc<RunState>, kinds: Kinds) -> BTreeMap<String, Du
     while !state.is_stopped() {
         let begun = Instant::now();
         tokio::time::sleep(LEADER_POLL).await;
-        let Some(leader) = leader(&state.endpoints).await else { continue };
+        let Some(leader) = leader(&config(&state.endpoints)).await else { continue };
         let kinds = *kinds.lock();
-        let kind = kinds[leader.member];
+        let kind = kinds[leader];
         let cluster = if kinds == [kind; MEMBERS] { "only its kind" } else { "a mixed cluster" };
         *led.entry(format!("seconds in which {kind} led {cluster}")).or_default() +=
             begun.elapsed();
@@ -143,14 +151,14 @@ async fn time_leaders(state: Arc<RunState>, kinds: Kinds) -> BTreeMap<String, Du
     led
 }
 
-async fn compare_and_stop(fleet: &mut Fleet, counts: &mut Counts) -> anyhow::Result<()> {
+async fn compare_and_stop(fleet: &mut Fleet<'_>, counts: &mut Counts) -> anyhow::Result<()> {
     let (revision, hash) = fleet.verify().await?;
     counts.hashes = vec![(revision, hash, MEMBERS)];
 
     // A member may write its commit index only with later entries. This one changes nothing.
-    let last = fleet.status(0).await?.raft_applied_index;
+    let last = fleet.operator.status(0).await?.raft_applied_index;
     let nothing = pb::DeleteRangeRequest { key: "nothing".into(), ..Default::default() };
-    fleet.cluster.client().delete_range(nothing).await?;
+    fleet.operator.clients.of(0).delete_range(nothing).await?;
     for n in 0..MEMBERS {
         fleet.stop(n, Stop::Kill).await?;
     }

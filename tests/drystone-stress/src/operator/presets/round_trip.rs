@@ -8,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use contents::Contents;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Credentials};
-use drystone_cluster::{Cluster, Member, Program, Stop};
+use drystone_cluster::{Member, Program, Stop};
 use load::RandomWorkload;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
@@ -19,13 +19,12 @@ use tokio::process::Command;
 const ROOT: &str = "root";
 
 pub(super) async fn run(
-    cluster: &mut Cluster,
+    member: &mut Member,
     etcd: &Program,
     drystone: &Program,
     mut random: SmallRng,
 ) -> anyhow::Result<String> {
-    cluster.ready().await?;
-    let member = cluster.member_mut(0);
+    member.ready().await?;
     let has_auth = random.random();
     if has_auth {
         enable_auth(&member.client()).await?;

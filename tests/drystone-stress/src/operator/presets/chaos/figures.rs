@@ -3,7 +3,6 @@
 use super::schedule::Kind;
 use crate::counts::{REVOKES, spread};
 use crate::report::Report;
-use drystone_judge::History;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -28,7 +27,7 @@ pub(crate) struct Figures {
 
 impl Figures {
     /// Also warns about the kinds of faults that were never injected.
-    pub(crate) fn add_to(&self, report: &mut Report, history: &History) {
+    pub(crate) fn add_to(&self, report: &mut Report) {
         let mut table = "| fault | times | members that stopped with an error |\n".to_owned();
         table += "| --- | --- | --- |\n";
         for kind in Kind::ALL {
@@ -40,7 +39,8 @@ impl Figures {
         }
         report.lines.push(table);
 
-        let revokes = history.log.iter().filter_map(|entry| entry.command.as_ref()?.lease_revoke);
+        let revokes =
+            report.history.log.iter().filter_map(|entry| entry.command.as_ref()?.lease_revoke);
         let expiries = (revokes.count() as u64).saturating_sub(report.counts.answered(REVOKES));
         let syncs = format!("{}, {}", self.syncs_failed, self.syncs_slowed);
         report.figure("faults", self.faults.values().sum::<u64>());
@@ -50,6 +50,6 @@ impl Figures {
         report.figure("journals recovered after power cuts", self.journals);
         report.figure("syncs failed, syncs delayed", syncs);
         report.figure("leases that expired", expiries);
-        report.figure("entries of the log", history.log.len());
+        report.figure("entries of the log", report.history.log.len());
     }
 }

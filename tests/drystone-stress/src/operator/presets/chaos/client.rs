@@ -1,12 +1,12 @@
 //! The load of [`client_load`] while members are killed and cut off.
 
-use super::environment::Environment;
-use super::in_sandbox;
+use super::in_network;
+use super::network::Network;
 use super::rules::Cut;
 use crate::client_load::{self, Counts};
+use crate::operator::cluster::{Operator, Setup};
 use crate::options::Server;
-use anyhow::Context as _;
-use drystone_client::{Client, Config};
+use drystone_client::Client;
 use drystone_cluster::Stop;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -24,33 +24,38 @@ const CALM: Duration = Duration::from_secs(3);
 /// # Errors
 /// A violation, or what kept the run from being done.
 pub fn run_client(server: &Server, rounds: usize) -> anyhow::Result<Counts> {
-    in_sandbox(MEMBERS, async |sandbox, dir| {
-        let program = server.program()?;
-        let launch = server.launch(MEMBERS, &[]);
-        let mut environment = Environment::start(sandbox, &program, &launch, dir.path()).await?;
-        let config = Config::parse(environment.cluster.endpoints())?;
+    let mut counts = Counts::default();
+    let setup = Setup::new(&server.program()?, MEMBERS, &server.flags);
+    let report = in_network(setup, async |operator, network, _| {
+        let config = operator.clients.config(&operator.members());
         let clients = (0..CLIENTS).map(|_| Ok(Client::new(config.clone())?.kv()));
         let clients = clients.collect::<anyhow::Result<Vec<_>>>()?;
-        let counts = client_load::run(&clients, CALL_PAUSE, faults(&mut environment, rounds)).await;
-        counts.with_context(|| environment.cluster.logs())
-    })
+        counts = client_load::run(&clients, CALL_PAUSE, faults(operator, network, rounds)).await?;
+        Ok(())
+    })?;
+    anyhow::ensure!(report.faults.is_empty(), "{} {:?}", report.faults.concat(), report.kept);
+    Ok(counts)
 }
 
-async fn faults(environment: &mut Environment, rounds: usize) -> anyhow::Result<()> {
+async fn faults(
+    operator: &mut Operator,
+    network: &mut Network,
+    rounds: usize,
+) -> anyhow::Result<()> {
     for (round, member) in (1..=rounds).flat_map(|round| (0..MEMBERS).map(move |n| (round, n))) {
-        eprintln!("client: round {round} of {rounds}, faults of {}", environment.name(member));
+        eprintln!("client: round {round} of {rounds}, faults of member {member}");
         for cut in [Some(Cut::Clients(member)), Some(Cut::Isolated(member)), None] {
             sleep(CALM).await;
             if let Some(cut) = cut {
-                environment.sandbox.network.cut(cut)?;
+                network.cut(cut)?;
                 sleep(FAULT).await;
-                environment.sandbox.network.restore(cut)?;
+                network.restore(cut)?;
             } else {
                 // The member that was isolated no longer leads, so the next one is killed.
                 let next = (member + 1) % MEMBERS;
-                environment.cluster.member_mut(next).stop(Stop::Kill).await?;
+                operator.nodes[next].stop(Stop::Kill).await?;
                 sleep(FAULT).await;
-                environment.start_again(&[next])?;
+                operator.start(next)?;
             }
         }
     }

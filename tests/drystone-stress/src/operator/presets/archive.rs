@@ -2,20 +2,20 @@
 //! hashes are compared with those that the cluster had.
 
 use crate::churn::Churn;
-use crate::members::{leader, retrying_client};
+use crate::members::retrying_client;
+use crate::operator::cluster::{Operator, Setup};
+use crate::operator::plan::{Step, Who};
 use crate::options::Server;
 use crate::report::Report;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
-use drystone_cluster::{Cluster, Program, Stop};
+use drystone_cluster::Stop;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 use rand::seq::IteratorRandom as _;
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
-use tokio::process::Command;
 use tokio::time::Instant;
 
 /// The options of the subcommand.
@@ -47,9 +47,6 @@ const COMPACTION_ODDS: u32 = 60;
 const REVISIONS_KEPT: i64 = 50;
 /// Changes between two hashes.
 const HASH_EVERY: u32 = 20;
-/// How long the archive may take to have everything in the end.
-const ARCHIVE_MAX: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_millis(200);
 
 /// What `etcdutl hashkv` prints for a revision.
 type Hashes = BTreeMap<i64, String>;
@@ -59,38 +56,43 @@ type Hashes = BTreeMap<i64, String>;
 /// # Errors
 /// The cluster or the tools cannot be used. What is wrong with the archive is in the report.
 pub async fn run(config: &Config) -> anyhow::Result<Report> {
-    let program = &config.server.program()?;
-    let folder = tempfile::Builder::new().prefix("drystone-archive-").tempdir()?;
-    let url = config.url.clone();
-    let url = url.unwrap_or_else(|| format!("file://{}", folder.path().join("archive").display()));
-    let url_flag = format!("--backup-url={url}");
-    let flags = [&url_flag, "--backup-interval=1s", "--backup-base-interval=30s"];
-    let mut cluster = Cluster::start(program, &config.server.launch(3, &flags)).await?;
+    let url = config.url.as_ref().map(|url| format!("--backup-url={url}"));
+    let flags = Vec::from_iter(url.as_deref().into_iter().chain(["--backup-base-interval=30s"]));
+    let mut setup = Setup::new(&config.server.program()?, 3, &config.server.flags_after(&flags));
+    setup.options.has_archive = true;
+    Operator::report(setup, async |operator, report| archive(operator, config, report).await).await
+}
+
+async fn archive(
+    operator: &mut Operator,
+    config: &Config,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let url = config.url.clone().unwrap_or_else(|| operator.archive_url());
+    let members = operator.members();
     // What was written before the first image cannot be restored.
-    wait_for(program, &url, 1).await?;
+    wait_for(operator, &url, 1).await?;
 
     let time = Duration::from_secs(config.seconds);
     let random = SmallRng::seed_from_u64(config.seed);
     let until = Instant::now() + time;
-    let load = tokio::spawn(busy(retrying_client(&cluster.endpoints()), random, until));
+    let load = tokio::spawn(busy(retrying_client(&operator.endpoints(&members)), random, until));
     for _ in 0..config.kills {
-        tokio::time::sleep(time / (config.kills + 1)).await;
-        if let Some(leads) = leader(&cluster.endpoints()).await {
-            cluster.member_mut(leads.member).restart(Stop::Kill).await?;
-        }
+        let pause = Step::Wait(time / (config.kills + 1));
+        operator.steps(&[pause, Step::Restart(Who::Leader, Stop::Kill)]).await?;
     }
     let hashes = load.await?;
     let last = *hashes.keys().last().context("nothing was written")?;
     eprintln!("archive: revision {last}, {} hashes", hashes.len());
-    wait_for(program, &url, last).await?;
-    drop(cluster);
+    wait_for(operator, &url, last).await?;
+    operator.kill_at_once(&members).await?;
 
     let mut random = SmallRng::seed_from_u64(config.seed);
-    let mut faults = Vec::new();
+    let faults = &mut report.faults;
     let mut chosen = hashes.iter().choose_multiple(&mut random, config.restores.max(1) - 1);
     chosen.extend(hashes.last_key_value());
     for (count, &(revision, expected)) in (1_usize..).zip(&chosen) {
-        match restore(program, &url, *revision, folder.path()).await {
+        match restore(operator, &url, *revision).await {
             Ok(found) if found == *expected => {}
             Ok(found) => faults.push(format!("revision {revision}: {found}, expected {expected}")),
             Err(error) => faults.push(format!("revision {revision}: {error:#}")),
@@ -101,7 +103,8 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
     }
 
     let line = format!("restored {} of {last} revisions, {} fault(s)", chosen.len(), faults.len());
-    Ok(Report { lines: vec![line], faults, ..Report::default() })
+    report.lines.push(line);
+    Ok(())
 }
 
 /// Changes keys one after the other, and asks for a hash now and then.
@@ -124,43 +127,25 @@ async fn busy(client: Client, random: SmallRng, until: Instant) -> Hashes {
     hashes
 }
 
-async fn utl(program: &Program, args: &[&str]) -> anyhow::Result<String> {
-    crate::tools::finish(Command::new(program.path()).arg("utl").args(args)).await
-}
-
 /// Waits until the archive has a revision.
-async fn wait_for(program: &Program, url: &str, revision: i64) -> anyhow::Result<()> {
-    let until = Instant::now() + ARCHIVE_MAX;
-    loop {
-        // It fails until there is an archive.
-        let listed = utl(program, &["backup", "list", url, "-w", "json"]).await;
-        let listed: serde_json::Value =
-            serde_json::from_str(&listed.unwrap_or_default()).unwrap_or_default();
-        let newest = listed.as_array().and_then(|all| {
-            let newest = all.last().filter(|newest| newest["images"].as_u64() > Some(0))?;
-            newest["lastRevision"].as_i64()
-        });
-        if newest >= Some(revision) {
-            return Ok(());
-        }
-        ensure!(Instant::now() < until, "the archive ends at {newest:?} instead of {revision}");
-        tokio::time::sleep(POLL).await;
-    }
+async fn wait_for(operator: &mut Operator, url: &str, revision: i64) -> anyhow::Result<()> {
+    let has_revision = async |it: &mut Operator| {
+        let listed = it.command(&["utl", "backup", "list", url, "-w", "json"]).await?;
+        let newest = serde_json::from_str::<Vec<serde_json::Value>>(&listed)?.pop();
+        let newest = newest.filter(|it| it["images"].as_u64() > Some(0)).context("no image")?;
+        ensure!(newest["lastRevision"].as_i64() >= Some(revision), "it ends with {newest}");
+        Ok(())
+    };
+    operator.until(&format!("revision {revision} in the archive"), has_revision).await
 }
 
 /// Restores a revision, and returns what `hashkv` prints for it.
-async fn restore(
-    program: &Program,
-    url: &str,
-    revision: i64,
-    folder: &Path,
-) -> anyhow::Result<String> {
-    let dir = folder.join("restored").display().to_string();
-    let file = format!("{dir}.db");
-    let to = revision.to_string();
-    utl(program, &["backup", "restore", url, "--to-revision", &to, "--data-dir", &dir]).await?;
-    utl(program, &["export", &file, "--data-dir", &dir]).await?;
-    let found = utl(program, &["hashkv", &file]).await?;
+async fn restore(operator: &Operator, url: &str, revision: i64) -> anyhow::Result<String> {
+    let [dir, file] = ["restored", "restored.db"].map(|name| operator.path(name));
+    let to = format!("--to-revision={revision}");
+    operator.command(&["utl", "backup", "restore", url, &to, "--data-dir", &dir]).await?;
+    operator.command(&["utl", "export", &file, "--data-dir", &dir]).await?;
+    let found = operator.command(&["utl", "hashkv", &file]).await?;
     std::fs::remove_dir_all(&dir)?;
     std::fs::remove_file(&file)?;
     Ok(found.trim().to_owned())

@@ -1,17 +1,16 @@
 //! What is done to the cluster. A step first gives members the kinds that it needs.
 
 use super::fleet::Kind::{self, Drystone, Etcd};
-use super::fleet::{Fleet, LOG_ENTRIES, MEMBERS, WAIT_MAX};
-use crate::tools;
+use super::fleet::{Fleet, LOG_ENTRIES, MEMBERS};
+use crate::operator::cluster::Operator;
+use crate::operator::node::WAIT_MAX;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::Stop;
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 use rustix::process::Signal;
-use std::fs;
 use std::time::Duration;
-use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
 /// How often a member's output is read while a kill waits for its moment.
@@ -59,7 +58,7 @@ fn all_steps() -> Vec<Step> {
 }
 
 /// Does steps for that long, each once before any again.
-pub(super) async fn run(fleet: &mut Fleet, time: Duration) -> anyhow::Result<()> {
+pub(super) async fn run(fleet: &mut Fleet<'_>, time: Duration) -> anyhow::Result<()> {
     let until = Instant::now() + time;
     // Timing changes how many numbers a step draws.
     let mut random = fleet.random.clone();
@@ -75,7 +74,7 @@ pub(super) async fn run(fleet: &mut Fleet, time: Duration) -> anyhow::Result<()>
     Ok(())
 }
 
-impl Fleet {
+impl Fleet<'_> {
     async fn step(&mut self, step: Step) -> anyhow::Result<()> {
         let any = self.random.random_range(0..MEMBERS);
         match step {
@@ -136,26 +135,16 @@ impl Fleet {
         }
         let signal = self.stop_somehow(n).await?;
         if kind == Etcd {
-            let dir = self.member(n).data_dir();
-            let new = dir.with_extension("etcd");
-            let from = tools::path_arg(dir)?;
-            let to = tools::path_arg(&new)?;
-            self.command(&["utl", "export", "--data-dir", from, "--to-data-dir", to]).await?;
-            fs::remove_dir_all(dir)?;
-            fs::rename(new, dir)?;
+            self.operator.export_in_place(n).await?;
         }
         self.start(n, kind)?;
         self.count(n, format!("changed to {kind} in place after {signal}"));
         self.verify().await.map(drop)
     }
 
-    async fn command(&self, args: &[&str]) -> anyhow::Result<String> {
-        timeout(WAIT_MAX, tools::finish(Command::new(self.drystone.path()).args(args))).await?
-    }
-
     /// Waits until the member has logged one of these; false if it serves without.
     async fn logs(&mut self, n: usize, texts: &[&str]) -> anyhow::Result<bool> {
-        let client = self.client(n);
+        let client = self.operator.clients.of(n);
         let serves = async {
             let read = pb::RangeRequest { key: "ready".into(), ..Default::default() };
             while client.range(read.clone()).await.is_err() {
@@ -164,7 +153,7 @@ impl Fleet {
         };
         let mut serves = std::pin::pin!(timeout(WAIT_MAX, serves));
         while !self.has_logged(n, texts)? && timeout(POLL, &mut serves).await.is_err() {
-            self.check_running()?;
+            self.operator.supervise()?;
         }
         self.has_logged(n, texts)
     }
@@ -195,17 +184,11 @@ impl Fleet {
     }
 
     async fn lead(&mut self, n: usize) -> anyhow::Result<()> {
-        let from = self.leader().await?;
-        let target_id = self.id(n).await?;
+        let from = self.operator.until_there_is_a_leader().await?;
         if from == n {
             return Ok(());
         }
-        self.retry("move the leader", async |fleet| {
-            let leader = crate::members::leader(&fleet.state.endpoints).await;
-            let leader = fleet.client(leader.context("none leads")?.member);
-            Ok(leader.move_leader(pb::MoveLeaderRequest { target_id }).await?)
-        })
-        .await?;
+        self.operator.until("the leader to move", async |it| it.move_leader(n).await).await?;
         self.count(n, format!("leader moved from {} to {}", self.kind(from), self.kind(n)));
         Ok(())
     }
@@ -215,14 +198,14 @@ impl Fleet {
         let sender = self.one_of(from, None).await?;
         let n = self.one_of(to, Some(sender)).await?;
         self.stop_somehow(n).await?;
-        let enough = self.status(sender).await?.raft_applied_index + 3 * LOG_ENTRIES;
-        self.retry("write", async |fleet| {
-            let status = fleet.client(sender).status(pb::StatusRequest {}).await?;
-            (status.raft_applied_index > enough).then_some(()).context("too few entries")
-        })
-        .await?;
+        let status = self.operator.status(sender).await?;
+        let enough = status.raft_applied_index + 3 * LOG_ENTRIES;
+        let has_enough = async |it: &mut Operator| {
+            (it.status(sender).await?.raft_applied_index > enough).then_some(()).context("too few")
+        };
+        self.operator.until("entries", has_enough).await?;
         self.lead(sender).await?;
-        let id = format!("{:x}", self.id(sender).await?);
+        let id = format!("{:x}", status.header.unwrap_or_default().member_id);
         self.start(n, to)?;
         let begins = match to {
             Etcd => format!(r#""remote-snapshot-sender-id":"{id}""#),
@@ -251,38 +234,10 @@ impl Fleet {
 
     /// The learner takes over the addresses, so that clients and watches go on with it.
     async fn replace(&mut self, n: usize, kind: Kind) -> anyhow::Result<()> {
-        let old = self.id(n).await?;
-        let url = self.member(n).peer_url();
         self.stop_somehow(n).await?;
-        let other = (n + self.random.random_range(1..MEMBERS)) % MEMBERS;
-        let client = self.client(other);
-        // A change without an answer may have been made, so each attempt begins with the list.
-        let listed = async || {
-            let list = client.member_list(pb::MemberListRequest { linearizable: true }).await?;
-            anyhow::Ok(list.members.into_iter().find(|member| member.peer_ur_ls.contains(&url)))
-        };
-        self.retry("replace a member", async |_| {
-            if listed().await?.is_some_and(|member| member.id == old) {
-                client.member_remove(pb::MemberRemoveRequest { id: old }).await?;
-            }
-            if listed().await?.is_none() {
-                let add = pb::MemberAddRequest { peer_ur_ls: vec![url.clone()], is_learner: true };
-                client.member_add(add).await?;
-            }
-            Ok(())
-        })
-        .await?;
-        // A new member compares its flags with the list of any other.
-        self.retry("read", async |fleet| Ok(fleet.cluster.settle().await?)).await?;
-        fs::remove_dir_all(self.member(n).data_dir())?;
-        self.start(n, kind)?;
-        self.retry("promote the learner", async |_| {
-            if let Some(learner) = listed().await?.filter(|member| member.is_learner) {
-                client.member_promote(pb::MemberPromoteRequest { id: learner.id }).await?;
-            }
-            Ok(())
-        })
-        .await?;
+        self.install(n, kind)?;
+        self.operator.replace(&[n]).await?;
+        ensure!(self.operator.nodes[n].exits == 0, "the learner has exited");
         self.count(n, format!("replaced by a learner that runs {kind}"));
         Ok(())
     }
@@ -306,7 +261,7 @@ impl Fleet {
         self.count(n, format!("paused {who}"));
         self.wait_up_to(6_000).await;
         if self.kind(n) == Etcd {
-            self.evidence.woken.push(self.state.epoch.elapsed());
+            self.evidence.woken.push(self.epoch.elapsed());
         }
         Ok(self.member(n).signal(Signal::CONT)?)
     }
@@ -315,14 +270,13 @@ impl Fleet {
         for n in 0..MEMBERS {
             self.change(n, Drystone).await?;
         }
-        let endpoints = format!("--endpoints={}", self.state.endpoints.join(","));
-        let minor = self.etcd.version().split('.').take(2).collect::<Vec<_>>().join(".");
-        for verb in [&["finish"][..], &["reopen", "--to", &minor]] {
-            let args = [&["ctl", &endpoints, "migrate"], verb].concat();
-            self.retry(verb[0], async |fleet| fleet.command(&args).await).await?;
-            self.count(0, format!("migrate {}", verb[0]));
-            self.wait_up_to(4_000).await;
-        }
+        self.operator.expect_success(&["ctl", "migrate", "finish"]).await?;
+        self.count(0, "migrate finish");
+        self.wait_up_to(4_000).await;
+
+        self.operator.reopen_for(&self.etcd).await?;
+        self.count(0, "migrate reopen");
+        self.wait_up_to(4_000).await;
         Ok(())
     }
 }

@@ -2,16 +2,14 @@
 //! writes go on: of a small store, or of one of many gigabytes on a disk that is frozen now and then.
 
 use crate::bulk_writer::BulkWriter;
-use crate::members::{applied, catch_up, hashes, leader};
+use crate::operator::cluster::{Operator, Setup};
 use crate::options::Server;
 use crate::report::{Report, mib};
-use crate::tools;
-use crate::volume::{Freeze, PROGRAMS, Volume};
-use anyhow::Context as _;
-use drystone_api::etcdserverpb::MoveLeaderRequest;
-use drystone_cluster::{Cluster, Launch, Place, Program, Stop, process};
+use crate::volume::Freeze;
+use anyhow::{Context as _, ensure};
+use drystone_cluster::{Program, Stop, process};
 use futures::FutureExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -80,10 +78,9 @@ impl Config {
         if self.store_mib.is_some() { self.mib_per_second.max(1) * VALUES_PER_MIB } else { 300 }
     }
 
-    fn launch(&self, program: &Program) -> Launch {
+    fn setup(&self, program: &Program) -> Setup {
         let is_old = program.kind() == "etcd" && program.version() < "3.6";
-        let prefix = if is_old { "experimental-" } else { "" };
-        let catchup = format!("--{prefix}snapshot-catchup-entries={}", self.catchup_entries);
+        let catchup = format!("--snapshot-catchup-entries={}", self.catchup_entries);
         let quota = format!("--quota-backend-bytes={}", (4 * self.fill_mib()).max(2048) << 20);
 
         let mut flags = vec![catchup.as_str()];
@@ -91,10 +88,9 @@ impl Config {
         flags.extend(is_old.then_some("--snapshot-count=10000"));
         flags.extend(self.store_mib.map(|_| quota.as_str()));
 
-        let mut launch = self.server.launch(3, &flags);
-        // This also limits the catch-up. It allows for a disk that receives only 4 MiB/s.
-        launch.limits.start = Duration::from_secs(180 + self.fill_mib() / 4);
-        launch
+        // Space for the store, the snapshot that is received, and old files of compactions.
+        let volume_bytes = (self.stall_seconds > 0).then_some((4 * self.fill_mib() + 4096) << 20);
+        Setup { volume_bytes, ..Setup::new(program, 3, &self.server.flags_after(&flags)) }
     }
 }
 
@@ -108,8 +104,6 @@ struct Outcome {
     /// The member's peak memory during the catch-up, relative to its peak before.
     memory_times: f64,
     memory_times_max: Option<f64>,
-    hashes: Vec<u32>,
-    revision: i64,
     /// The member's log message about the snapshot.
     line: Option<String>,
 }
@@ -119,9 +113,6 @@ impl Outcome {
         let mut faults = Vec::new();
         if self.line.is_none() {
             faults.push("its log has no message about an installed snapshot".to_owned());
-        }
-        if self.hashes.iter().any(|hash| *hash != self.hashes[0]) {
-            faults.push(format!("hashes at revision {}: {:?}", self.revision, self.hashes));
         }
         if self.writes_on == 0 {
             faults.push("no write was acknowledged while it caught up".to_owned());
@@ -137,7 +128,6 @@ impl Outcome {
         }
 
         report.figure("the second over the first", format!("{times:.2}"));
-        report.figure("hashes", format!("{:?} at revision {}", self.hashes, self.revision));
         report.figure("log message of the snapshot", self.line.as_deref().unwrap_or("none"));
         faults.iter().for_each(|fault| report.figure("FAULT", fault));
         report.faults.extend(faults);
@@ -150,45 +140,25 @@ impl Outcome {
 /// The cluster cannot be started. Later errors are in the [`Report`].
 pub async fn run(config: &Config) -> anyhow::Result<Report> {
     let program = config.server.program()?;
-    let dir = tempfile::Builder::new().prefix("drystone-rejoin-").tempdir()?;
-    let places = (0..3).map(|n| Place::local(&dir.path().join(format!("member{n}"))));
-    let mut places = places.collect::<Result<Vec<_>, _>>()?;
-
-    // Declared before the cluster, so that it is unmounted after the members have ended.
-    let mut disk = None;
-    if config.stall_seconds > 0 {
-        tools::check_for(&PROGRAMS)?;
-        // Space for the store, the snapshot that is received, and old files of compactions.
-        let volume = Volume::create(dir.path(), "disk", (4 * config.fill_mib() + 4096) << 20)?;
-        places[DOWN].data_dir = disk.insert(volume).root().join("data");
-    }
-    let mut cluster = Cluster::start_on(&program, &config.launch(&program), places).await?;
-
-    let mut report = Report::default();
-    report.figure("server", program.title());
-    match rejoin(config, &mut cluster, disk.as_ref(), &mut report).await {
-        Ok(outcome) => outcome.judge(&mut report),
-        Err(error) => report.faults.push(format!("{error:#}")),
-    }
-    if !report.faults.is_empty() {
-        report.kept = Some(dir.keep());
-    }
-    Ok(report)
+    Operator::report(config.setup(&program), async |operator, report| {
+        report.figure("server", program.title());
+        rejoin(config, operator, report).await.map(|outcome| outcome.judge(report))
+    })
+    .await
 }
 
 /// Fills the store, kills the member, and writes on. Returns the writer and the member's peak memory.
 async fn fall_behind(
     config: &Config,
-    cluster: &mut Cluster,
+    operator: &mut Operator,
     report: &mut Report,
 ) -> anyhow::Result<(BulkWriter, u64)> {
-    let mut endpoints = cluster.endpoints();
-    if leader(&endpoints).await.context("no leader")?.member == DOWN {
-        let target_id = cluster.members()[DOWN + 1].id();
-        cluster.members()[DOWN].client().move_leader(MoveLeaderRequest { target_id }).await?;
+    if operator.until_there_is_a_leader().await? == DOWN {
+        operator.move_leader(DOWN + 1).await?;
     }
+    let mut endpoints = operator.endpoints(&operator.members());
     let down = endpoints.remove(DOWN);
-    let pid = cluster.members()[DOWN].pid().context("the member has no process")?;
+    let pid = operator.nodes[DOWN].pid()?;
 
     let fills = config.store_mib.is_some();
     let keys = if fills { config.fill_mib() * u64::from(VALUES_PER_MIB) } else { 50_000 };
@@ -204,7 +174,7 @@ async fn fall_behind(
     }
     let usual = process::memory(pid).peak;
 
-    cluster.member_mut(DOWN).stop(Stop::Kill).await?;
+    operator.nodes[DOWN].stop(Stop::Kill).await?;
     let writes = config.writes.unwrap_or(if fills { 20_000 } else { 200_000 });
     eprintln!("rejoin: {down} is down, {writes} writes begin");
     let begun = Instant::now();
@@ -217,28 +187,24 @@ async fn fall_behind(
 
 async fn rejoin(
     config: &Config,
-    cluster: &mut Cluster,
-    disk: Option<&Volume>,
+    operator: &mut Operator,
     report: &mut Report,
 ) -> anyhow::Result<Outcome> {
-    let (writer, usual) = fall_behind(config, cluster, report).await?;
-
-    let endpoints = cluster.endpoints();
-    let leader = leader(&endpoints).await.context("no leader")?.member;
-    let sender = cluster.members()[leader].pid().context("the leader has no process")?;
+    let (writer, usual) = fall_behind(config, operator, report).await?;
+    let leader = operator.until_there_is_a_leader().await?;
+    let sender = operator.nodes[leader].pid()?;
     let sender_before = process::memory(sender).now;
     process::reset_peak(sender).context("cannot reset the peak of the leader's memory")?;
-    let goal = applied(&endpoints[leader]).await?;
+    let goal = operator.status(leader).await?.raft_applied_index;
     eprintln!("rejoin: it starts again, and must reach index {goal} under writes");
 
     let mut stalls = 0;
     let returning = async {
         writer.acknowledged.set(0);
         let begun = Instant::now();
-        let time_max = cluster.limits().start;
-        cluster.member_mut(DOWN).spawn()?;
+        let disk = operator.nodes[DOWN].volume.as_ref().map(|it| it.root().to_owned());
         tokio::select! {
-            done = catch_up(cluster, DOWN, goal, time_max) => done?,
+            done = catch_up(config, operator) => done?,
             Err(error) = stall(disk, config.stall_seconds, &mut stalls) => return Err(error),
         }
         let seen = (begun.elapsed(), writer.acknowledged.get());
@@ -248,10 +214,10 @@ async fn rejoin(
     };
     let (took, writes_on) = writer.write_during(config.writes_per_second(), returning).await?;
 
-    let member = &cluster.members()[DOWN];
-    let peak = process::memory(member.pid().context("it has no process")?).peak;
-    let (revision, hashes) = hashes(&endpoints).await?;
-    let logs = || cluster.members().iter().map(|member| member.log_path());
+    let peak = process::memory(operator.nodes[DOWN].pid()?).peak;
+    let (revision, hash) = operator.check_hashes(None).await?;
+    let member = &operator.nodes[DOWN].process;
+    let logs = || operator.nodes.iter().map(|node| node.process.log_path());
     let sendings = logs().map(|log| lines_with(log, &[SENDING]).len()).sum();
     let sent = logs().find_map(|log| number_after(&lines_with(log, &[SENT]).pop()?, "bytes"));
     let pace = mib(writes_on * config.value_bytes() as u64 / took.as_secs().max(1));
@@ -259,6 +225,7 @@ async fn rejoin(
     report.figure("caught up with the leader after", format!("{took:.2?}"));
     report.figure("writes acknowledged meanwhile", format!("{writes_on}, {pace} a second"));
     report.figure("its disk was frozen", format!("{stalls} time(s)"));
+    report.figure("hashes", format!("{:?} at revision {revision}", [hash; 3]));
     report.figure("snapshots sent", sendings);
     report.figure("bytes of the last", sent.map_or("unknown".to_owned(), mib));
     report.figure("its data directory", mib(process::bytes_below(member.data_dir())));
@@ -270,17 +237,28 @@ async fn rejoin(
     let memory_times = peak as f64 / usual.max(1) as f64;
     let memory_times_max = config.store_mib.map(|_| MEMORY_TIMES_MAX);
     let line = lines_with(member.log_path(), &RECEIVED).pop();
-    Ok(Outcome { sendings, writes_on, memory_times, memory_times_max, hashes, revision, line })
+    Ok(Outcome { sendings, writes_on, memory_times, memory_times_max, line })
+}
+
+async fn catch_up(config: &Config, operator: &mut Operator) -> anyhow::Result<()> {
+    // This allows for a disk that receives only 4 MiB/s.
+    let until = Instant::now() + Duration::from_secs(180 + config.fill_mib() / 4);
+    operator.start(DOWN)?;
+    while let Err(error) = operator.clients.read(DOWN).await {
+        ensure!(Instant::now() < until, "it does not catch up: {error:#}");
+        operator.wait(Duration::from_millis(20)).await?;
+    }
+    Ok(())
 }
 
 /// Freezes the disk repeatedly. Dropping the future thaws it.
-async fn stall(disk: Option<&Volume>, seconds: u64, count: &mut u32) -> anyhow::Result<()> {
+async fn stall(disk: Option<PathBuf>, seconds: u64, count: &mut u32) -> anyhow::Result<()> {
     let Some(disk) = disk else { return Ok(()) };
     loop {
         sleep(DISK_WORKS).await;
 
         // A freeze first flushes the disk, which must not hold up the writers.
-        let root = disk.root().to_owned();
+        let root = disk.clone();
         let freeze = tokio::task::spawn_blocking(move || Freeze::begin(&root)).await??;
         *count += 1;
         eprintln!("rejoin: the disk is frozen for {seconds}s");
@@ -340,15 +318,12 @@ mod tests {
             writes_on: 1,
             memory_times: 1.3,
             memory_times_max: Some(1.3),
-            hashes: vec![7, 7, 7],
-            revision: 2,
             line: Some("installed a snapshot".into()),
         };
         let mut report = Report::default();
         right.judge(&mut report);
         assert_eq!(report.faults, [] as [&str; 0]);
         for wrong in [
-            Outcome { hashes: vec![7, 7, 8], ..right.clone() },
             Outcome { writes_on: 0, ..right.clone() },
             Outcome { line: None, ..right.clone() },
             Outcome { sendings: 2, ..right.clone() },

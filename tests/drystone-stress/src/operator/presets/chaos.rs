@@ -12,34 +12,27 @@
 //! killed. The namespace that it is started in gets no link and no address.
 
 mod client;
-mod environment;
 mod figures;
-pub(crate) mod finish;
 mod injector;
 mod network;
 mod rules;
 mod schedule;
-pub(crate) mod trace;
 
 pub use client::run_client;
 pub use schedule::{Fault, FaultTarget, Kind, Round, Schedule};
 
 use crate::load::{self, RecordedWorkload};
+use crate::operator::cluster::{Operator, Setup};
 use crate::options::{Server, or_random};
-use crate::recorder::Recorder;
 use crate::report::{self, Report};
-use crate::state::RunState;
-use crate::tools;
+use crate::{commit_log, tools, volume};
 use anyhow::Context as _;
-use drystone_cluster::{Member, until_signalled};
-use drystone_judge::History;
-use environment::{Environment, Sandbox};
+use drystone_cluster::{Stop, until_signalled};
 use figures::Figures;
 use indicatif::{ProgressBar, ProgressStyle};
 use injector::FaultInjector;
-use std::sync::Arc;
+use network::Network;
 use std::time::Duration;
-use tempfile::TempDir;
 use tokio::time::Instant;
 
 /// Rounds begin no later than this before the end of a run: one takes about this long.
@@ -83,42 +76,51 @@ pub struct Config {
 /// # Errors
 /// What kept it from being done; what it found is in the [`Report`].
 pub fn run(config: &Config) -> anyhow::Result<Report> {
-    in_sandbox(config.members.into(), async |sandbox, dir| run_inside(config, sandbox, dir).await)
+    let flags = config.server.flags_after(&FLAGS);
+    let setup = Setup::new(&config.server.program()?, config.members.into(), &flags);
+    in_network(setup, async |operator, network, report| {
+        run_inside(config, operator, network, report).await
+    })
 }
 
-/// Makes a sandbox for so many members, and runs `clients` in it.
-fn in_sandbox<T: Send>(
-    members: usize,
-    clients: impl AsyncFnOnce(Sandbox, TempDir) -> anyhow::Result<T> + Send,
-) -> anyhow::Result<T> {
+/// Gives each member a namespace and a file system, and runs `work` among the clients.
+fn in_network(
+    setup: Setup,
+    work: impl AsyncFnOnce(&mut Operator, &mut Network, &mut Report) -> anyhow::Result<()> + Send,
+) -> anyhow::Result<Report> {
     tools::check()?;
-    let dir = tempfile::Builder::new().prefix("drystone-chaos-").tempdir();
-    let dir = dir.context("cannot make a temporary directory")?;
     let prefix = format!("drystone-chaos-{}", std::process::id());
-    let sandbox = Sandbox::create(&prefix, members, dir.path())?;
+    let mut network = Network::create(&prefix, setup.members)?;
+    let host = |n| anyhow::Ok((network.launcher(n), network.addresses.members[n].parse()?));
+    let hosts = (0..setup.members).map(host).collect::<Result<_, _>>()?;
+    let setup = Setup { hosts, volume_bytes: Some(volume::BYTES), ..setup };
     // The threads of the clients live in the clients' namespace, this thread among them.
     let inside = move || {
-        sandbox.network.enter_as_client()?;
+        network.enter_as_client()?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(CLIENT_THREADS)
             .enable_all()
             .build()
             .context("cannot make a runtime")?;
-        runtime.block_on(until_signalled(clients(sandbox, dir)))
+        let run = Operator::report(setup, async |it, report| work(it, &mut network, report).await);
+        runtime.block_on(until_signalled(run))
     };
     std::thread::scope(|scope| scope.spawn(inside).join())
         .map_err(|_| anyhow::anyhow!("the run panicked"))?
 }
 
-async fn run_inside(config: &Config, sandbox: Sandbox, dir: TempDir) -> anyhow::Result<Report> {
-    let program = config.server.program()?;
+async fn run_inside(
+    config: &Config,
+    operator: &mut Operator,
+    network: &mut Network,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let seed = or_random(config.seed);
-    let launch = config.server.launch(config.members.into(), &FLAGS);
-    let mut environment = Environment::start(sandbox, &program, &launch, dir.path()).await?;
-    eprintln!("chaos: {} with seed {seed}", program.title());
+    eprintln!("chaos: {} with seed {seed}", operator.setup.program.title());
+    report.figure("server", operator.setup.program.title());
+    report.figure("seed", seed);
 
-    let state = Arc::new(RunState::new(environment.cluster.endpoints()));
-    let ids = environment.cluster.members().iter().map(Member::id).collect();
+    let recorder = operator.recorder().await?;
     let load = load::Config {
         seed,
         writers: WRITERS,
@@ -129,38 +131,43 @@ async fn run_inside(config: &Config, sandbox: Sandbox, dir: TempDir) -> anyhow::
         sort_ties: true,
         watch_pause: WATCH_PAUSE,
     };
-    let load = RecordedWorkload::start(&Arc::new(Recorder::new(state.clone(), ids)), &load);
+    let load = RecordedWorkload::start(&recorder, &load);
     let mut figures = Figures::default();
-    let injector = FaultInjector::new(&mut environment, &state, &mut figures);
+    let injector = FaultInjector::new(operator, network, &recorder.state, &mut figures);
     let injected = inject(injector, seed, config.minutes.saturating_mul(60)).await;
 
     eprintln!("chaos: the load ends, leases expire, watches catch up");
-    let mut report = Report::default();
-    let mut history = History::default();
-    let mut done = load.finish(injected, &mut history, &mut report.counts).await;
+    let mut done = load.finish(injected, report).await;
     if done.is_ok() {
-        done = finish::collect(&mut environment.cluster, &mut history, &mut report).await;
+        done = collect_log(operator, report).await;
     }
-    report.faults.extend(done.err().map(|error| format!("{error:#}")));
-    let took = state.epoch.elapsed();
-    drop(environment);
 
-    eprintln!("chaos: checking {} calls", history.operations.len());
-    let begun = Instant::now();
-    let checking = tokio::task::spawn_blocking(move || (finish::check(&mut history), history));
-    let (verdict, history) = checking.await.context("the checkers panicked")?;
-    report.faults.extend(report::violations(&verdict));
-
-    report.figure("server", program.title());
-    report.figure("seed", seed);
+    eprintln!("chaos: checking {} calls", report.history.operations.len());
+    let (took, begun) = (recorder.state.epoch.elapsed(), Instant::now());
+    report.faults.extend(report::violations(&commit_log::check(&mut report.history)));
     report.figure("time", format!("{took:.1?}, and {:.1?} to check", begun.elapsed()));
-    figures.add_to(&mut report, &history);
-    if !report.faults.is_empty() {
-        eprintln!("chaos: the same faults come with --seed {seed}");
-        report.kept = Some(dir.keep());
+    figures.add_to(report);
+    done
+}
+
+/// Compares the members' hashes, stops the members, and adds their log to the history.
+async fn collect_log(operator: &mut Operator, report: &mut Report) -> anyhow::Result<()> {
+    let (revision, hash) = operator.check_hashes(None).await?;
+    report.counts.hashes = vec![(revision, hash, operator.nodes.len())];
+    let mut statuses = Vec::new();
+    for n in operator.members() {
+        statuses.push(operator.status(n).await?);
     }
-    report.save(&history)?;
-    Ok(report)
+
+    let mut logs = Vec::new();
+    for (node, status) in operator.nodes.iter_mut().zip(&statuses) {
+        node.stop_cleanly(Stop::Terminate).await?;
+        let header = status.header.unwrap_or_default();
+        logs.push(commit_log::read(&node.data_dir(), (header.cluster_id, header.member_id))?);
+    }
+    let commit = statuses.iter().map(|it| it.raft_applied_index).max().unwrap_or(0);
+    report.history.log = commit_log::agree(&logs, commit, &mut report.faults);
+    Ok(())
 }
 
 /// Injects faults until the time is over.

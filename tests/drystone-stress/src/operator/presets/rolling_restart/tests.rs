@@ -1,8 +1,9 @@
-use super::rolling_restart;
-use super::*;
+use super::check;
+use crate::Run;
+use std::time::Duration;
 
 fn checked(json: &str) -> Result<String, String> {
-    rolling_restart::check(&serde_json::from_str(json).unwrap()).map_err(|error| error.to_string())
+    check(&serde_json::from_str(json).unwrap()).map_err(|error| error.to_string())
 }
 
 #[test]

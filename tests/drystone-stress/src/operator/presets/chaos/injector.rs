@@ -1,23 +1,23 @@
 //! Injects faults and undoes them.
 
-use super::environment::Environment;
 use super::figures::Figures;
+use super::network::Network;
 use super::rules::Cut;
 use super::schedule::{Fault, FaultTarget, Kind, Round};
-use super::trace::{Syncs, Tracer};
-use crate::members::leader;
+use crate::operator::cluster::Operator;
+use crate::operator::plan::{Step, Who};
 use crate::state::RunState;
-use crate::volume::Freeze;
+use crate::trace::{Syncs, Tracer};
+use crate::volume::{Volume, cut_power};
 use anyhow::{Context as _, bail, ensure};
-use drystone_cluster::HarnessError;
+use drystone_cluster::{HarnessError, describe};
 use indicatif::ProgressBar;
-use rustix::process::Signal;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// From the end of a round's faults until every member answers and writes are acknowledged.
-pub(crate) const RECOVERY_MAX: Duration = Duration::from_secs(60);
+pub(super) const RECOVERY_MAX: Duration = Duration::from_secs(60);
 /// How long a member may go on after one of its syncs has failed.
 const EXIT_MAX: Duration = Duration::from_secs(10);
 /// How long after the end of a disk fault a member may still stop because of it.
@@ -37,15 +37,14 @@ struct Active {
 /// What has to be undone.
 #[derive(Debug)]
 enum Effect {
-    Killed,
-    Stopped,
+    /// One of the operator's steps, which [`Step::Resume`] ends.
+    Step,
     Unpowered,
     Cut(Cut),
     Failing(Tracer),
     Slowed(Tracer),
     Full,
     ReadOnly,
-    Frozen(Freeze),
 }
 
 impl Effect {
@@ -56,24 +55,27 @@ impl Effect {
 }
 
 /// Injects the faults of rounds, and checks that the cluster recovers after each.
-pub(crate) struct FaultInjector<'a> {
-    pub(crate) environment: &'a mut Environment,
-    pub(crate) state: &'a RunState,
-    pub(crate) figures: &'a mut Figures,
-    pub(crate) bar: ProgressBar,
+pub(super) struct FaultInjector<'a> {
+    operator: &'a mut Operator,
+    network: &'a mut Network,
+    pub(super) state: &'a RunState,
+    pub(super) figures: &'a mut Figures,
+    pub(super) bar: ProgressBar,
     active: Vec<Active>,
     /// Members that had a disk fault, with its kind and when it ended.
     disk_faults: BTreeMap<usize, (Kind, Instant)>,
 }
 
 impl<'a> FaultInjector<'a> {
-    pub(crate) fn new(
-        environment: &'a mut Environment,
+    pub(super) fn new(
+        operator: &'a mut Operator,
+        network: &'a mut Network,
         state: &'a RunState,
         figures: &'a mut Figures,
     ) -> FaultInjector<'a> {
         FaultInjector {
-            environment,
+            operator,
+            network,
             state,
             figures,
             bar: ProgressBar::hidden(),
@@ -86,7 +88,7 @@ impl<'a> FaultInjector<'a> {
     ///
     /// # Errors
     /// A member ended without a reason or did not recover, or a fault could not be injected.
-    pub(crate) async fn round(&mut self, round: &Round) -> anyhow::Result<()> {
+    pub(super) async fn round(&mut self, round: &Round) -> anyhow::Result<()> {
         let pause = Instant::now() + round.pause;
         while Instant::now() < pause {
             self.check_members()?;
@@ -123,7 +125,7 @@ impl<'a> FaultInjector<'a> {
     }
 
     fn is_free(&self, fault: &Fault) -> bool {
-        let mut members = 0..self.environment.members();
+        let mut members = 0..self.operator.nodes.len();
         match fault.target {
             _ if fault.kind.is_of_network() => true,
             FaultTarget::All | FaultTarget::Majority { .. } => {
@@ -137,8 +139,8 @@ impl<'a> FaultInjector<'a> {
 
     /// The members that a fault affects now.
     async fn choose(&self, fault: &Fault) -> Vec<usize> {
-        let count = self.environment.members();
-        let leader = leader(&self.state.endpoints).await.map_or(0, |leader| leader.member);
+        let count = self.operator.nodes.len();
+        let leader = self.operator.find(Who::Leader).await;
         let mut followers: Vec<usize> = (0..count).filter(|member| *member != leader).collect();
         followers.rotate_left(fault.pick % (count - 1).max(1));
         let single = |mut members: Vec<usize>| {
@@ -160,42 +162,35 @@ impl<'a> FaultInjector<'a> {
     async fn begin(&mut self, fault: Fault) -> anyhow::Result<()> {
         let members = self.choose(&fault).await;
         let first = *members.first().context("a fault without members")?;
-        let names: Vec<&str> =
-            members.iter().map(|member| self.environment.name(*member)).collect();
+        let names = Vec::from_iter(members.iter().map(|n| self.operator.nodes[*n].process.name()));
         let strength = match fault.kind {
             Kind::Lossy => format!(", {} %", fault.strength),
             Kind::SlowDisk => format!(", {} ms", fault.strength),
             _ => String::new(),
         };
         self.log(&format!("{}{strength}: {}", fault.kind, names.join(", ")));
-        let environment = &mut *self.environment;
         let effect = match fault.kind {
             Kind::KillOne | Kind::KillAll => {
-                environment.kill(&members, self.state).await?;
-                Effect::Killed
+                self.operator.kill_at_once(&members).await.map(|()| Effect::Step)?
             }
             Kind::PauseLeader | Kind::PauseFollower | Kind::PauseMajority => {
-                environment.signal(&members, Signal::STOP)?;
-                Effect::Stopped
+                self.on_each(&members, Step::Pause).await?
             }
-            Kind::PowerCutOne | Kind::PowerCutAll => {
-                environment.power_off(&members, self.state).await?;
-                Effect::Unpowered
-            }
+            Kind::PowerCutOne | Kind::PowerCutAll => self.power_off(&members).await?,
             Kind::SyncError => Effect::Failing(self.trace(first, Syncs::Fail)?),
             Kind::SlowDisk => Effect::Slowed(self.trace(first, Syncs::Slow(fault.strength))?),
             Kind::FullFollower | Kind::FullLeader | Kind::FullAll => {
-                members.iter().try_for_each(|member| environment.volume(*member).fill())?;
+                self.on_each(&members, |who| Step::FillDisk(who, 0)).await?;
                 Effect::Full
             }
             Kind::ReadOnly => {
-                environment.volume(first).refuse_writes()?;
+                self.volume(first).refuse_writes()?;
                 Effect::ReadOnly
             }
-            Kind::FrozenDisk => Effect::Frozen(environment.volume(first).freeze()?),
+            Kind::FrozenDisk => self.on_each(&members, Step::HangDisk).await?,
             _ => {
                 let cut = self.cut(&fault, first);
-                self.environment.sandbox.network.cut(cut)?;
+                self.network.cut(cut)?;
                 Effect::Cut(cut)
             }
         };
@@ -205,13 +200,42 @@ impl<'a> FaultInjector<'a> {
         Ok(())
     }
 
+    async fn on_each(
+        &mut self,
+        members: &[usize],
+        step: fn(Who) -> Step,
+    ) -> anyhow::Result<Effect> {
+        for n in members {
+            self.operator.perform(step(Who::Member(*n))).await?;
+        }
+        Ok(Effect::Step)
+    }
+
+    fn volume(&mut self, member: usize) -> &mut Volume {
+        self.operator.nodes[member].volume.as_mut().expect("each member has a volume")
+    }
+
+    /// Cuts the power of members at the same instant, and unmounts their file systems.
+    async fn power_off(&mut self, members: &[usize]) -> anyhow::Result<Effect> {
+        cut_power(members.iter().filter_map(|n| self.operator.nodes[*n].volume.as_ref()))?;
+        self.operator.kill_at_once(members).await?;
+        members.iter().try_for_each(|n| self.volume(*n).unmount()).map(|()| Effect::Unpowered)
+    }
+
+    fn power_on(&mut self, members: &[usize]) -> anyhow::Result<()> {
+        for n in members {
+            self.figures.journals += usize::from(self.volume(*n).mount()?);
+        }
+        Ok(())
+    }
+
     fn cut(&self, fault: &Fault, first: usize) -> Cut {
         match fault.kind {
             Kind::Isolate => Cut::Isolated(first),
             Kind::InboundCut => Cut::Inbound(first),
             Kind::OutboundCut => Cut::Outbound(first),
             Kind::PartialCut => {
-                let count = self.environment.members();
+                let count = self.operator.nodes.len();
                 Cut::Between(first, (first + 1 + fault.pick % (count - 1)) % count)
             }
             Kind::Lossy => Cut::Lossy(first, fault.strength),
@@ -220,11 +244,10 @@ impl<'a> FaultInjector<'a> {
     }
 
     fn trace(&self, member: usize, syncs: Syncs) -> anyhow::Result<Tracer> {
-        let pid =
-            self.environment.cluster.members()[member].pid().context("no process to trace")?;
+        let pid = self.operator.nodes[member].pid()?;
         let rank: u64 = self.figures.faults.values().sum();
-        let name = format!("{}-{rank}", self.environment.name(member));
-        Tracer::attach(pid, syncs, (&self.environment.dir, &name))
+        let name = format!("member{member}-{rank}");
+        Tracer::attach(pid, syncs, (&self.operator.dir, &name))
     }
 
     async fn end_due(&mut self) -> anyhow::Result<()> {
@@ -250,7 +273,7 @@ impl<'a> FaultInjector<'a> {
     }
 
     fn runs(&self, members: &[usize]) -> bool {
-        members.iter().all(|member| self.environment.cluster.members()[*member].is_running())
+        members.iter().all(|member| self.operator.nodes[*member].process.is_running())
     }
 
     async fn end(&mut self, active: Active) -> anyhow::Result<()> {
@@ -261,49 +284,43 @@ impl<'a> FaultInjector<'a> {
         }
         self.log(&format!("end of: {}", fault.kind));
         match effect {
-            Effect::Killed => self.environment.start_again(&members)?,
-            Effect::Stopped => self.environment.signal(&members, Signal::CONT)?,
-            Effect::Unpowered => self.figures.journals += self.environment.power_on(&members)?,
-            Effect::Cut(cut) => self.environment.sandbox.network.restore(cut)?,
+            Effect::Step | Effect::Full => {}
+            Effect::Unpowered => self.power_on(&members)?,
+            Effect::Cut(cut) => self.network.restore(cut)?,
             Effect::Failing(tracer) => {
                 let injected = tracer.detach();
-                let names: Vec<&str> =
-                    members.iter().map(|member| self.environment.name(*member)).collect();
                 if injected > 0 && self.runs(&members) {
-                    bail!("{names:?} still ran {EXIT_MAX:?} after a sync had failed");
+                    bail!("members {members:?} still ran {EXIT_MAX:?} after a sync had failed");
                 }
                 self.figures.syncs_failed += u64::from(injected > 0);
                 // Pages of a failed sync may be lost: half of the time a power cut drops them.
                 if fault.pick % 2 == 0 {
-                    self.environment.power_off(&members, self.state).await?;
-                    self.figures.journals += self.environment.power_on(&members)?;
-                } else {
-                    self.environment.start_again(&members)?;
+                    self.power_off(&members).await?;
+                    self.power_on(&members)?;
                 }
             }
-            Effect::Slowed(tracer) => {
-                self.figures.syncs_slowed += tracer.detach() as u64;
+            Effect::Slowed(tracer) => self.figures.syncs_slowed += tracer.detach() as u64,
+            Effect::ReadOnly => {
+                self.operator.kill_at_once(&members).await?;
+                let volume = self.volume(members[0]);
+                volume.unmount()?;
+                volume.repair()?;
+                volume.mount()?;
             }
-            Effect::Full => {
-                members.iter().try_for_each(|member| self.environment.volume(*member).drain())?;
-                self.environment.start_again(&members)?;
-            }
-            Effect::ReadOnly => self.environment.repair(members[0], self.state).await?,
-            Effect::Frozen(freeze) => freeze.thaw()?,
         }
-        Ok(())
+        self.on_each(&members, Step::Resume).await.map(drop)
     }
 
     /// Finds members that ended by themselves. Those with a disk fault may, with an error.
     fn check_members(&mut self) -> anyhow::Result<()> {
-        for member in 0..self.environment.members() {
-            let Some((how, orderly)) = self.environment.ended(member, self.state) else { continue };
-            let name = self.environment.name(member).to_owned();
-            let log = || self.environment.cluster.members()[member].log_tail();
-            let Some(kind) = self.disk_fault(member) else {
-                bail!("{name} ended by itself: {how}\n{}", log());
-            };
-            ensure!(orderly, "{name} crashed under {kind}: {how}\n{}", log());
+        for member in 0..self.operator.nodes.len() {
+            let process = &mut self.operator.nodes[member].process;
+            let Some(status) = process.reap() else { continue };
+            let (name, how, log) =
+                (process.name().to_owned(), describe(status), process.log_tail());
+            let kind = self.disk_fault(member);
+            let kind = kind.with_context(|| format!("{name} ended by itself: {how}\n{log}"))?;
+            ensure!(status.code() > Some(0), "{name} crashed under {kind}: {how}\n{log}");
             *self.figures.stops.entry(kind).or_default() += 1;
             self.log(&format!("{name} stopped under {kind}: {how}"));
         }
@@ -324,23 +341,20 @@ impl<'a> FaultInjector<'a> {
     async fn recover(&mut self) -> anyhow::Result<()> {
         let begun = Instant::now();
         let done = tokio::time::timeout(RECOVERY_MAX, self.serve()).await;
-        let late = || format!("the cluster does not serve within {RECOVERY_MAX:?}");
-        let done =
-            done.unwrap_or_else(|_| bail!("{}\n{}", late(), self.environment.cluster.logs()));
-        done.context("the cluster does not recover")?;
+        done.with_context(|| format!("the cluster does not serve within {RECOVERY_MAX:?}"))??;
         self.figures.recoveries.push(begun.elapsed());
         self.figures.gaps.push(self.state.take_gap());
         Ok(())
     }
 
     async fn serve(&mut self) -> anyhow::Result<()> {
-        let all: Vec<usize> = (0..self.environment.members()).collect();
+        let all = self.operator.members();
         let writes = self.state.acknowledged();
         let mut ready = 0;
         while ready < all.len() {
             self.check_members()?;
-            self.environment.start_again(&all)?;
-            match self.environment.cluster.member_mut(ready).ready().await {
+            all.iter().try_for_each(|n| self.operator.start(*n))?;
+            match self.operator.nodes[ready].process.ready().await {
                 Ok(()) => ready += 1,
                 // The next check decides whether it was allowed to.
                 Err(HarnessError::Ended { .. }) => ready = 0,

@@ -1,8 +1,9 @@
 //! Members are restarted by SIGTERM, one after the other, while clients write.
 
-use crate::members::metric;
+use crate::operator::cluster::Operator;
+use crate::operator::plan::{Step, Who};
 use anyhow::{Context as _, ensure};
-use drystone_cluster::{Cluster, Program, Stop};
+use drystone_cluster::{Program, Stop};
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rustix::process::{Pid, Signal, kill_process};
@@ -21,9 +22,8 @@ const WRITERS: usize = 40;
 const LOAD_END_MAX: Duration = Duration::from_secs(90);
 /// The load is ended by a signal, and by itself after this long.
 const LOAD_MAX: &str = "10m";
-/// The feature level that an upgraded cluster must reach, and the limit on that.
-const LEVEL: u32 = 4;
-const LEVEL_WAIT_MAX: Duration = Duration::from_secs(60);
+/// The feature level that an upgraded cluster must reach.
+const LEVEL: f64 = 9.0;
 
 /// Errors that etcd 3.7.1 gives in this sequence too, now and then: proposals on their way to a
 /// leader that steps down are lost, and given up some seconds later.
@@ -54,15 +54,16 @@ struct Error {
 }
 
 pub(super) async fn run(
-    cluster: &mut Cluster,
+    operator: &mut Operator,
     upgrade: Option<&Program>,
     mut random: SmallRng,
 ) -> anyhow::Result<String> {
     let program = drystone_cluster::load()?;
-    cluster.ready().await?;
+    let members = operator.members();
+    operator.until_all_serve().await?;
     let load = Command::new(&program)
         .args(["--json", "--duration", LOAD_MAX, "--writers", &WRITERS.to_string()])
-        .args(["--endpoints", &cluster.endpoints().join(",")])
+        .args(["--endpoints", &operator.endpoints(&members).join(",")])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         // Its errors come again, counted, in its result.
@@ -70,38 +71,24 @@ pub(super) async fn run(
         .kill_on_drop(true)
         .spawn()
         .with_context(|| format!("cannot start {}", program.display()))?;
-    let first = random.random_range(0..cluster.members().len());
-    let restarts = if upgrade.is_some() { cluster.members().len() } else { RESTARTS };
-    for n in 0..restarts {
-        tokio::time::sleep(random.random_range(Duration::ZERO..PAUSE_MAX)).await;
-        let member = (first + n) % cluster.members().len();
-        let member = cluster.member_mut(member);
-        if let Some(program) = upgrade {
-            member.replace(program, member.data_dir().to_owned());
-        }
-        member.restart(Stop::Terminate).await?;
+    let first = random.random_range(0..members.len());
+    let restarts = if upgrade.is_some() { members.len() } else { RESTARTS };
+    for n in members.into_iter().cycle().skip(first).take(restarts) {
+        operator.wait(random.random_range(Duration::ZERO..PAUSE_MAX)).await?;
+        operator.nodes[n].program = upgrade.unwrap_or(&operator.setup.program).clone();
+        operator.step(Step::Restart(Who::Member(n), Stop::Terminate)).await?;
+        operator.nodes[n].process.ready().await?;
     }
     if upgrade.is_none() {
         return check(&end(load).await?);
     }
-    let raised = tokio::time::timeout(LEVEL_WAIT_MAX, level_is_raised(cluster)).await;
-    raised.with_context(|| format!("no feature level {LEVEL} within {LEVEL_WAIT_MAX:?}"))??;
+    operator.until_feature_level(LEVEL).await?;
     // The load goes on under the new rules.
     tokio::time::sleep(PAUSE_MAX).await;
     let result = end(load).await?;
     let seen = format!("upgraded to feature level {LEVEL}; {}", check(&result)?);
     ensure!(result.errors.is_empty(), "{seen}");
     Ok(seen)
-}
-
-/// Returns when the metrics of all members show at least [`LEVEL`].
-async fn level_is_raised(cluster: &Cluster) -> anyhow::Result<()> {
-    for endpoint in cluster.endpoints() {
-        while metric(&endpoint, "drystone_feature_level").await? < f64::from(LEVEL) {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    }
-    Ok(())
 }
 
 /// Asks the load to end, and reads its result.
@@ -133,3 +120,6 @@ pub(super) fn check(result: &Result) -> anyhow::Result<String> {
     let errors = if known.is_empty() { "no errors".to_owned() } else { listed(&known) };
     Ok(format!("{} writes, the slowest took {} ms; {errors}", result.writes, result.slowest_ms))
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,70 @@
+//! The seven promises that hold across operator commands, checked from what clients see.
+//!
+//! After a restore, a recovery or a move, no single log explains the responses. So the writes of a
+//! [`Ledger`] form a chain: each one is a compare-and-swap that names the write before it. The last
+//! write then determines the whole state, wherever that state is found. The chain may only grow,
+//! unless the operator has announced that it will go back.
+//!
+//! All times count from one instant, which the caller chooses.
+
+/// Returns a violation unless the condition holds.
+macro_rules! require {
+    ($condition:expr, $rule:expr, $($text:tt)+) => {
+        if !$condition {
+            return Err($rule.violation(format!($($text)+)));
+        }
+    };
+}
+
+mod chain;
+mod home;
+mod ledger;
+mod lock;
+
+pub use chain::{LIVE_BYTES, WriteId};
+pub use home::Home;
+pub use ledger::Ledger;
+pub use lock::Lock;
+
+use crate::Violation;
+
+/// One promise. They have the order of `docs/use/guarantees.md`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Promise {
+    /// An acknowledged write stays, unless a command announced its loss beforehand.
+    WritesStay,
+    /// A key's mod revision never decreases, and it increases whenever the value changes.
+    ModRevisionsRise,
+    /// At most one client whose renewals succeed holds a lock.
+    OneLockHolder,
+    /// Processes with one cluster ID never accept writes to two histories.
+    OneHistory,
+    /// A snapshot or backup that reported success holds a state that the cluster had.
+    RealBackups,
+    /// At most one cluster serves a tenant. Once the faults end, exactly one does.
+    OneTenantHome,
+    /// A command that exits with 0 did what it said.
+    HonestCommands,
+}
+
+impl Promise {
+    /// Reports this promise as broken.
+    #[must_use]
+    pub fn violation(self, text: String) -> Violation {
+        Violation { judge: "promises", rule: self.rule(), text }
+    }
+
+    /// Its name in a [`Violation`].
+    #[must_use]
+    pub fn rule(self) -> &'static str {
+        match self {
+            Self::WritesStay => "writes-stay",
+            Self::ModRevisionsRise => "mod-revisions-rise",
+            Self::OneLockHolder => "one-lock-holder",
+            Self::OneHistory => "one-history",
+            Self::RealBackups => "real-backups",
+            Self::OneTenantHome => "one-tenant-home",
+            Self::HonestCommands => "honest-commands",
+        }
+    }
+}

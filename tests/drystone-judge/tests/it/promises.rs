@@ -1,0 +1,155 @@
+//! Each promise, kept and broken.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+
+use bytes::Bytes;
+use drystone_api::etcdserverpb::{self as pb, request_op::Request};
+use drystone_api::mvccpb::KeyValue;
+use drystone_judge::Violation;
+use drystone_judge::promises::{Home, Ledger, Lock};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+#[derive(Clone)]
+struct Store(i64, BTreeMap<Bytes, KeyValue>);
+
+fn rule<T>(checked: Result<T, Violation>) -> &'static str {
+    checked.map_or_else(|violation| violation.rule, |_| "kept")
+}
+
+impl Store {
+    fn apply(&mut self, ops: Vec<pb::RequestOp>) {
+        self.0 += 1;
+        for op in ops {
+            let Some(Request::RequestPut(put)) = op.request else { continue };
+            let pair = self.1.entry(put.key.clone()).or_default();
+            (pair.key, pair.value, pair.mod_revision) = (put.key, put.value, self.0);
+            pair.version += 1;
+        }
+    }
+
+    fn write(&mut self, ledger: &mut Ledger) -> &'static str {
+        let (id, txn) = ledger.begin();
+        self.apply(txn.success);
+        let header = Some(pb::ResponseHeader { revision: self.0, ..Default::default() });
+        let response = pb::TxnResponse { header, succeeded: true, responses: Vec::new() };
+        rule(ledger.acknowledge(id, &response, ledger.newest().0))
+    }
+
+    fn pairs(&self) -> Vec<KeyValue> {
+        self.1.values().cloned().collect()
+    }
+
+    fn read(&self, ledger: &mut Ledger) -> &'static str {
+        rule(ledger.read(self.0, &self.pairs(), 1))
+    }
+
+    fn restored_at(&self, revision: i64) -> Store {
+        let mut pairs = self.1.clone();
+        pairs.values_mut().for_each(|pair| pair.mod_revision = revision);
+        Store(revision, pairs)
+    }
+}
+
+/// A ledger, with its states at the revisions 21 and 41.
+fn backed_up() -> (Ledger, Store, Store) {
+    let (mut ledger, mut store) = (Ledger::new("a"), Store(1, BTreeMap::new()));
+    let [backup, live] = [(); 2].map(|()| {
+        (0..20).for_each(|_| assert_eq!(store.write(&mut ledger), "kept"));
+        assert_eq!(store.read(&mut ledger), "kept");
+        store.clone()
+    });
+    (ledger, backup, live)
+}
+
+#[test]
+fn an_old_state_may_only_be_read_as_old_until_the_ledger_is_rewound() {
+    let (mut ledger, mut backup, live) = backed_up();
+    assert_eq!(backup.read(&mut ledger), "kept");
+    assert_eq!(rule(ledger.read(21, &backup.pairs(), 41)), "writes-stay");
+    assert_eq!(rule(ledger.read_copy(&backup.pairs(), &(22..=41))), "writes-stay");
+    assert_eq!(backup.clone().write(&mut ledger), "one-history");
+
+    let head = ledger.read_copy(&backup.pairs(), &(21..=21)).unwrap();
+    ledger.rewind(21, head);
+    assert_eq!([backup.write(&mut ledger), live.read(&mut ledger)], ["kept", "writes-stay"]);
+}
+
+#[test]
+fn every_part_of_a_state_is_checked() {
+    let changes: [fn(&mut Vec<KeyValue>, KeyValue); 6] = [
+        |pairs, _| pairs.clear(),
+        |pairs, _| drop(pairs.remove(0)),
+        |pairs, old| pairs[0].value = old.value,
+        |pairs, _| pairs[0].value.truncate(100),
+        |pairs, _| pairs[0].version += 1,
+        |pairs, _| pairs[0].create_revision += 1,
+    ];
+    for change in changes {
+        let (mut ledger, backup, live) = backed_up();
+        let mut pairs = live.pairs();
+        change(&mut pairs, backup.pairs().remove(0));
+        assert_eq!(rule(ledger.read(41, &pairs, 1)), "writes-stay");
+    }
+}
+
+#[test]
+fn a_write_without_a_response_may_be_applied_but_only_once() {
+    let (mut ledger, _, mut live) = backed_up();
+    let (_, txn) = ledger.begin();
+    live.apply(txn.success);
+    assert_eq!(live.read(&mut ledger), "kept");
+    live.apply(txn.failure);
+    assert_eq!(live.read(&mut ledger), "writes-stay");
+}
+
+#[test]
+fn only_the_announced_state_comes_back_and_with_new_mod_revisions() {
+    let (mut ledger, backup, live) = backed_up();
+    let restored = backup.restored_at(50);
+    ledger.announce(22..=30);
+    assert_eq!(restored.read(&mut ledger), "writes-stay");
+    assert_eq!(rule(ledger.conclude(1..=1)), "honest-commands");
+
+    ledger.announce(21..=21);
+    assert_eq!(restored.read(&mut ledger), "kept");
+    assert_eq!([1..=1, 0..=0].map(|it| rule(ledger.conclude(it))), ["kept", "honest-commands"]);
+    assert_eq!(live.restored_at(60).read(&mut ledger), "writes-stay");
+
+    ledger.announce(41..=41);
+    assert_eq!(Store(60, live.1).read(&mut ledger), "mod-revisions-rise");
+}
+
+#[test]
+fn a_watcher_misses_no_write() {
+    let (mut ledger, backup, _) = backed_up();
+    let head = backup.pairs().pop().unwrap();
+    assert_eq!([19, 18].map(|last| rule(ledger.event(last, &head))), ["kept", "writes-stay"]);
+}
+
+#[test]
+fn an_earlier_holder_must_learn_that_its_lease_has_ended() {
+    let at = Duration::from_secs;
+    for (ttl, is_announced, is_kept) in [(9, true, false), (0, true, true), (0, false, false)] {
+        let mut lock = Lock::default();
+        for (lease, now) in [(1, 1), (2, 3)] {
+            lock.acquire(lease, at(now));
+            lock.renew(lease, at(9), at(now + 1)..at(now + 2)).unwrap();
+        }
+        if is_announced {
+            lock.announce_expiry();
+        }
+        assert_eq!(lock.renew(1, at(ttl), at(6)..at(7)).is_ok(), is_kept);
+    }
+}
+
+#[test]
+fn the_source_of_a_move_stops_before_the_target_starts() {
+    let at = Duration::from_secs;
+    let mut home = Home::default();
+    assert_eq!(rule(home.served(1, at(1)..at(2))), "one-tenant-home");
+    home.destination = 1;
+    let calls = [(0, 3, 4), (1, 5, 7), (0, 6, 8), (0, 8, 9)];
+    let served = calls.map(|(cluster, from, to)| home.served(cluster, at(from)..at(to)).is_ok());
+    assert_eq!(served, [true, true, true, false]);
+}

@@ -1,0 +1,61 @@
+//! Mutual TLS on every connection. Users log in with their certificates.
+
+use drystone_client::{Pair, TlsSettings};
+use drystone_tls::testing::{Authority, Order, write};
+use std::path::{Path, PathBuf};
+
+pub(super) const ROOT: &str = "root";
+pub(super) const TENANT: &str = "shop";
+
+pub(super) const SERVER_FILES: &[(&str, &str)] = &[
+    ("trusted-ca-file", "ca.crt"),
+    ("cert-file", "member.crt"),
+    ("key-file", "member.key"),
+    ("peer-trusted-ca-file", "ca.crt"),
+    ("peer-cert-file", "member.crt"),
+    ("peer-key-file", "member.key"),
+];
+pub(super) const CTL_FILES: &[(&str, &str)] =
+    &[("cacert", "ca.crt"), ("cert", "root.crt"), ("key", "root.key")];
+pub(super) const JOIN_FILES: &[(&str, &str)] = &[
+    ("join-trusted-ca-file", "ca.crt"),
+    ("join-cert-file", "root.crt"),
+    ("join-key-file", "root.key"),
+];
+
+/// The directory of the certificates, if a run uses TLS.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Certificates(Option<PathBuf>);
+
+impl Certificates {
+    pub(super) fn create(dir: &Path) -> Certificates {
+        let authority = Authority::new("authority 0");
+        write(&dir.join("ca.crt"), authority.pem.as_bytes());
+        for name in ["member", ROOT, TENANT] {
+            issue(&authority, name, dir);
+        }
+        Certificates(Some(dir.to_owned()))
+    }
+
+    pub(super) fn url(&self, address: &str) -> String {
+        format!("{}://{address}", if self.0.is_some() { "https" } else { "http" })
+    }
+
+    pub(super) fn flags(&self, files: &[(&str, &str)]) -> Vec<String> {
+        let Some(dir) = &self.0 else { return Vec::new() };
+        files.iter().map(|(flag, file)| format!("--{flag}={}", dir.join(file).display())).collect()
+    }
+
+    pub(super) fn of(&self, user: &str) -> Option<TlsSettings> {
+        let dir = self.0.as_ref()?;
+        let [cert, key] = ["crt", "key"].map(|end| dir.join(format!("{user}.{end}")));
+        let (trusted_ca, client_pair) = (Some(dir.join("ca.crt")), Some(Pair { cert, key }));
+        Some(TlsSettings { trusted_ca, client_pair, ..TlsSettings::default() })
+    }
+}
+
+pub(super) fn issue(authority: &Authority, common_name: &str, dir: &Path) {
+    let hosts = &["127.0.0.1", "*.members.test"];
+    let order = Order { common_name, hosts, serial: rand::random(), ..Order::default() };
+    let _ = authority.issue(&order).write(dir, common_name);
+}
