@@ -189,8 +189,8 @@ impl Authority {
     fn check_tenant(&self, auth: &Auth, needs: &[Need]) -> Result<(), EtcdError> {
         let Some(then) = &self.tenant else { return Ok(()) };
         let uses_keys = needs.iter().any(|need| matches!(need, Need::Read(_) | Need::Write(_)));
-        match auth.tenant(&then.name).filter(|now| now.id == then.id) {
-            Some(now) if uses_keys && now.state.is_removed() => Err(EtcdError::PermissionDenied),
+        match auth.tenant(&then.name).filter(|now| now.id == then.id).map(|now| now.lifecycle()) {
+            Some(now) if uses_keys && now.is_removed() => Err(EtcdError::PermissionDenied),
             Some(now) if now.is_elsewhere() => Err(EtcdError::TenantElsewhere),
             Some(now) if uses_keys && !now.is_online() => Err(EtcdError::TenantImporting),
             _ => Ok(()),

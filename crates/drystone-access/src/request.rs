@@ -23,7 +23,7 @@ impl Access<'_> {
         tenant: Option<&Tenant>,
         attachments: &dyn Attachments,
     ) -> Result<Vec<Need>, EtcdError> {
-        let is_removed = tenant.is_some_and(|tenant| tenant.state.is_removed());
+        let is_removed = tenant.is_some_and(|tenant| tenant.lifecycle().is_removed());
         match self {
             Self::Etcd(call) => needs_of(tenant, call, attachments),
             Self::Drystone(_) if is_removed => Err(EtcdError::PermissionDenied),

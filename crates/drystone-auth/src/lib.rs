@@ -88,7 +88,9 @@ pub use password::{
 pub use record::{Permission, PermissionKind, Role, User};
 pub use simple::{SIMPLE_TOKENS_MAX, SimpleTokens, WORD_LETTERS, random_word, token_index};
 #[doc(hidden)]
-pub use tenant::{Origin, Phase, Tenant, TenantState, Transfer, lease_owners, store_lease_owner};
+pub use tenant::{
+    Lifecycle, Origin, Phase, Tenant, TenantState, Transfer, lease_owners, store_lease_owner,
+};
 
 // The crates whose types are in the signatures.
 pub use bytes;

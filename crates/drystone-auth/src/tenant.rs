@@ -1,9 +1,11 @@
 //! Tenants: users for whom one prefix is the whole store (`docs/internals/formats/tenants.md`).
 
+mod lifecycle;
 mod origin;
 mod state;
 mod transfer;
 
+pub use lifecycle::Lifecycle;
 pub use origin::Origin;
 pub use state::TenantState;
 pub use transfer::{Phase, Transfer};
@@ -78,7 +80,7 @@ impl Tenant {
     /// Whether its user may use its keys at all.
     #[must_use]
     pub fn is_online(&self) -> bool {
-        matches!(self.state, TenantState::Active | TenantState::Frozen)
+        self.lifecycle().is_online()
     }
 
     /// The phase of its latest transfer; [`Phase::Done`] if there was none.
@@ -90,13 +92,13 @@ impl Tenant {
     /// Whether its watchers receive events. A restore reaches them as ordinary changes.
     #[must_use]
     pub fn may_watch(&self) -> bool {
-        self.is_online() || self.phase() == Phase::Restoring && !self.state.is_removed()
+        self.is_online() || self.lifecycle() == Lifecycle::Restoring
     }
 
     /// Whether another cluster serves the tenant, in which case this copy must not serve requests.
     #[must_use]
     pub fn is_elsewhere(&self) -> bool {
-        matches!(self.phase(), Phase::Arriving | Phase::Ready | Phase::Moved { .. })
+        self.lifecycle().is_elsewhere()
     }
 
     /// If a client can only have seen `revision` in another cluster, returns the revision at which
@@ -118,29 +120,24 @@ impl Tenant {
     /// Whether lease expiry is paused because the tenant's keys must not change.
     #[must_use]
     pub fn pauses_leases(&self) -> bool {
-        match self.phase() {
-            Phase::Arriving | Phase::Ready | Phase::Moved { .. } => true,
+        match self.lifecycle() {
+            Lifecycle::Active | Lifecycle::Removed | Lifecycle::PartlyDeleted => false,
             // Their holders may come back after a time in another cluster, and must not find them.
-            Phase::Exported => false,
-            _ if self.state.is_removed() => false,
-            Phase::Held { .. } | Phase::Restoring | Phase::Importing => true,
-            Phase::Done => self.state != TenantState::Active,
+            Lifecycle::Exported { .. } => false,
+            Lifecycle::Frozen
+            | Lifecycle::Held { .. }
+            | Lifecycle::Restoring
+            | Lifecycle::Importing
+            | Lifecycle::Arriving
+            | Lifecycle::Moved
+            | Lifecycle::RemovedCopy => true,
         }
     }
 
     /// Its state in `tenant list` and in metrics.
     #[must_use]
     pub fn status(&self) -> &'static str {
-        match self.phase() {
-            _ if self.state.is_removed() && self.is_elsewhere() => "removed",
-            _ if self.state.is_removed() => self.state.name(),
-            Phase::Held { .. } => "held",
-            Phase::Arriving | Phase::Ready => "arriving",
-            Phase::Moved { .. } => "moved",
-            Phase::Restoring | Phase::Importing | Phase::Exported | Phase::Done => {
-                self.state.name()
-            }
-        }
+        self.lifecycle().name()
     }
 
     /// All tenants of a store.

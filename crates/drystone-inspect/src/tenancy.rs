@@ -54,7 +54,8 @@ impl Tenancy {
     /// A tenant's state, as `tenant list` prints it.
     #[must_use]
     pub fn status(&self, tenant: &pb::Tenant) -> &str {
-        self.1.get(&tenant.name).map_or(state(tenant).name(), String::as_str)
+        let listed = drystone_auth::Tenant { state: state(tenant), ..Default::default() };
+        self.1.get(&tenant.name).map_or(listed.lifecycle().name(), String::as_str)
     }
 
     /// The tenant of this name, if this cluster has its current data.

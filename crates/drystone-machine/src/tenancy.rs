@@ -12,7 +12,7 @@ mod steps;
 mod translate;
 
 pub use check::{Keys, Refusal, check};
-pub use drystone_auth::{Phase, Tenant, TenantState, Transfer};
+pub use drystone_auth::{Lifecycle, Phase, Tenant, TenantState, Transfer};
 pub(crate) use leases::{LeaseOwners, OwnLeases};
 pub use messages::{changes_of, tenant_message};
 pub(crate) use steps::settings_of;
@@ -52,22 +52,27 @@ pub fn needs_of(
         || needs.iter().any(|need| matches!(need, Need::Write(_)));
     let reads = needs.iter().any(|need| matches!(need, Need::Read(_)));
 
-    let (is_refused, error) = match tenant.state {
-        // This comes first, so that clients still look for the other cluster after this copy was removed.
-        _ if tenant.is_elsewhere() => (!needs.is_empty(), EtcdError::TenantElsewhere),
-        TenantState::Removed { .. } => (!needs.is_empty(), EtcdError::PermissionDenied),
-        _ if !tenant.confirms_leases() && matches!(call, Call::LeaseKeepAlive(_)) => {
+    let (is_refused, error) = match tenant.lifecycle() {
+        // Clients still look for the other cluster after this copy was removed.
+        Lifecycle::Arriving | Lifecycle::Moved | Lifecycle::RemovedCopy => {
+            (!needs.is_empty(), EtcdError::TenantElsewhere)
+        }
+        Lifecycle::Removed | Lifecycle::PartlyDeleted => {
+            (!needs.is_empty(), EtcdError::PermissionDenied)
+        }
+        Lifecycle::Exported { .. } if matches!(call, Call::LeaseKeepAlive(_)) => {
             (true, EtcdError::TenantExported)
         }
-        TenantState::Active => {
-            (writes && matches!(tenant.phase(), Phase::Held { .. }), EtcdError::TenantHeld)
-        }
-        TenantState::Frozen => {
+        Lifecycle::Active | Lifecycle::Exported { is_frozen: false } => return Ok(needs),
+        Lifecycle::Held { is_frozen: false } => (writes, EtcdError::TenantHeld),
+        Lifecycle::Frozen
+        | Lifecycle::Held { is_frozen: true }
+        | Lifecycle::Exported { is_frozen: true } => {
             (writes && !mutant!("machine.frozen_tenant_writes"), EtcdError::TenantFrozen)
         }
-        TenantState::Importing { .. } => {
-            let is_watch = tenant.may_watch() && matches!(call, Call::WatchCreate(_));
-            ((reads || writes) && !is_watch, EtcdError::TenantImporting)
+        Lifecycle::Restoring if matches!(call, Call::WatchCreate(_)) => return Ok(needs),
+        Lifecycle::Restoring | Lifecycle::Importing => {
+            (reads || writes, EtcdError::TenantImporting)
         }
     };
     if is_refused { Err(error) } else { Ok(needs) }

@@ -82,6 +82,8 @@ pub mod rejoin;
 pub mod repair;
 mod revokes;
 pub mod start;
+#[doc(hidden)]
+pub mod tenants;
 mod term_limit;
 mod watch;
 

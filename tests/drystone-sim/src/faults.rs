@@ -432,6 +432,12 @@ pub const MUTANTS: &[Mutant] = &[
         "tenants: it is not refused",
     ),
     mutant(
+        "member.abandoned_hold_stays",
+        None,
+        "The hold of a move that has died never ends.",
+        "transfers",
+    ),
+    mutant(
         "member.arbiter_never_leads",
         None,
         "A member of priority 0 never campaigns.",
@@ -467,6 +473,18 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "Members take entries with equal index and term for equal, also those of old copies.",
         "history: a fork is not found",
+    ),
+    mutant(
+        "member.frozen_tenant_reclaimed",
+        None,
+        "A full cluster takes the history that an export may be reading.",
+        "tenants",
+    ),
+    mutant(
+        "member.history_reclaimed_in_vain",
+        None,
+        "A full cluster takes the history of tenants for a request that still does not fit.",
+        "tenants",
     ),
     mutant(
         "member.install_before_log",
@@ -628,10 +646,28 @@ pub const MUTANTS: &[Mutant] = &[
         "stall: it still leads after two election timeouts",
     ),
     mutant(
+        "member.switch_hidden_from_watchers",
+        None,
+        "The watch hub is not told that a restore has replaced the store.",
+        "restores",
+    ),
+    mutant(
+        "member.tenant_grace_skipped",
+        None,
+        "The leader removes the history that a tenant has compacted without a grace period.",
+        "tenants",
+    ),
+    mutant(
         "member.term_limit_not_raised",
         None,
         "The file with the limit of terms is written only at the start.",
         "raft: a repaired member has an earlier term",
+    ),
+    mutant(
+        "member.transfer_overfills_cluster",
+        None,
+        "A transfer writes to a full cluster without giving up its tenant's history.",
+        "transfers",
     ),
     mutant(
         "member.unflushed_log_erased",

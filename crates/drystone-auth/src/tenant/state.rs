@@ -1,4 +1,4 @@
-//! The life cycle of a tenant.
+//! The flags in a tenant's stored record, and how commands change them.
 
 use serde::{Deserialize, Serialize};
 
@@ -53,17 +53,6 @@ impl From<TenantState> for Flags {
 }
 
 impl TenantState {
-    /// As `tenant list` prints it.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Active => "active",
-            Self::Frozen => "frozen",
-            Self::Importing { .. } => "importing",
-            Self::Removed { import: None, .. } => "removed",
-            Self::Removed { import: Some(_), .. } => "partly deleted",
-        }
-    }
-
     /// Whether the tenant was frozen and has not been resumed.
     pub fn is_frozen(self) -> bool {
         Flags::from(self).is_frozen

@@ -5,7 +5,7 @@ use crate::level::FeatureLevel;
 use crate::membership::Membership;
 use bytes::Bytes;
 use drystone_api::drystonepb::{self as pb, TenantImport, TenantSettings, tenancy_change::Change};
-use drystone_auth::{Auth, Tenant};
+use drystone_auth::{Auth, Lifecycle, Tenant};
 use drystone_lease::TTL_SECONDS_MAX;
 use drystone_mvcc::{PrefixQuota, QuotaError, RAISED_REVISION_MAX, RangeQuery, Snapshot, Store};
 use drystone_probe::mutant;
@@ -158,15 +158,21 @@ pub fn check(
             ensure(!tenant(&named.name)?.is_elsewhere(), || Refusal::Elsewhere(named.name.clone()))
         }
         Change::RemoveTenant(named) => tenant(&named.name).map(drop),
-        Change::ResumeTenant(named) => {
-            let tenant = tenant(&named.name)?;
-            let is_elsewhere = tenant.is_elsewhere() && !tenant.state.is_removed();
-            ensure(!is_elsewhere, || Refusal::Elsewhere(tenant.name.clone()))?;
-            let is_possible = !matches!(tenant.state, drystone_auth::TenantState::Importing { .. });
-            ensure(is_possible, || Refusal::Importing(tenant.name.clone()))
-        }
+        Change::ResumeTenant(named) => match tenant(&named.name)?.lifecycle() {
+            Lifecycle::Arriving | Lifecycle::Moved => Err(Refusal::Elsewhere(named.name.clone())),
+            Lifecycle::Restoring | Lifecycle::Importing => {
+                Err(Refusal::Importing(named.name.clone()))
+            }
+            Lifecycle::Active
+            | Lifecycle::Frozen
+            | Lifecycle::Held { .. }
+            | Lifecycle::Exported { .. }
+            | Lifecycle::Removed
+            | Lifecycle::PartlyDeleted
+            | Lifecycle::RemovedCopy => Ok(()),
+        },
         Change::BeginPurge(TenantImport { name, .. }) => {
-            ensure(tenant(name)?.state.is_removed(), || Refusal::NotRemoved(name.clone()))
+            ensure(tenant(name)?.lifecycle().is_removed(), || Refusal::NotRemoved(name.clone()))
         }
         Change::PurgeTenant(named) => {
             let Tenant { name, prefix, state, .. } = &**tenant(&named.name)?;
@@ -174,7 +180,7 @@ pub fn check(
             ensure(!keys.has_keys(prefix.as_bytes()), || Refusal::HasKeys(prefix.clone()))
         }
         Change::BeginImport(TenantImport { name, min_revision, tenant_version, .. }) => {
-            ensure(!tenant(name)?.state.is_removed(), || Refusal::Removed(name.clone()))?;
+            ensure(!tenant(name)?.lifecycle().is_removed(), || Refusal::Removed(name.clone()))?;
             ensure(!tenant(name)?.is_elsewhere(), || Refusal::Elsewhere(name.clone()))?;
             let is_unchanged =
                 tenant(name)?.version == *tenant_version || mutant!("machine.import_after_resume");
@@ -186,7 +192,7 @@ pub fn check(
         }
         Change::ClearTenant(import) => check_import(tenant(&import.name)?, import),
         Change::ImportKeys(import) | Change::FinishImport(import) => {
-            ensure(!tenant(&import.name)?.state.is_removed(), || {
+            ensure(!tenant(&import.name)?.lifecycle().is_removed(), || {
                 Refusal::Removed(import.name.clone())
             })?;
             check_import(tenant(&import.name)?, import)

@@ -8,7 +8,7 @@ use crate::level::FeatureLevel;
 use crate::membership::Membership;
 use drystone_api::drystonepb::TenantSettings;
 use drystone_api::transferpb::{Account, Step, Write, step::Action};
-use drystone_auth::{Auth, Phase, Tenant, TenantState};
+use drystone_auth::{Auth, Lifecycle, Phase, Tenant, TenantState};
 use drystone_lease::TTL_SECONDS_MAX;
 use drystone_mvcc::RAISED_REVISION_MAX;
 use drystone_probe::mutant;
@@ -47,8 +47,8 @@ pub fn check_step(
         return Ok(Verdict::Repeated);
     }
 
-    let is_removed =
-        tenant.state.is_removed() && !matches!(action, Action::Release(_) | Action::Reclaim(_));
+    let is_removed = tenant.lifecycle().is_removed()
+        && !matches!(action, Action::Release(_) | Action::Reclaim(_));
     ensure(!is_removed, || Refusal::Removed(name()))?;
     let is_unchanged = tenant.version == step.tenant_version;
     ensure(is_next(action, tenant, is_own, is_unchanged), || Refusal::Changed(name()))?;
@@ -72,7 +72,10 @@ fn is_result_of(action: &Action, phase: Phase) -> bool {
 fn is_next(action: &Action, tenant: &Tenant, is_own: bool, is_unchanged: bool) -> bool {
     let phase = tenant.phase();
     let is_held = matches!(phase, Phase::Held { .. });
-    let is_serving = tenant.is_online() && phase != Phase::Exported;
+    let is_serving = matches!(
+        tenant.lifecycle(),
+        Lifecycle::Active | Lifecycle::Frozen | Lifecycle::Held { .. }
+    );
     match action {
         Action::Hold(_) => is_unchanged && is_serving,
         Action::Release(_) => is_own && is_held,

@@ -4,7 +4,7 @@ use crate::watch::{EventBatch, watch_create};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
-use drystone_machine::tenancy::{Tenant, TenantState};
+use drystone_machine::tenancy::{Lifecycle, Tenant};
 use drystone_machine::{Auth, Identity, Need, convert};
 use drystone_types::KeyRange;
 use drystone_watch::{Allowance, History, HistoryError, Hub, Response, Stats, StreamId, WatchId};
@@ -87,10 +87,7 @@ impl<O> Stream<O> {
     /// So does a move, after which they resume in the other cluster.
     fn login_has_ended(&self, auth: &Auth) -> bool {
         let tenant = self.user.as_deref().and_then(|name| auth.tenant(name));
-        if tenant.is_some_and(|tenant| {
-            let is_importing = matches!(tenant.state, TenantState::Importing { .. });
-            tenant.is_elsewhere() || is_importing && !tenant.may_watch()
-        }) {
+        if tenant.is_some_and(|it| it.is_elsewhere() || it.lifecycle() == Lifecycle::Importing) {
             return true;
         }
         let user = self.user.as_deref().and_then(|name| auth.user(name));

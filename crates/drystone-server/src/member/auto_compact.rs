@@ -8,6 +8,7 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::CompactionRequest;
 use drystone_config::AutoCompaction;
 use drystone_machine::command::Command;
+use drystone_member::tenants::Grace;
 use drystone_member::{Compactor, Retention};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,27 +16,25 @@ use tokio::sync::watch;
 
 /// Root can read the history that a tenant has compacted for at least this long, unless the space is needed.
 const TENANT_GRACE: Duration = Duration::from_secs(300);
-/// Lets the apply thread catch up between two tenants.
-const TENANT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Removes the history that tenants compacted a grace period ago, while this member leads.
 pub(crate) async fn compact_tenants(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
-    while proposer.cluster.applied.wait_for_tenants(&mut stop).await {
-        let deferred = proposer.deferred_compactions();
-        if !sleep_unless_stopped(TENANT_GRACE, &mut stop).await {
-            return;
+    let cluster = &proposer.cluster;
+    let mut grace = Grace::new(TENANT_GRACE);
+    while cluster.applied.wait_for_tenants(&mut stop).await {
+        let due = {
+            let store = cluster.view().reader_or_empty(&Authority::of_this_member()).clone();
+            let leads = cluster.raft.is_leader() && proposer.can_compact_tenants();
+            grace.turn(cluster.now(), &cluster.auth(), &store, leads)
+        };
+        if let Some(compaction) = due
+            && let Err(error) = proposer.compact_tenant(compaction).await
+        {
+            tracing::warn!(%error, "failed to remove a tenant's compacted history; will retry");
         }
 
-        for compaction in deferred {
-            if !proposer.cluster.raft.is_leader() || !proposer.can_compact_tenants() {
-                break;
-            }
-            if let Err(error) = proposer.compact_tenant(compaction).await {
-                tracing::warn!(%error, "failed to remove a tenant's compacted history; will retry");
-            }
-            if !sleep_unless_stopped(TENANT_PAUSE, &mut stop).await {
-                return;
-            }
+        if !sleep_unless_stopped(grace.pause(cluster.now()), &mut stop).await {
+            return;
         }
     }
 }

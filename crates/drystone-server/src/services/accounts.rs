@@ -198,7 +198,9 @@ impl Accounts {
         let mut hung_tenants = Vec::new();
         entries.retain(|id, entry| {
             let tenant = auth.tenant(&entry.name).filter(|tenant| tenant.id == *id);
-            let is_served = tenant.is_some_and(|it| !it.state.is_removed() && !it.is_elsewhere());
+            let is_served = tenant
+                .map(|it| it.lifecycle())
+                .is_some_and(|it| !it.is_removed() && !it.is_elsewhere());
             let hung = entry.sweep(is_served, !auth.has_several_tenants());
             let bytes: usize = hung.iter().map(|group| group.info.bytes()).sum();
             if shortage.is_some_and(|heavy_bytes| bytes >= heavy_bytes) {

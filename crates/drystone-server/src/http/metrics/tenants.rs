@@ -1,7 +1,7 @@
 //! The metrics of tenants. Those of requests exist only for the tenants that have used this member.
 
 use crate::services::Services;
-use drystone_auth::TenantState;
+use drystone_auth::Lifecycle;
 use drystone_metrics::{Registry, metric};
 
 /// `registry` must be new for each scrape, so that a purged tenant leaves no series.
@@ -14,7 +14,7 @@ pub(super) fn sample(services: &Services, registry: &Registry) {
     let watchers = services.hub.watchers_by_tenant();
     for tenant in auth.tenants() {
         let name = tenant.name.as_str();
-        if tenant.status() != TenantState::Active.name() {
+        if tenant.status() != Lifecycle::Active.name() {
             registry.gauge(metric!("drystone_tenant_inactive"), &[name, tenant.status()]).set(1.0);
         }
         let Some((account, connections)) = services.accounts.usage(tenant) else { continue };

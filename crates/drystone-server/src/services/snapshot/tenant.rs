@@ -112,7 +112,7 @@ async fn relay(
         let Some(item) = messages.recv().await else { return };
         // A new rate or a removal also applies to a running download.
         let current = cluster.auth().tenant(&tenant.name).cloned();
-        let Some(current) = current.filter(|it| it.id == tenant.id && !it.state.is_removed())
+        let Some(current) = current.filter(|it| it.id == tenant.id && !it.lifecycle().is_removed())
         else {
             break Status::from(EtcdError::PermissionDenied);
         };

@@ -2,11 +2,12 @@
 
 use super::{Reply, TenancyService, refused};
 use drystone_access::Authority;
-use drystone_api::drystonepb::{TenantCompaction, tenancy_change::Change};
+use drystone_api::drystonepb::tenancy_change::Change;
 use drystone_api::errors::EtcdError;
-use drystone_api::transferpb::{self as pb, step::Action, transfer_server::Transfer};
+use drystone_api::transferpb::{self as pb, transfer_server::Transfer};
 use drystone_machine::command::Command;
 use drystone_machine::tenancy::{Refusal, Verdict, changes_of, check_step};
+use drystone_member::tenants::room_for_step;
 use prost::Message as _;
 use tonic::{Request, Response, Status};
 
@@ -68,20 +69,18 @@ impl Transfer for TenancyService {
 impl TenancyService {
     /// In a nearly full cluster, the tenant gives up its history so that it does not stay offline.
     async fn make_room(&self, authority: &Authority, step: &pb::Step) -> Result<(), EtcdError> {
-        let Some(Action::Write(write)) = &step.action else { return Ok(()) };
-        if self.check_room(write.encoded_len()).is_ok() {
-            return Ok(());
-        }
+        let cluster = &self.cluster;
+        let quota = cluster.config.quota();
+        let live_bytes = cluster.applied.live_bytes();
+        let room = room_for_step(step, &cluster.auth(), cluster.revision(), quota, live_bytes);
+        let Some((compaction, bytes)) = room else { return Ok(()) };
 
-        let tenant_id =
-            self.cluster.auth().tenant(&step.name).map_or(0, |it| it.id.cast_unsigned());
-        let compaction = TenantCompaction { tenant_id, revision: self.cluster.revision() };
         match self
             .proposer
             .propose(authority, Command::Tenancy(Change::CompactTenant(compaction)))
             .await
         {
-            Ok(_) | Err(EtcdError::Compacted) => self.check_room(write.encoded_len()),
+            Ok(_) | Err(EtcdError::Compacted) => self.check_room(bytes),
             Err(error) => Err(error),
         }
     }

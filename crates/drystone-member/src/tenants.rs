@@ -1,0 +1,12 @@
+//! What a member decides about tenants by itself, as functions of state and time. The server and the simulator
+//! propose the results.
+
+mod grace;
+mod holds;
+mod space;
+#[cfg(test)]
+mod tests;
+
+pub use grace::Grace;
+pub use holds::Holds;
+pub use space::{Reclaim, room_for_step};
