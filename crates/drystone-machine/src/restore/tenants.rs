@@ -48,7 +48,7 @@ pub fn fates<'a>(
         let fate = match old
             .filter(|old| (&old.name, &old.prefix) == (&tenant.name, &tenant.prefix))
         {
-            None if is_sealed && keeps_users => Fate::Untouched,
+            None if may_have_arrived(tenant) && keeps_users => Fate::Untouched,
             None => Fate::Missing,
             Some(old) if known.contains_key(&tenant.id) && !keeps_users => {
                 departed(old).unwrap_or(Fate::Restored)
@@ -65,6 +65,14 @@ pub fn fates<'a>(
     let returning = source.into_values().filter(|_| !keeps_users);
     fates.extend(returning.map(|old| (old.clone(), departed(old).unwrap_or(Fate::Returns))));
     fates
+}
+
+/// Whether another cluster may have given up the tenant, so that this one has its only current copy. A record does not
+/// say whether its last transfer was a move.
+#[must_use]
+pub fn may_have_arrived(tenant: &Tenant) -> bool {
+    let is_served = tenant.confirms_leases() && !tenant.lifecycle().is_removed();
+    tenant.phase() == Phase::Ready || tenant.transfer.is_some() && is_served
 }
 
 /// `None` if `old` would not serve clients anyway, or nothing says that it must not.
@@ -149,6 +157,20 @@ mod tests {
             let found = PHASES.map(|now| String::from_iter(PHASES.map(|then| letter(now, then))));
             assert_eq!(found, expected);
         }
+    }
+
+    #[test]
+    fn a_tenant_that_arrived_after_the_source_was_saved_keeps_its_keys() {
+        let is_kept =
+            |it: Tenant| fates([&it], [], &Restores::default(), true)[0].1 == Fate::Untouched;
+        assert_eq!(
+            PHASES.map(tenant).map(is_kept),
+            [true, true, false, true, true, false, true, false]
+        );
+
+        let arrived = tenant(Phase::Done);
+        assert!(!is_kept(Tenant { state: arrived.state.removed(), ..arrived.clone() }));
+        assert!(!is_kept(Tenant { transfer: None, ..arrived }));
     }
 
     #[test]

@@ -1,13 +1,32 @@
 //! What the plan of a restore or a rollback says about tenants.
 
 use bytes::Bytes;
-use drystone_admin::restore::tenants::{Fate, fates};
+use drystone_admin::restore::tenants::{Fate, fates, may_have_arrived};
 use drystone_api::adminpb::RestoresDescription;
 use drystone_auth::Tenant;
 use std::collections::BTreeMap;
 
 pub(super) fn parse(records: &[Bytes]) -> Vec<Tenant> {
     records.iter().filter_map(|record| serde_json::from_slice(record).ok()).collect()
+}
+
+/// Why switching to `source` needs `--force`: no cluster would serve a tenant that has moved here.
+pub(super) fn objection(
+    cluster: &RestoresDescription,
+    source: &[Tenant],
+    keeps_users: bool,
+) -> Option<String> {
+    let state = cluster.restores.clone().unwrap_or_default();
+    let mut lost = fates(&parse(&cluster.tenant_records), source, &state, keeps_users);
+    lost.retain(|(tenant, fate)| *fate == Fate::Missing && may_have_arrived(tenant));
+
+    let names = Vec::from_iter(lost.into_iter().map(|(tenant, _)| tenant.name)).join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "this deletes tenants that have since been moved, imported or restored here: {names}. \
+             Pass --keep-users to keep them with their current keys"
+        )
+    })
 }
 
 /// Names each tenant that does not simply get its keys from `source`.
