@@ -8,13 +8,13 @@ use crate::members::with_timeout;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::KeyValue;
-use drystone_client::{Client, Config, TlsSettings};
+use drystone_client::{Client, Config, Error, TlsSettings};
 use drystone_judge::Violation;
 use drystone_judge::promises::{Home, Ledger, Lock};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -66,6 +66,8 @@ pub(super) struct State {
     /// The first violation of each promise since each announcement, by the number of that.
     pub(super) violations: BTreeMap<(u32, &'static str), String>,
     announcements: u32,
+    /// The readers' clients, while they are connected. TLS handshakes would otherwise take most of the CPU time.
+    connected: BTreeMap<usize, Weak<Client>>,
     /// What has passed the judge.
     pub(super) counts: BTreeMap<&'static str, u64>,
     expects_loss: bool,
@@ -91,6 +93,7 @@ impl Clients {
             endpoints,
             violations,
             announcements: 0,
+            connected: BTreeMap::new(),
             counts,
             expects_loss,
         };
@@ -134,9 +137,10 @@ impl Clients {
         config
     }
 
-    /// A new client of one member. An older one would remember that the port was closed.
+    /// A connected client of one member, or else a new one. An older one would remember that the port was closed.
     pub(super) fn of(&self, member: usize) -> Client {
-        self.patient(member, CALL_MAX)
+        let connected = self.state().connected.get(&member).and_then(Weak::upgrade);
+        connected.map_or_else(|| self.patient(member, CALL_MAX), Arc::unwrap_or_clone)
     }
 
     pub(super) fn patient(&self, member: usize, call_max: Duration) -> Client {
@@ -221,12 +225,15 @@ impl Clients {
     }
 
     async fn read_on(self, member: usize) {
-        let mut client = self.of(member);
+        let mut client = Arc::new(self.of(member));
         for serializable in [false, true].into_iter().cycle() {
             let until = Instant::now() + READ_PAUSE;
-            if self.read_with(member, &client, serializable).await.is_err() {
-                client = self.of(member);
-                sleep(READ_PAUSE / 2).await;
+            match self.read_with(member, &client, serializable).await {
+                Err(error) if !matches!(error.downcast_ref(), Some(Error::Server { .. })) => {
+                    client = Arc::new(self.patient(member, CALL_MAX));
+                    sleep(READ_PAUSE / 2).await;
+                }
+                _ => drop(self.state().connected.insert(member, Arc::downgrade(&client))),
             }
 
             sleep(SHORT_READ_PAUSE).await;

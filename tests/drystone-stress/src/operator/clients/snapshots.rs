@@ -12,7 +12,7 @@ use std::io::Cursor;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const PAUSE: Duration = Duration::from_secs(8);
+const PAUSE: Duration = Duration::from_secs(12);
 /// A member that is catching up changes the most, so it is asked so many times without a pause.
 const EAGER_SAVES: u32 = 200;
 /// A member that lacks so many revisions is catching up.
