@@ -60,6 +60,9 @@ pub struct Tenant {
     /// revisions in between.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<(i64, i64)>,
+    /// Whether a move has brought it here, so that another cluster has given it up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_arrived: bool,
 }
 
 impl Tenant {

@@ -73,7 +73,7 @@ that cluster.",
             Flag::bool(
                 "force",
                 "Restore even if the source is empty or has no checksum, or if the restore would \
-                 lock you out, disable authentication or delete a tenant that has moved here",
+                 lock you out or disable authentication",
             ),
             DRY_RUN,
             YES,
@@ -92,8 +92,8 @@ current state is kept as well, so you can return to it.",
             INCLUDE_OWNED,
             Flag::bool(
                 "force",
-                "Roll back even if the previous state would lock you out, has authentication \
-                 disabled, or lacks a tenant that has moved here",
+                "Roll back even if the previous state would lock you out, or has authentication \
+                 disabled",
             ),
             DRY_RUN,
             YES,

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use drystone_api::adminpb::whereabouts::Place;
 use drystone_api::adminpb::{Restores, Whereabouts};
-use drystone_auth::{Phase, Tenant, Transfer};
+use drystone_auth::{Lifecycle, Phase, Tenant, Transfer};
 use drystone_backend::own::{OwnRecord, meta_records, standby_prefix};
 use drystone_backend::{BackendError, Read, Table};
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub enum Fate {
     Untouched,
     /// It left this cluster and was then deleted here. Its keys come back with this record, as a stale copy.
     Departed(Tenant),
-    /// The source does not have the tenant.
+    /// The source does not have the tenant, and no other cluster has handed it over.
     Missing,
 }
 
@@ -48,7 +48,7 @@ pub fn fates<'a>(
         let fate = match old
             .filter(|old| (&old.name, &old.prefix) == (&tenant.name, &tenant.prefix))
         {
-            None if may_have_arrived(tenant) && keeps_users => Fate::Untouched,
+            None if is_sealed || is_only_here(tenant) => Fate::Untouched,
             None => Fate::Missing,
             Some(old) if known.contains_key(&tenant.id) && !keeps_users => {
                 departed(old).unwrap_or(Fate::Restored)
@@ -67,12 +67,9 @@ pub fn fates<'a>(
     fates
 }
 
-/// Whether another cluster may have given up the tenant, so that this one has its only current copy. A record does not
-/// say whether its last transfer was a move.
-#[must_use]
-pub fn may_have_arrived(tenant: &Tenant) -> bool {
-    let is_served = tenant.confirms_leases() && !tenant.lifecycle().is_removed();
-    tenant.phase() == Phase::Ready || tenant.transfer.is_some() && is_served
+/// Whether the tenant has moved here, and has neither left nor begun to be purged.
+fn is_only_here(tenant: &Tenant) -> bool {
+    tenant.has_arrived && !tenant.is_elsewhere() && tenant.lifecycle() != Lifecycle::PartlyDeleted
 }
 
 /// `None` if `old` would not serve clients anyway, or nothing says that it must not.
@@ -157,20 +154,6 @@ mod tests {
             let found = PHASES.map(|now| String::from_iter(PHASES.map(|then| letter(now, then))));
             assert_eq!(found, expected);
         }
-    }
-
-    #[test]
-    fn a_tenant_that_arrived_after_the_source_was_saved_keeps_its_keys() {
-        let is_kept =
-            |it: Tenant| fates([&it], [], &Restores::default(), true)[0].1 == Fate::Untouched;
-        assert_eq!(
-            PHASES.map(tenant).map(is_kept),
-            [true, true, false, true, true, false, true, false]
-        );
-
-        let arrived = tenant(Phase::Done);
-        assert!(!is_kept(Tenant { state: arrived.state.removed(), ..arrived.clone() }));
-        assert!(!is_kept(Tenant { transfer: None, ..arrived }));
     }
 
     #[test]

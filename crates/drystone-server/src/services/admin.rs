@@ -130,9 +130,17 @@ impl Admin for AdminService {
             // The state machine has only one error for all refusals.
             if matches!(outcome, Err(EtcdError::NotCapable)) {
                 self.check(&step)?;
-                return Err(Status::failed_precondition(
-                    Refusal::Invalid("user, role, tenant or lease").to_string(),
-                ));
+                let invalid = Refusal::Invalid("user, role, tenant or lease");
+                let has_arrivals = self.proposer.cluster.auth().tenants().any(|it| it.has_arrived);
+                return Err(Status::failed_precondition(if has_arrivals {
+                    format!(
+                        "a tenant that has moved here cannot be kept, because that state has \
+                         authentication disabled or uses the tenant's name or prefix. Nothing was \
+                         replaced. Pass --keep-users. If that fails too, {invalid}"
+                    )
+                } else {
+                    invalid.to_string()
+                }));
             }
             outcome?;
         }

@@ -108,20 +108,11 @@ impl Plan<'_> {
         })
     }
 
-    fn source_tenants(&self) -> Vec<Tenant> {
-        self.restore.source.auth.tenants().map(|it| Tenant::clone(it)).collect()
-    }
-
-    /// Drystone 0.3 cannot keep a tenant's keys, so there is nothing better to offer before the upgrade.
-    pub(super) fn tenant_objection(&self) -> Option<String> {
-        super::tenants::objection(self.cluster, &self.source_tenants(), self.keeps_users)
-            .filter(|_| has_safe_switch(self.survey))
-    }
-
     fn tenants(&self) -> Vec<String> {
         let auth = &self.restore.source.auth;
         if has_safe_switch(self.survey) {
-            return super::tenants::plan(self.cluster, &self.source_tenants(), self.keeps_users);
+            let source = Vec::from_iter(auth.tenants().map(|it| Tenant::clone(it)));
+            return super::tenants::plan(self.cluster, &source, self.keeps_users);
         }
 
         // Drystone 0.3 reports only their names.

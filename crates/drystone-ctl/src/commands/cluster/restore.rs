@@ -87,7 +87,6 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         released_keys: task.wait(admin.count_released_keys(&source)).await?,
     };
     let mut lines = plan.lines();
-    task.require_force(&mut lines, plan.tenant_objection())?;
     task.require_force(&mut lines, plan.objection())?;
     task.require_force(&mut lines, location.objection())?;
     if !task.approve(&lines).await? {

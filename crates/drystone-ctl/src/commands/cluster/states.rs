@@ -155,9 +155,11 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
         EFFECT_ON_CLIENTS.to_owned(),
     ];
     if has_safe_switch(&survey) {
-        let source = tenants::parse(&described.kept_tenant_records);
-        plan.extend(tenants::plan(&described, &source, keeps_users));
-        task.require_force(&mut plan, tenants::objection(&described, &source, keeps_users))?;
+        plan.extend(tenants::plan(
+            &described,
+            &tenants::parse(&described.kept_tenant_records),
+            keeps_users,
+        ));
     } else {
         plan.push("Restart clients that cache keys afterward: until all members are upgraded, a rollback lowers modification revisions.".to_owned());
     }

@@ -1,32 +1,13 @@
 //! What the plan of a restore or a rollback says about tenants.
 
 use bytes::Bytes;
-use drystone_admin::restore::tenants::{Fate, fates, may_have_arrived};
+use drystone_admin::restore::tenants::{Fate, fates};
 use drystone_api::adminpb::RestoresDescription;
 use drystone_auth::Tenant;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn parse(records: &[Bytes]) -> Vec<Tenant> {
     records.iter().filter_map(|record| serde_json::from_slice(record).ok()).collect()
-}
-
-/// Why switching to `source` needs `--force`: no cluster would serve a tenant that has moved here.
-pub(super) fn objection(
-    cluster: &RestoresDescription,
-    source: &[Tenant],
-    keeps_users: bool,
-) -> Option<String> {
-    let state = cluster.restores.clone().unwrap_or_default();
-    let mut lost = fates(&parse(&cluster.tenant_records), source, &state, keeps_users);
-    lost.retain(|(tenant, fate)| *fate == Fate::Missing && may_have_arrived(tenant));
-
-    let names = Vec::from_iter(lost.into_iter().map(|(tenant, _)| tenant.name)).join(", ");
-    (!names.is_empty()).then(|| {
-        format!(
-            "this deletes tenants that have since been moved, imported or restored here: {names}. \
-             Pass --keep-users to keep them with their current keys"
-        )
-    })
 }
 
 /// Names each tenant that does not simply get its keys from `source`.
@@ -37,7 +18,15 @@ pub(super) fn plan(
 ) -> Vec<String> {
     let state = cluster.restores.clone().unwrap_or_default();
     let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for (tenant, fate) in fates(&parse(&cluster.tenant_records), source, &state, keeps_users) {
+    let present = parse(&cluster.tenant_records);
+    let prefixes = BTreeSet::from_iter(present.iter().map(|it| &it.prefix));
+    for gone in source.iter().filter(|it| keeps_users && !prefixes.contains(&it.prefix)) {
+        let effect =
+            "come back only without --keep-users, which restores their keys but not the tenants";
+        groups.entry(effect).or_default().push(gone.name.clone());
+    }
+
+    for (tenant, fate) in fates(&present, source, &state, keeps_users) {
         let effect = match fate {
             Fate::Missing if keeps_users => {
                 "will lose their keys, because they did not exist in that state"

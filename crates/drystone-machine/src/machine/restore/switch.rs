@@ -77,7 +77,7 @@ impl Incoming {
 }
 
 impl Machine {
-    /// Returns false, and changes nothing, if the state has invalid records.
+    /// Returns false, and changes nothing, if the state has invalid records or no room for a tenant that must stay.
     pub(super) fn switch(
         &mut self,
         id: u64,
@@ -89,13 +89,17 @@ impl Machine {
             self.standby.state.staged.as_ref().filter(|_| switch.kept_revision == 0).cloned();
         let standby_id =
             staged.as_ref().map_or(switch.kept_revision, |staged| staged.first_revision);
-        let Some(incoming) = Incoming::parse(&self.read_standby(standby_id)?) else {
+        let tables = self.read_standby(standby_id)?;
+        let Some(incoming) = Incoming::parse(&tables) else { return Ok(false) };
+        let fates = self.tenant_fates(&incoming, switch.keeps_users);
+        let staying = if switch.keeps_users { &[] } else { &fates[..] };
+        let Some(incoming) = self.with_arrivals(incoming, tables, staying)? else {
             return Ok(false);
         };
+
         let (mut next, numbered_at) = self.take_standby_store(switch.kept_revision)?;
         next.succeed(&mut self.batch, &self.store);
 
-        let fates = self.tenant_fates(&incoming, switch.keeps_users);
         let mut untouched = BTreeSet::new();
         for (tenant, _) in fates.iter().filter(|(_, fate)| *fate == Fate::Untouched) {
             self.keep_keys_of(tenant, &mut next)?;
@@ -136,6 +140,26 @@ impl Machine {
         });
         self.replace_store(next);
         Ok(true)
+    }
+
+    /// Adds the accounts of the tenants that have moved here since the source was saved.
+    fn with_arrivals(
+        &self,
+        source: Incoming,
+        mut tables: Batch,
+        fates: &[(Tenant, Fate)],
+    ) -> Result<Option<Incoming>, BackendError> {
+        let mut has_changed = false;
+        for (tenant, _) in fates.iter().filter(|(_, fate)| *fate == Fate::Untouched) {
+            let old = source.auth.tenant(&tenant.name);
+            if old.is_none_or(|it| (it.id, &it.prefix) != (tenant.id, &tenant.prefix)) {
+                if !self.add_account_of(tenant, (&source.auth, &source.records), &mut tables)? {
+                    return Ok(None);
+                }
+                has_changed = true;
+            }
+        }
+        Ok(if has_changed { Incoming::parse(&tables) } else { Some(source) })
     }
 
     fn tenant_fates(&self, incoming: &Incoming, keeps_users: bool) -> Vec<(Tenant, Fate)> {

@@ -5,12 +5,55 @@ use crate::restore::tenants::{Fate, departure};
 use crate::{Auth, Output};
 use drystone_api::adminpb::Whereabouts;
 use drystone_auth::{Phase, Tenant};
+use drystone_backend::own::{OwnRecord, meta_records};
+use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_mvcc::{KeyValue, Store};
 
 /// The list is stored and sent with every step of a restore. The oldest entries are forgotten.
 const WHEREABOUTS_MAX: usize = 4_096;
 
 impl Machine {
+    /// Adds the user, role and quota of a tenant that the source lacks to the source's `tables`. Returns false if the source
+    /// has no authentication, or uses the tenant's name or prefix for something else.
+    pub(super) fn add_account_of(
+        &self,
+        tenant: &Tenant,
+        (auth, records): (&Auth, &dyn Read),
+        tables: &mut Batch,
+    ) -> Result<bool, BackendError> {
+        let (name, prefix) = (&tenant.name, tenant.prefix.as_bytes());
+        let is_taken = auth.user(name).is_some()
+            || auth.role(name).is_some()
+            || auth.tenants().any(|it| it.id == tenant.id || it.prefix == tenant.prefix);
+        if is_taken || !auth.is_enabled() {
+            return Ok(false);
+        }
+
+        // An overlapping quota is allowed if the present state has one of the same kind, which is its last byte.
+        let quota_key = |prefix: &[u8]| [OwnRecord::Quota.key(), prefix].concat();
+        for (other, quota) in meta_records(records, OwnRecord::Quota.key())? {
+            if other.starts_with(prefix) || prefix.starts_with(&other) {
+                let present = self.backend.get(Table::Meta, &quota_key(&other))?;
+                if present.is_none_or(|it| it.last() != quota.last()) {
+                    return Ok(false);
+                }
+            }
+        }
+
+        let name = name.as_bytes();
+        for (table, key) in [
+            (Table::AuthUsers, name.to_vec()),
+            (Table::AuthRoles, name.to_vec()),
+            (Table::Meta, [OwnRecord::Tenant.key(), name].concat()),
+            (Table::Meta, quota_key(prefix)),
+        ] {
+            if let Some(record) = self.backend.get(table, &key)? {
+                tables.put(table, key, record);
+            }
+        }
+        Ok(true)
+    }
+
     /// Gives `next` the tenant's present keys. The lease rule adds those that have leases.
     pub(super) fn keep_keys_of(
         &mut self,
@@ -52,6 +95,13 @@ impl Machine {
                         self.remember(unknown, output);
                     } else {
                         self.forget_whereabouts(tenant.id, output);
+                    }
+
+                    // A tenant that only this switch brings back must not outlast its rollback.
+                    let has_arrived = tenant.has_arrived && fate == Fate::Restored;
+                    if restored.has_arrived != has_arrived {
+                        let restored = Tenant { has_arrived, ..Tenant::clone(restored) };
+                        auth.set_tenant(&mut self.batch, restored);
                     }
                 }
             }

@@ -352,6 +352,42 @@ async fn a_cluster_restore_never_changes_where_a_tenant_is_served() {
 }
 
 #[tokio::test]
+async fn a_tenant_that_moved_in_outlasts_the_restore_of_an_earlier_state() {
+    let old = with_tenant(&[]).await;
+    let new = without_tenant().await;
+    run(&new, "ctl put other 1; ctl snapshot save before.db; ctl put other 2");
+    run(&new, "ctl role add ada; ctl snapshot save name.db; ctl role delete ada");
+    run(&new, "ctl quota set /t 1MiB; ctl snapshot save quota.db; ctl quota remove /t");
+    run(&old, &format!("ada put a old; {}", move_to(&new)));
+    run(&new, &format!("ada put a new; ada put l 1 --lease {GRANT}"));
+    run(&new, "ctl role add extra; ctl user grant-role ada extra");
+    // This clears the record of the move.
+    run(
+        &new,
+        "ctl tenant freeze ada; ctl tenant export ada a.db; ctl tenant resume ada --bump-revision 0",
+    );
+    let state = format!("{PAIRS}; ctl tenant list | awk '{{print $1, $2, $(NF - 2), $NF}}'");
+    let expected = run(&new, &state);
+
+    for (command, other) in
+        [("restore before.db", 1), ("rollback", 2), ("restore name.db --keep-users", 2)]
+    {
+        run(&new, &format!("ctl cluster {command} -y"));
+        assert_eq!(run(&new, &state), expected);
+        assert_eq!(run(&new, "ctl get other"), format!("other\n{other}\n"));
+    }
+    for source in ["quota", "name"] {
+        fails(&new, &format!("ctl cluster restore {source}.db -y"), "Pass --keep-users");
+        assert_eq!(run(&new, &state), expected);
+    }
+
+    // A rollback undoes a restore that brought it back after a purge.
+    run(&new, "ctl snapshot save after.db; ctl tenant remove ada -y; ctl tenant purge ada -y");
+    run(&new, "ctl cluster restore after.db -y; ada get a; ctl cluster rollback -y");
+    assert!(!run(&new, "ctl tenant list").contains("ada"));
+}
+
+#[tokio::test]
 async fn the_largest_value_is_restored_and_moved_and_its_mod_revision_only_rises() {
     let old = with_tenant(&["--max-request-bytes=9000"]).await;
     let new = without_tenant().await;
