@@ -28,6 +28,12 @@ struct Loss {
     sources: RangeInclusive<i64>,
 }
 
+impl Loss {
+    fn lies_between(&self, from: i64, to: i64) -> bool {
+        from < self.during.end && to > self.during.start
+    }
+}
+
 /// The new entry paired with the one before it and with the one after it, each pair in order.
 fn neighbors<T: Copy>(map: &BTreeMap<i64, T>, new: (i64, T)) -> Vec<[(i64, T); 2]> {
     let before = map.range(..=new.0).next_back().map(|(at, it)| [(*at, *it), new]);
@@ -36,7 +42,10 @@ fn neighbors<T: Copy>(map: &BTreeMap<i64, T>, new: (i64, T)) -> Vec<[(i64, T); 2
 }
 
 impl Ledger {
-    /// For the keys below `prefix/`, of which there must be none yet.
+/// The sources of a command that brings nothing back, but may raise the mod revisions of unchanged keys.
+pub const NO_SOURCE: RangeInclusive<i64> = 0..=0;
+
+/// For the keys below `prefix/`, of which there must be none yet.
     #[must_use]
     pub fn new(prefix: &'static str) -> Self {
         let chain = Chain { prefix, writes: vec![Write::default()] };
@@ -75,7 +84,8 @@ impl Ledger {
 
         self.chain.writes[id].is_acknowledged = true;
         let head = self.chain.head(&pairs)?;
-        self.place(revision, head, &pairs, OneHistory)
+        require!(head != self.chain.writes[id].parent, WritesStay, "write {id} was not applied");
+self.place(revision, head, &pairs, OneHistory)
     }
 
     /// Checks all keys of the prefix at `revision`, which must be at least `oldest`.
@@ -145,9 +155,12 @@ impl Ledger {
         {
             self.states.pop_last();
         }
-        self.states.insert(revision, head);
-        self.losses.retain(|loss| loss.during.start < revision);
-        self.keys.clear();
+        let kept = self.newest().0;
+self.states.insert(revision, head);
+self.losses.retain(|loss| loss.during.start < revision);
+self.keys.values_mut().for_each(|seen| seen.retain(|at, _| *at <= kept));
+// The state does not say which late writes the copy has.
+self.keys.remove(&self.chain.key("late"));
     }
 
     fn follows(&self, earlier: WriteId, later: WriteId) -> bool {
@@ -170,9 +183,7 @@ impl Ledger {
         promise: Promise,
     ) -> Result<(), Violation> {
         for [(from, old), (to, new)] in neighbors(&self.states, (revision, head)) {
-            let explains = |Loss { during, sources }: &Loss| {
-                from < during.end && to > during.start && self.was_current(new, sources)
-            };
+            let explains = |it: &Loss| it.lies_between(from, to) && self.was_current(new, &it.sources);
             let may_change = self.follows(old, new) || self.losses.iter().any(explains);
             let is_right = old == new || from < to && may_change;
             require!(is_right, promise, "write {new} at revision {to} follows {old} at {from}");
@@ -192,8 +203,9 @@ impl Ledger {
         let seen = self.keys.entry(key.clone()).or_default();
         let changes = neighbors(seen, (revision, version));
         seen.insert(revision, version);
-        for [(_, old), (_, new)] in changes {
-            let rises = old == new || old.0 < new.0;
+        for [(from, old), (to, new)] in changes {
+let may_rise = old.1 != new.1 || self.losses.iter().any(|it| it.lies_between(from, to));
+let rises = old == new || old.0 < new.0 && may_rise;
             require!(rises, ModRevisionsRise, "{key:?} went from {} to {}", old.0, new.0);
         }
         Ok(())

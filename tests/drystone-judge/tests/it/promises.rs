@@ -121,6 +121,13 @@ fn only_the_announced_state_comes_back_and_with_new_mod_revisions() {
 }
 
 #[test]
+fn an_offline_restore_keeps_mod_revisions() {
+    let (mut ledger, backup, _) = backed_up();
+    ledger.rewind(22, 20);
+    assert_eq!(backup.restored_at(22).read(&mut ledger), "mod-revisions-rise");
+}
+
+#[test]
 fn a_watcher_misses_no_write() {
     let (mut ledger, backup, _) = backed_up();
     let head = backup.pairs().pop().unwrap();

@@ -122,7 +122,9 @@ impl Clients {
     }
 
     pub(super) fn acknowledged(&self) -> u64 {
-        self.state().counts.get("writes").copied().unwrap_or(0)
+        self.count("writes") }
+
+pub(super) fn count(&self, what: &str) -> u64 { self.state().counts.get(what).copied().unwrap_or(0)
     }
 
     pub(super) fn newest(&self) -> i64 {

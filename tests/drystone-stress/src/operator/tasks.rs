@@ -45,8 +45,10 @@ impl Operator {
         if options.security == Security::Tenants {
             Box::pin(self.add_tenants()).await?;
         }
-        self.check_all().await
-    }
+        self.check_all().await?;
+
+let revision = self.clients.newest();
+self.until("the continuous backup", async |it| it.check_archive(revision).await).await }
 
     /// A run that failed may have created it.
     async fn create(&mut self, args: &[&str]) -> anyhow::Result<()> {

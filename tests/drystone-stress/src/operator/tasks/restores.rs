@@ -83,7 +83,7 @@ impl Operator {
             Source::ArchiveByTime => self.archive_args(self.backup.time_flag()),
         };
         let mut attempt = Attempt::new("restore", &args, self.backup.revisions(source));
-        self.preview(&mut attempt).await?;
+        self.dry_run(&attempt.args).await?;
         self.run_attempt(&mut attempt, kill).await?;
         self.complete(&mut attempt).await
     }
@@ -105,25 +105,11 @@ impl Operator {
         let args = if is_default { Vec::new() } else { vec![target.to_string()] };
 
         let mut attempt = Attempt::new("rollback", &args, target..=target);
-        self.preview(&mut attempt).await?;
+        self.dry_run(&attempt.args).await?;
         self.run_attempt(&mut attempt, kill).await?;
         self.complete(&mut attempt).await?;
         // Repeating a rollback must not undo it.
         self.run_attempt(&mut attempt, None).await
-    }
-
-    /// Makes a dry run, and follows its advice.
-    async fn preview(&mut self, attempt: &mut Attempt<'_>) -> anyhow::Result<()> {
-        let args = [&attempt.args[..], &["--dry-run"]].concat();
-        let advice = "--keep-users";
-        let outcome = self
-            .invoke_until(&args, |it| it.status.success() || it.stderr.contains(advice))
-            .await?;
-        if !outcome.status.success() {
-            self.note(outcome.to_string());
-            attempt.args.push(advice);
-        }
-        self.dry_run(&attempt.args).await
     }
 
     async fn complete(&mut self, attempt: &mut Attempt<'_>) -> anyhow::Result<()> {
@@ -147,8 +133,8 @@ impl Operator {
         let before = self.restores().await?;
         let watch = self.open_idle_watch().await?;
 
-        let keyspaces = [Some((self.clients.clone(), true)), self.tenant_at(&attempt.sources)];
-        keyspaces.iter().flatten().for_each(|(it, _)| it.announce(attempt.sources.clone()));
+        self.clients.announce(attempt.sources.clone());
+let keyspaces = [Some((self.clients.clone(), true)), self.announce_to_tenant(&attempt.sources)];
         self.has_skipped_revisions = true;
         let outcome = self.invoke(&attempt.args, kill).await?;
         if kill.is_none() {

@@ -6,7 +6,7 @@ use crate::operator::cluster::{Operator, Setup};
 use crate::operator::plan::{Kill, Move, Options, Security, Task, TenantSource};
 use crate::operator::security::TENANT;
 use anyhow::Context as _;
-use drystone_judge::promises::Promise;
+use drystone_judge::promises::{Ledger, Promise};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -92,12 +92,14 @@ impl Operator {
         (clients.state().home.destination == self.number).then(|| clients.clone())
     }
 
-    /// The same, if this cluster may also have served them at those revisions, and whether it surely did.
-    pub(super) fn tenant_at(&self, revisions: &RangeInclusive<i64>) -> Option<(Clients, bool)> {
-        let Tenant { stays, settled_at, .. } = self.tenant.as_ref()?;
-        stays.iter().find(|it| it.start() <= revisions.end() && revisions.start() <= it.end())?;
-        Some((self.resident_tenant()?, settled_at <= revisions.start()))
-    }
+    /// Announces a switch to the tenant that this cluster serves. Also returns whether its keys must go back. They must
+/// not if it was elsewhere at those revisions.
+pub(super) fn announce_to_tenant(&self, sources: &RangeInclusive<i64>) -> Option<(Clients, bool)> {
+    let (clients, Tenant { stays, settled_at, .. }) = self.resident_tenant().zip(self.tenant.as_ref())?;
+    let was_here = stays.iter().any(|it| it.start() <= sources.end() && sources.start() <= it.end());
+    clients.announce(if was_here { sources.clone() } else { Ledger::NO_SOURCE });
+    Some((clients, settled_at <= sources.start()))
+}
 
     /// Tries every member of both clusters, so that the judge also sees one that should refuse.
     pub(in crate::operator) async fn until_tenant_is_served(&mut self) -> anyhow::Result<()> {
@@ -135,7 +137,8 @@ impl Operator {
 
         self.has_skipped_revisions = true;
         self.tenant().clients.state().home.destination = target;
-        let begins_at = self.cluster(target).clients.newest();
+        self.tenant().clients.announce(Ledger::NO_SOURCE);
+let begins_at = self.cluster(target).clients.newest();
         self.cluster(target).tenant().stays.push(begins_at..=i64::MAX);
         if self.invoke(&args, kill).await?.status.success() {
             self.until_tenant_is_served().await?;
@@ -147,7 +150,8 @@ impl Operator {
         self.expect_success(&args).await?;
         self.until_tenant_is_served().await?;
 
-        self.cluster(target).tenant().settled_at = self.tenant().clients.newest();
+        self.tenant().clients.conclude(0..=0)?;
+self.cluster(target).tenant().settled_at = self.tenant().clients.newest();
         let left_at = self.cluster(source).until_it_serves(0).await?;
         let stay = self.cluster(source).tenant().stays.last_mut().expect("it was served there");
         *stay = *stay.start()..=left_at;
