@@ -145,7 +145,13 @@ impl Machine {
 
     pub(super) fn set_tenant(&mut self, tenant: Tenant) {
         self.lease_owners.follow(&tenant, &mut self.lessor);
+        let tenant = self.at_feature_level(tenant);
         self.auth.set_tenant(&mut self.batch, tenant);
+    }
+
+    /// A snapshot can bring a field into a cluster whose older members drop it when they store the record.
+    pub(super) fn at_feature_level(&self, tenant: Tenant) -> Tenant {
+        Tenant { has_arrived: tenant.has_arrived && self.has_safe_switch(), ..tenant }
     }
 
     pub(super) fn add_tenant(&mut self, settings: TenantSettings) {
@@ -190,6 +196,7 @@ impl Machine {
         ] {
             *limit = if new > 0 { new } else { *limit };
         }
+        let tenant = self.at_feature_level(tenant);
         self.auth.set_tenant(&mut self.batch, tenant);
     }
 

@@ -97,7 +97,7 @@ impl Machine {
             Action::Reclaim(revision) => (self.reclaim(&mut tenant, *revision), Phase::Done),
         };
 
-        tenant.has_arrived |= phase == Phase::Ready && self.has_safe_switch();
+        tenant.has_arrived |= phase == Phase::Ready;
         track_copy(&mut tenant, phase, self.store.revision());
         self.forget_whereabouts(tenant.id, output);
         self.set_tenant(Tenant { state, transfer: Some(Transfer { id, phase }), ..tenant });

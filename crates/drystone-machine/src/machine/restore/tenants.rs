@@ -83,6 +83,7 @@ impl Machine {
         output: &mut Output,
     ) {
         for (tenant, fate) in fates {
+            let tenant = self.at_feature_level(tenant);
             match fate {
                 Fate::KeepsPlace | Fate::Untouched => auth.set_tenant(&mut self.batch, tenant),
                 Fate::Departed(stale) => auth.set_tenant(&mut self.batch, stale),
