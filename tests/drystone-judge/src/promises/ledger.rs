@@ -42,10 +42,10 @@ fn neighbors<T: Copy>(map: &BTreeMap<i64, T>, new: (i64, T)) -> Vec<[(i64, T); 2
 }
 
 impl Ledger {
-/// The sources of a command that brings nothing back, but may raise the mod revisions of unchanged keys.
-pub const NO_SOURCE: RangeInclusive<i64> = 0..=0;
+    /// The sources of a command that brings nothing back, but may raise the mod revisions of unchanged keys.
+    pub const NO_SOURCE: RangeInclusive<i64> = 0..=0;
 
-/// For the keys below `prefix/`, of which there must be none yet.
+    /// For the keys below `prefix/`, of which there must be none yet.
     #[must_use]
     pub fn new(prefix: &'static str) -> Self {
         let chain = Chain { prefix, writes: vec![Write::default()] };
@@ -85,7 +85,7 @@ pub const NO_SOURCE: RangeInclusive<i64> = 0..=0;
         self.chain.writes[id].is_acknowledged = true;
         let head = self.chain.head(&pairs)?;
         require!(head != self.chain.writes[id].parent, WritesStay, "write {id} was not applied");
-self.place(revision, head, &pairs, OneHistory)
+        self.place(revision, head, &pairs, OneHistory)
     }
 
     /// Checks all keys of the prefix at `revision`, which must be at least `oldest`.
@@ -156,11 +156,11 @@ self.place(revision, head, &pairs, OneHistory)
             self.states.pop_last();
         }
         let kept = self.newest().0;
-self.states.insert(revision, head);
-self.losses.retain(|loss| loss.during.start < revision);
-self.keys.values_mut().for_each(|seen| seen.retain(|at, _| *at <= kept));
-// The state does not say which late writes the copy has.
-self.keys.remove(&self.chain.key("late"));
+        self.states.insert(revision, head);
+        self.losses.retain(|loss| loss.during.start < revision);
+        self.keys.values_mut().for_each(|seen| seen.retain(|at, _| *at <= kept));
+        // The state does not say which late writes the copy has.
+        self.keys.remove(&self.chain.key("late"));
     }
 
     fn follows(&self, earlier: WriteId, later: WriteId) -> bool {
@@ -183,7 +183,8 @@ self.keys.remove(&self.chain.key("late"));
         promise: Promise,
     ) -> Result<(), Violation> {
         for [(from, old), (to, new)] in neighbors(&self.states, (revision, head)) {
-            let explains = |it: &Loss| it.lies_between(from, to) && self.was_current(new, &it.sources);
+            let explains =
+                |it: &Loss| it.lies_between(from, to) && self.was_current(new, &it.sources);
             let may_change = self.follows(old, new) || self.losses.iter().any(explains);
             let is_right = old == new || from < to && may_change;
             require!(is_right, promise, "write {new} at revision {to} follows {old} at {from}");
@@ -204,8 +205,8 @@ self.keys.remove(&self.chain.key("late"));
         let changes = neighbors(seen, (revision, version));
         seen.insert(revision, version);
         for [(from, old), (to, new)] in changes {
-let may_rise = old.1 != new.1 || self.losses.iter().any(|it| it.lies_between(from, to));
-let rises = old == new || old.0 < new.0 && may_rise;
+            let may_rise = old.1 != new.1 || self.losses.iter().any(|it| it.lies_between(from, to));
+            let rises = old == new || old.0 < new.0 && may_rise;
             require!(rises, ModRevisionsRise, "{key:?} went from {} to {}", old.0, new.0);
         }
         Ok(())

@@ -51,7 +51,7 @@ impl Operator {
         if self.setup.load.saves_snapshots {
             self.clients.check_snapshot("snapshots", std::fs::read(&file)?, oldest)?;
             // The archive may have begun later, or been the victim of a mistake. A wrong state is noted.
-let _ = self.check_archive(self.backup.oldest).await;
+            let _ = self.check_archive(self.backup.oldest).await;
         }
         let time = UNIX_EPOCH.elapsed()?;
         self.until_writes_go_on().await?;
@@ -60,17 +60,19 @@ let _ = self.check_archive(self.backup.oldest).await;
     }
 
     /// Exports a revision from the continuous backup, if there is one.
-pub(super) async fn check_archive(&self, at: i64) -> anyhow::Result<()> {
+    pub(super) async fn check_archive(&self, at: i64) -> anyhow::Result<()> {
         let (url, file, key) = (self.archive_url(), self.path("export.db"), self.path("key"));
-        let revision = format!("--to-revision={at}"); let mut args = vec!["utl", "backup", "export", &url, &file, &revision];
+        let revision = format!("--to-revision={at}");
+        let mut args = vec!["utl", "backup", "export", &url, &file, &revision];
         if self.setup.options.has_key {
             args.extend(["--key-file", &key]);
         }
 
-        if self.setup.options.has_archive { self.command(&args).await?;
-let bytes = std::fs::read(&file)?;
-std::fs::remove_file(file)?;
-self.clients.check_snapshot("backups", bytes, at)?;
+        if self.setup.options.has_archive {
+            self.command(&args).await?;
+            let bytes = std::fs::read(&file)?;
+            std::fs::remove_file(file)?;
+            self.clients.check_snapshot("backups", bytes, at)?;
         }
         Ok(())
     }

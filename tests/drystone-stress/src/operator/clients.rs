@@ -122,9 +122,11 @@ impl Clients {
     }
 
     pub(super) fn acknowledged(&self) -> u64 {
-        self.count("writes") }
+        self.count("writes")
+    }
 
-pub(super) fn count(&self, what: &str) -> u64 { self.state().counts.get(what).copied().unwrap_or(0)
+    pub(super) fn count(&self, what: &str) -> u64 {
+        self.state().counts.get(what).copied().unwrap_or(0)
     }
 
     pub(super) fn newest(&self) -> i64 {

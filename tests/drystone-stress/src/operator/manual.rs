@@ -117,21 +117,26 @@ impl Operator {
             }
         }
         self.until_tenant_is_served().await?;
-self.check_promises(None)?;
+        self.check_promises(None)?;
 
-// A client that is stuck would never see anything wrong.
-let mut jobs = vec![(self.clients.clone(), "events")];
-jobs.extend(self.setup.load.locks.then(|| (self.clients.clone(), "locks")));
-jobs.extend(self.tenant.as_ref().map(|it| (it.clients.clone(), "locks")));
-let counts = Vec::from_iter(jobs.iter().map(|(clients, what)| clients.count(what)));
+        // A client that is stuck would never see anything wrong.
+        let mut jobs = vec![(self.clients.clone(), "events")];
+        jobs.extend(self.setup.load.locks.then(|| (self.clients.clone(), "locks")));
+        jobs.extend(self.tenant.as_ref().map(|it| (it.clients.clone(), "locks")));
+        let counts = Vec::from_iter(jobs.iter().map(|(clients, what)| clients.count(what)));
 
-if let Some(second) = &mut self.second { second.check_all().await.context("in the second cluster")?; }
-self.check_all().await?;
-for ((clients, what), before) in jobs.into_iter().zip(counts) {
-    let has_more = async |_: &mut Operator| (clients.count(what) > before).then_some(()).context("there are none");
-    self.until(&format!("more {what}"), has_more).await?;
-}
-Ok(()) }
+        if let Some(second) = &mut self.second {
+            second.check_all().await.context("in the second cluster")?;
+        }
+        self.check_all().await?;
+        for ((clients, what), before) in jobs.into_iter().zip(counts) {
+            let has_more = async |_: &mut Operator| {
+                (clients.count(what) > before).then_some(()).context("there are none")
+            };
+            self.until(&format!("more {what}"), has_more).await?;
+        }
+        Ok(())
+    }
 
     /// An intact majority must serve beside whatever the others do, and must repair them if the manual
     /// says so. They are replaced all the same: damage that nobody has met yet would spoil later verdicts.

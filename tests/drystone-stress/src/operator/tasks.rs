@@ -47,8 +47,9 @@ impl Operator {
         }
         self.check_all().await?;
 
-let revision = self.clients.newest();
-self.until("the continuous backup", async |it| it.check_archive(revision).await).await }
+        let revision = self.clients.newest();
+        self.until("the continuous backup", async |it| it.check_archive(revision).await).await
+    }
 
     /// A run that failed may have created it.
     async fn create(&mut self, args: &[&str]) -> anyhow::Result<()> {

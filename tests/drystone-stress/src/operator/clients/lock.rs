@@ -71,14 +71,15 @@ impl Clients {
                 }
             }
             Some(token) if session.work_left > 0 => {
-    let queue = client.range(below(&name)).await?.kvs;
-    let first = queue.iter().map(|it| (it.create_revision, it.lease)).min();
-    if first != Some((token, lease)) && self.renew(lease, member, client).await? {
-        let text = format!("{key} with token {token} is renewed, but the lock is {queue:?}");
-        return self.judge("locks", |_| Err(Promise::OneLockHolder.violation(text)));
-    }
-    session.work_left -= 1;
-}
+                let queue = client.range(below(&name)).await?.kvs;
+                let first = queue.iter().map(|it| (it.create_revision, it.lease)).min();
+                if first != Some((token, lease)) && self.renew(lease, member, client).await? {
+                    let text =
+                        format!("{key} with token {token} is renewed, but the lock is {queue:?}");
+                    return self.judge("locks", |_| Err(Promise::OneLockHolder.violation(text)));
+                }
+                session.work_left -= 1;
+            }
             Some(_) if rand::random_ratio(1, DEATH_ODDS) => *session = Session::default(),
             Some(token) => {
                 // Guarded, because an attempt that timed out may be applied during its next turn.

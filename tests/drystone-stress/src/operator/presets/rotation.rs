@@ -53,24 +53,24 @@ async fn rotate(
         anyhow::Ok(())
     };
     // The files change on another thread, so that handshakes meet them half replaced.
-let under_load = async |change: Box<dyn FnOnce() + Send>| {
-    let changing = async {
-        tokio::time::sleep(Duration::from_millis(rand::random_range(0..50))).await;
-        Ok(tokio::task::spawn_blocking(change).await?)
+    let under_load = async |change: Box<dyn FnOnce() + Send>| {
+        let changing = async {
+            tokio::time::sleep(Duration::from_millis(rand::random_range(0..50))).await;
+            Ok(tokio::task::spawn_blocking(change).await?)
+        };
+        tokio::try_join!(try_join_all(lasting.iter().enumerate().map(&work)), changing)
     };
-    tokio::try_join!(try_join_all(lasting.iter().enumerate().map(&work)), changing)
-};
 
     let bundle = dir.join("ca.crt");
-let trust = |pem: String, path: PathBuf| Box::new(move || drop(write(&path, pem.as_bytes())));
+    let trust = |pem: String, path: PathBuf| Box::new(move || drop(write(&path, pem.as_bytes())));
     for round in 1..=config.rounds {
         let next = Authority::new(&format!("authority {round}"));
         let both = std::fs::read_to_string(&bundle)? + &next.pem;
         let (only_next, folder) = (next.pem.clone(), dir.clone());
-under_load(trust(both, bundle.clone())).await?;
-issue(&next, ROOT, &dir);
-under_load(Box::new(move || issue(&next, "member", &folder))).await?;
-under_load(trust(only_next, bundle.clone())).await?;
+        under_load(trust(both, bundle.clone())).await?;
+        issue(&next, ROOT, &dir);
+        under_load(Box::new(move || issue(&next, "member", &folder))).await?;
+        under_load(trust(only_next, bundle.clone())).await?;
         eprintln!("rotate: round {round}: {} requests", 2 * clients.acknowledged());
     }
     report.figure("certificates and authority replaced", format!("{} times", config.rounds));

@@ -134,7 +134,8 @@ impl Operator {
         let watch = self.open_idle_watch().await?;
 
         self.clients.announce(attempt.sources.clone());
-let keyspaces = [Some((self.clients.clone(), true)), self.announce_to_tenant(&attempt.sources)];
+        let keyspaces =
+            [Some((self.clients.clone(), true)), self.announce_to_tenant(&attempt.sources)];
         self.has_skipped_revisions = true;
         let outcome = self.invoke(&attempt.args, kill).await?;
         if kill.is_none() {

@@ -93,13 +93,18 @@ impl Operator {
     }
 
     /// Announces a switch to the tenant that this cluster serves. Also returns whether its keys must go back. They must
-/// not if it was elsewhere at those revisions.
-pub(super) fn announce_to_tenant(&self, sources: &RangeInclusive<i64>) -> Option<(Clients, bool)> {
-    let (clients, Tenant { stays, settled_at, .. }) = self.resident_tenant().zip(self.tenant.as_ref())?;
-    let was_here = stays.iter().any(|it| it.start() <= sources.end() && sources.start() <= it.end());
-    clients.announce(if was_here { sources.clone() } else { Ledger::NO_SOURCE });
-    Some((clients, settled_at <= sources.start()))
-}
+    /// not if it was elsewhere at those revisions.
+    pub(super) fn announce_to_tenant(
+        &self,
+        sources: &RangeInclusive<i64>,
+    ) -> Option<(Clients, bool)> {
+        let (clients, Tenant { stays, settled_at, .. }) =
+            self.resident_tenant().zip(self.tenant.as_ref())?;
+        let was_here =
+            stays.iter().any(|it| it.start() <= sources.end() && sources.start() <= it.end());
+        clients.announce(if was_here { sources.clone() } else { Ledger::NO_SOURCE });
+        Some((clients, settled_at <= sources.start()))
+    }
 
     /// Tries every member of both clusters, so that the judge also sees one that should refuse.
     pub(in crate::operator) async fn until_tenant_is_served(&mut self) -> anyhow::Result<()> {
@@ -138,7 +143,7 @@ pub(super) fn announce_to_tenant(&self, sources: &RangeInclusive<i64>) -> Option
         self.has_skipped_revisions = true;
         self.tenant().clients.state().home.destination = target;
         self.tenant().clients.announce(Ledger::NO_SOURCE);
-let begins_at = self.cluster(target).clients.newest();
+        let begins_at = self.cluster(target).clients.newest();
         self.cluster(target).tenant().stays.push(begins_at..=i64::MAX);
         if self.invoke(&args, kill).await?.status.success() {
             self.until_tenant_is_served().await?;
@@ -151,7 +156,7 @@ let begins_at = self.cluster(target).clients.newest();
         self.until_tenant_is_served().await?;
 
         self.tenant().clients.conclude(0..=0)?;
-self.cluster(target).tenant().settled_at = self.tenant().clients.newest();
+        self.cluster(target).tenant().settled_at = self.tenant().clients.newest();
         let left_at = self.cluster(source).until_it_serves(0).await?;
         let stay = self.cluster(source).tenant().stays.last_mut().expect("it was served there");
         *stay = *stay.start()..=left_at;
