@@ -417,6 +417,10 @@ impl Machine {
     /// After a [`MachineError`] the member must stop.
     pub fn sweep(&mut self, revisions_max: usize) -> Result<bool, MachineError> {
         assert!(self.batch.is_empty(), "a sweep writes between batches, never inside of one");
+        if self.standby.has_readers_of(&self.store) {
+            return Ok(false);
+        }
+
         match self.store.sweep(revisions_max)? {
             Some(batch) => {
                 self.backend.write(&batch)?;

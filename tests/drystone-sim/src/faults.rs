@@ -402,6 +402,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: users, roles and permissions after a restart are not the model's",
     ),
     mutant(
+        "machine.rollback_sweeps_under_readers",
+        None,
+        "A rollback removes old records while a read from before the restore needs them.",
+        "life",
+    ),
+    mutant(
         "machine.stale_copy_renews_leases",
         None,
         "A cluster renews the leases of a tenant that it does not serve.",
@@ -644,12 +650,6 @@ pub const MUTANTS: &[Mutant] = &[
         Some(15247),
         "A leader whose log or apply side is stalled stays leader.",
         "stall: it still leads after two election timeouts",
-    ),
-    mutant(
-        "member.switch_hidden_from_watchers",
-        None,
-        "The watch hub is not told that a restore has replaced the store.",
-        "restores",
     ),
     mutant(
         "member.tenant_grace_skipped",

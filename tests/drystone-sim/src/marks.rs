@@ -106,6 +106,7 @@ pub const MARKS: &[&str] = &[
     "member.started_in_quarantine",
     "member.store_rebuilt_from_log",
     "member.sweep_followed_writes",
+    "member.switch_announced",
     "member.tenant_history_reclaimed",
     "member.work_waits_for_commit_index",
     "mvcc.compaction_refused",

@@ -33,8 +33,8 @@ pub(super) struct Standby {
     replaced_at: Option<i64>,
     /// Revisions that no state owns, and whose records may still exist.
     orphans: Option<Revisions>,
-    /// Replaced states that may still have readers.
-    retired: Vec<Weak<dyn Send + Sync>>,
+    /// Replaced states that may still have readers, with their revisions.
+    retired: Vec<(Weak<dyn Send + Sync>, Revisions)>,
 }
 
 impl Standby {
@@ -73,6 +73,14 @@ impl Standby {
     /// Whether keys are waiting for a switch with revisions that clients' writes may overtake.
     fn has_numbered_keys(&self) -> bool {
         self.staged.is_some() || self.copy.is_some()
+    }
+
+    /// A rollback without a copy makes a replaced state's own records live again. The new store does not know the
+    /// readers that the state still has, so it must not remove any record until they are done.
+    pub(super) fn has_readers_of(&self, live: &Store) -> bool {
+        let mut read = self.retired.iter().filter(|(users, _)| users.strong_count() > 0);
+        read.any(|(_, revisions)| revisions.without(&live.revisions()) != *revisions)
+            && !mutant!("machine.rollback_sweeps_under_readers")
     }
 
     pub(super) fn has_orphans(&self) -> bool {
@@ -194,8 +202,8 @@ impl Machine {
         self.lease_owners.follow_all(&self.auth, &mut self.lessor);
 
         self.standby.replaced_at = Some(next.revision());
-        self.standby.retired.retain(|users| users.strong_count() > 0);
-        self.standby.retired.push(self.store.users());
+        self.standby.retired.retain(|(users, _)| users.strong_count() > 0);
+        self.standby.retired.push((self.store.users(), self.store.revisions()));
         self.store = next;
     }
 
@@ -276,7 +284,7 @@ impl Machine {
     /// Deletes some records of dropped states. Returns false if it could do nothing.
     pub(super) fn sweep_orphans(&mut self, budget: usize) -> Result<bool, MachineError> {
         let Standby { orphans, retired, .. } = &mut self.standby;
-        retired.retain(|users| users.strong_count() > 0);
+        retired.retain(|(users, _)| users.strong_count() > 0);
         let Some(revisions) = orphans.as_mut().filter(|_| retired.is_empty()) else {
             return Ok(false);
         };

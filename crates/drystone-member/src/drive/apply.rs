@@ -15,7 +15,7 @@ use drystone_backend::Backend;
 use drystone_machine::{
     Alarm, Answer, Call, Machine, MachineError, Renewed, TimeToLive, TokenChange,
 };
-use drystone_probe::{mark, mutant};
+use drystone_probe::mark;
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, Entry, LeaseId, LogIndex, MemberId, RevisionEvents};
 use std::collections::VecDeque;
@@ -364,8 +364,10 @@ impl<C: Replies> ApplyLoop<C> {
                 if let Some((index, _)) = done.membership.last() {
                     self.membership_since = *index;
                 }
-                let replaces_store = self.machine().restored_at() != restored_at
-                    && !mutant!("member.switch_hidden_from_watchers");
+                let replaces_store = self.machine().restored_at() != restored_at;
+                if replaces_store {
+                    mark!("member.switch_announced");
+                }
                 ApplyStep::Applied(AppliedBatch {
                     replaces_store,
                     ..self.applied_batch(entries, before, done, now)
