@@ -22,6 +22,9 @@ jobs:
         include:
           - name: tests
             run: cargo xtask test --all
+          # From 20,000 runs on, a coverage mark that no run reaches fails the job.
+          - name: simulator
+            run: cargo xtask sim --release --runs 30000
           - name: chaos
             run: cargo xtask chaos --release --minutes 60
           - name: operator

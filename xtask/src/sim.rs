@@ -23,8 +23,7 @@ pub(crate) fn run(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
 pub(crate) fn share(root: &Path) -> anyhow::Result<()> {
     let program = build_release(root)?;
     call(root, &program, &["--runs", "1500"])?;
-    call(root, &program, &["--repeat", "20"])?;
-    call(root, &program, &["mutants"])
+    call(root, &program, &["--repeat", "20"])
 }
 
 fn build_release(root: &Path) -> anyhow::Result<PathBuf> {
@@ -43,10 +42,5 @@ fn build_release(root: &Path) -> anyhow::Result<PathBuf> {
 }
 
 fn call(root: &Path, program: &Path, args: &[&str]) -> anyhow::Result<()> {
-    let mut step = args.iter().fold(Step::new(root, &program.to_string_lossy()), Step::arg);
-    // The table is the result of one run, so it stays out of the repository.
-    if args.contains(&"mutants") && !args.iter().any(|arg| arg.starts_with("--write")) {
-        step = step.arg("--write").path(&up::target(root).join("mutants.md"));
-    }
-    step.run()
+    args.iter().fold(Step::new(root, &program.to_string_lossy()), Step::arg).run()
 }

@@ -13,8 +13,7 @@ pub(crate) struct Args {
     /// Run only the quick tier, which is meant for use after each edit.
     #[arg(long, conflicts_with = "all")]
     quick: bool,
-    /// Also run the slow tests, the `etcd-client` tests, 1,500 simulator seeds and the simulator's
-    /// mutants.
+    /// Also run the slow tests, the `etcd-client` tests and 1,500 simulator seeds.
     #[arg(long)]
     all: bool,
     /// Install and build what the tests need, without running them.

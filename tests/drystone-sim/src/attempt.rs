@@ -93,20 +93,3 @@ pub fn attempt(plan: Plan, mutant: Option<&'static str>, keep_trace: bool) -> At
         }
     }
 }
-
-/// False if a whole run of this seed would not find the mutant with its expected checker. Backups, tenants, deltas and operator tasks
-/// are simulated apart from the cluster, so this can try them alone, in a fraction of the time.
-#[cfg(feature = "full")]
-#[must_use]
-pub fn may_find(seed: u64, mutant: &crate::faults::Mutant) -> bool {
-    drystone_probe::set_mutant(Some(mutant.name));
-    let may_find = catch_unwind(|| match mutant.judges.split_once(':') {
-        Some(("backup", _)) => crate::backup::run(seed, |_| {}).is_err(),
-        Some(("tenants", _)) => crate::tenants::run(seed, |_| {}).is_err(),
-        Some(("admin", _)) => crate::admin::run(seed, |_| {}).is_err(),
-        Some(("deltas", _)) => crate::deltas::run(seed, |_| {}).is_err(),
-        _ => true,
-    });
-    drystone_probe::set_mutant(None);
-    may_find.unwrap_or(true)
-}

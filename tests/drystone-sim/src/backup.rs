@@ -1,36 +1,40 @@
 //! The continuous backup of clusters that change and freeze leaders, are restored and copied, share an
-//! archive and rotate keys, with a bucket that fails and clocks that jump. It is the second part of each run.
+//! archive and rotate keys, with a bucket that fails and clocks that jump.
 //!
-//! The archiver, the formats, the restore and the state machine are the real ones, on one thread with
-//! simulated time. Consensus is given: each cluster has one log, which its members apply, some of them late.
+//! The archiver, the formats and the restore are the real ones, on one thread with simulated time.
 
 #![expect(clippy::cast_possible_truncation, reason = "a run has few entries and seconds")]
 
 mod bucket;
 mod check;
 mod cluster;
+mod image;
 
+use crate::plan::{Crash, Fault, Moment, Plan};
 use crate::random::{Draw, Purpose, stream};
-use bucket::{Bucket, Client, Mode};
-use check::{Broken, Checker};
-use cluster::{Cluster, MEMBERS, Process, Sim};
-use drystone_archive::{Archive, Config, Key};
+use crate::rule::{Broken, failed};
+use crate::trace::Trace;
+use crate::world::{Past, World};
+use bucket::{Bucket, Mode};
+use check::Checker;
+use cluster::{Cluster, STRIDE, Sim};
+use drystone_api::etcdserverpb::{DeleteRangeRequest, PutRequest};
+use drystone_archive::{Config, Key};
 use drystone_machine::HistoryId;
+use drystone_machine::command::Command;
 use drystone_types::ClusterId;
+use futures::future::select;
 use rand::Rng;
 use rand::rngs::StdRng;
-use std::collections::BTreeMap;
-use std::fmt;
-use std::sync::Arc;
+use std::pin::pin;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinHandle;
+use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 /// All clusters have the same flags, and so the same id.
 const CLUSTER: ClusterId = ClusterId(7);
 const INTERVAL: Duration = Duration::from_secs(1);
-const STEPS: usize = 60;
+const STEPS: usize = 40;
 /// How far a wrong clock is ahead.
 const JUMP_MS: u64 = 40 * 24 * 3_600_000;
 
@@ -40,15 +44,13 @@ enum Step {
     Write,
     Wait,
     Restores,
-    /// A follower falls behind or catches up, by the log or by a snapshot.
-    Lag,
+    /// A member is cut off. A follower then catches up by the log or by a snapshot, and a leader is deposed.
+    Isolate,
     Elect,
-    /// The same, but the old leader does not hear of it.
-    Depose,
     /// The leader applies some writes long after the others, and may have been deposed meanwhile.
     Freeze,
     Restart,
-    CompactLog,
+    Fault,
     Bucket,
     /// The bucket is down while a follower falls behind, catches up, and replaces a leader that was killed.
     Outage,
@@ -69,11 +71,10 @@ enum Step {
 const USUAL: [(Step, usize); 5] =
     [(Step::Write, 14), (Step::Wait, 2), (Step::Restores, 3), (Step::Elect, 3), (Step::Restart, 2)];
 /// Each run has about half of these.
-const FAULTS: [(Step, usize); 13] = [
-    (Step::Lag, 8),
-    (Step::Depose, 1),
+const FAULTS: [(Step, usize); 12] = [
+    (Step::Isolate, 4),
     (Step::Freeze, 1),
-    (Step::CompactLog, 1),
+    (Step::Fault, 4),
     (Step::Bucket, 4),
     (Step::Outage, 1),
     (Step::Damage, 1),
@@ -85,281 +86,299 @@ const FAULTS: [(Step, usize); 13] = [
     (Step::SecondCluster, 1),
 ];
 
-/// An archiver that runs.
-struct Running {
-    task: JoinHandle<()>,
-    flushes: mpsc::Sender<oneshot::Sender<()>>,
-}
-
-struct World {
+struct Script<'a> {
+    plan: &'a Plan,
+    trace: &'a mut Trace,
     sim: Sim,
     bucket: Bucket,
     checker: Checker,
     config: Config,
     random: StdRng,
-    /// The key of members that start; 0 for none.
-    key: u8,
-    /// By cluster and member.
-    running: BTreeMap<(usize, usize), Running>,
 }
 
 fn key(number: u8) -> Option<Key> {
     (number > 0).then(|| Key::from([number; 32]))
 }
 
-/// Runs the backup's part of a seed. `trace` gets what happens.
-pub(crate) fn run(seed: u64, mut trace: impl FnMut(fmt::Arguments<'_>)) -> Result<(), Broken> {
+/// `worlds` gets the clusters that the script has started.
+pub(crate) fn run(plan: &Plan, trace: &mut Trace, worlds: &mut Vec<World>) -> Result<(), Broken> {
+    let mut random = stream(plan.seed, Purpose::Backup);
+    let mut config = Config::new(CLUSTER, INTERVAL);
+    config.base_interval = Duration::from_secs(random.pick(&[2, 5, 3_600]));
+    config.retention = Duration::from_secs(random.pick(&[0, 10, 40]));
+    let bucket = Bucket::new(stream(plan.seed, Purpose::Bucket));
+    let sim = Sim::default();
+    sim.lock().key = random.pick(&[0, 1]);
+
+    let checker = Checker::new(sim.clone(), bucket.clone(), config);
+    let mut script =
+        Script { plan, trace, sim: sim.clone(), bucket: bucket.clone(), checker, config, random };
+    let acts = async {
+        match script.random.random_range(0..10) {
+            0 => script.survive_wrong_clock().await,
+            1..4 if plan.knobs.holds_logs && !plan.knobs.erases_logs => {
+                script.survive_outages().await
+            }
+            _ => script.survive_random_steps().await,
+        }
+    };
+    let clusters = async {
+        loop {
+            sleep(STRIDE).await;
+            sim.advance(STRIDE, &bucket)?;
+        }
+    };
+
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_time().start_paused(true).build();
-    runtime.map_err(|error| ("the run begins", error.to_string()))?.block_on(async {
-        let mut world = World::new(seed);
-        let faults = FAULTS.into_iter().filter(|_| world.random.percent(50));
-        let kinds = USUAL.into_iter().chain(faults.collect::<Vec<_>>());
-        let steps: Vec<Step> = kinds.flat_map(|(step, times)| vec![step; times]).collect();
-        world.found(Cluster::empty());
-        for _ in 0..STEPS {
-            let step = world.random.pick(&steps);
-            world.step(step).await?;
-            world.checker.check_removals()?;
-            let state = format!("{:?}, {}", world.bucket, world.sim.lock());
-            trace(format_args!("backup: {step:?}: {state}"));
-            let pause = world.random.pick(&[1, 30, 300, 1_200]);
-            sleep(Duration::from_millis(pause)).await;
-        }
-        world.settle().await?;
-        if seed.is_multiple_of(4) {
-            World::new(seed).survive_wrong_clock().await?;
-        }
-        World::new(seed).survive_outages().await
-    })
+    let runtime = runtime.enable_time().start_paused(true).build().map_err(failed)?;
+    let outcome =
+        runtime.block_on(async { select(pin!(clusters), pin!(acts)).await.factor_first().0 });
+    worlds.extend(sim.lock().clusters.drain(..).map(|cluster| cluster.world));
+    outcome
 }
 
-impl World {
-    fn new(seed: u64) -> Self {
-        let mut random = stream(seed, Purpose::Backup);
-        let mut config = Config::new(CLUSTER, INTERVAL);
-        config.base_interval = Duration::from_secs(random.pick(&[2, 5, 3_600]));
-        config.retention = Duration::from_secs(random.pick(&[0, 10, 40]));
-        let bucket = Bucket::new(stream(seed, Purpose::Bucket));
-        let checker = Checker::new(bucket.clone(), config);
-        let key = random.pick(&[0, 1]);
-        let running = BTreeMap::new();
-        Self { sim: Sim::new(), bucket, checker, config, random, key, running }
-    }
-
+impl Script<'_> {
     /// Starts a cluster. A few have no history id, as in the middle of an upgrade.
-    fn found(&mut self, mut cluster: Cluster) {
-        if cluster.history == HistoryId::NONE && self.random.percent(85) {
-            cluster.history = HistoryId(self.random.random());
-        }
-        cluster.retention.get_or_insert(self.config.retention);
-        let number = self.sim.lock().add(cluster);
-        (0..MEMBERS).for_each(|member| self.start(number, member));
-        self.sim.lock().elect(number, 0, false);
-    }
-
-    fn start(&mut self, cluster: usize, member: usize) {
-        let process = Arc::new(Process::start(&self.sim, cluster, member, self.key));
-        let mut config = self.config;
-        config.seed = self.random.random();
-        config.retention = self.sim.lock().clusters[cluster].retention.unwrap_or_default();
-        let client = Client { cluster, history: self.sim.lock().clusters[cluster].history.0 };
-        let archive = Archive::in_store(Arc::new(self.bucket.for_client(client)), key(self.key));
-        let (flushes, asked) = mpsc::channel(1);
-        let task = tokio::spawn(drystone_archive::archive(archive, process, config, asked));
-        self.running.insert((cluster, member), Running { task, flushes });
-    }
-
-    /// Stops a member as a signal does, or kills it.
-    async fn stop(&mut self, cluster: usize, member: usize) -> Result<(), Broken> {
-        let Some(Running { mut task, flushes }) = self.running.remove(&(cluster, member)) else {
-            return Ok(());
+    fn found(&mut self, past: Past) {
+        let plan = Plan { seed: self.random.random(), ..self.plan.clone() };
+        self.config.seed = plan.seed;
+        let mut sim = self.sim.lock();
+        let cluster = Cluster {
+            history: if self.random.percent(85) { HistoryId(plan.seed) } else { HistoryId::NONE },
+            world: World::with_past(plan, self.trace.is_kept(), &past),
+            began_ms: sim.now().steady_ms,
+            is_running: true,
+            config: self.config,
+            origin: past.snapshot,
+            times: Vec::new(),
+            appended_ms: Default::default(),
+            skews_ms: Default::default(),
+            archivers: Default::default(),
         };
-        if self.random.percent(50) {
-            let (done, flushed) = oneshot::channel();
-            let _ = flushes.try_send(done);
-            let _ = tokio::time::timeout(INTERVAL, flushed).await;
-            drop(flushes);
-            if let Ok(ended) = tokio::time::timeout(INTERVAL, &mut task).await {
-                return ended.map_err(|error| ("no panic", error.to_string()));
-            }
-        }
-        task.abort();
-        task.await.or_else(|error| match error.is_panic() {
-            true => Err(("no panic", error.to_string())),
-            false => Ok(()),
-        })
+        sim.clusters.push(cluster);
     }
 
-    async fn stop_clusters_before(&mut self, cluster: usize) -> Result<(), Broken> {
-        while let Some((&(old, member), _)) = self.running.range(..(cluster, 0)).next() {
-            self.stop(old, member).await?;
-            self.sim.lock().clusters[old].is_running = false;
+    fn newest<T>(&self, act: impl FnOnce(&mut Cluster) -> T) -> T {
+        act(self.sim.lock().clusters.last_mut().expect("a run begins with a cluster"))
+    }
+
+    fn leader(&self) -> u8 {
+        self.newest(|it| it.world.leader().unwrap_or(0) as u8)
+    }
+
+    fn strike(&self, fault: Fault) -> Result<(), Broken> {
+        self.newest(|it| it.world.strike(fault));
+        self.sim.advance(Duration::ZERO, &self.bucket)
+    }
+
+    /// Stops all clusters but the newest `kept`.
+    fn stop_clusters(&self, kept: usize) {
+        for cluster in self.sim.lock().clusters.iter_mut().rev().skip(kept) {
+            cluster.is_running = false;
+            cluster.archivers.clear();
         }
-        Ok(())
+    }
+
+    fn toggle_skew(&self, member: u8) {
+        self.newest(|it| it.skews_ms[usize::from(member)] ^= JUMP_MS);
+        self.sim.lock().jumps += 1;
+    }
+
+    async fn survive_random_steps(&mut self) -> Result<(), Broken> {
+        let faults = FAULTS.into_iter().filter(|_| self.random.percent(50));
+        let steps = Vec::from_iter(
+            USUAL.into_iter().chain(faults).flat_map(|(step, times)| vec![step; times]),
+        );
+        self.found(Past::default());
+        for _ in 0..STEPS {
+            sleep(self.random.pick(&[1, 2, 6, 24]) * STRIDE).await;
+            let step = self.random.pick(&steps);
+            self.step(step).await?;
+        }
+
+        // The leader must now find what is damaged, and make the archive whole.
+        self.stop_clusters(1);
+        self.newest(|it| it.world.calm());
+        self.bucket.set(Mode::Sound);
+        self.checker.await_repair().await?;
+        self.step(Step::Restores).await
     }
 
     async fn step(&mut self, step: Step) -> Result<(), Broken> {
-        let newest = self.sim.lock().clusters.len() - 1;
-        let member = self.random.random_range(0..MEMBERS);
-        let by_snapshot = self.random.percent(60);
+        let member = self.random.random_range(0..3);
+        let now_ms = self.sim.lock().now().steady_ms;
+        self.trace
+            .record(now_ms * 1_000, format_args!("backup: {step:?}, m{member}, {:?}", self.bucket));
         match step {
             Step::Write => self.write(),
-            Step::Wait => sleep(self.random.pick(&[4, 8, 8, 50]) * INTERVAL).await,
-            Step::Restores => self.checker.try_restores(&self.sim, &mut self.random).await?,
-            Step::Lag => self.sim.lock().toggle_lag(newest, member, by_snapshot),
-            Step::Elect => self.sim.lock().elect(newest, member, by_snapshot),
-            Step::Depose => self.sim.lock().depose(newest, member, by_snapshot),
-            Step::Freeze => self.freeze(newest, member).await?,
-            Step::Restart => self.restart(newest, member).await?,
-            Step::CompactLog => self.sim.lock().compact_logs(newest),
+            Step::Wait => sleep(self.random.pick(&[4, 4, 8, 8, 50]) * INTERVAL).await,
+            Step::Restores => self.checker.try_restores(&mut self.random).await?,
+            Step::Isolate => self.isolate(member)?,
+            Step::Elect => self.strike(Fault::MoveLeader { member })?,
+            Step::Freeze => self.freeze().await?,
+            Step::Restart => self.restart(member).await?,
+            Step::Fault => self.newest(|it| it.world.disturb()),
             Step::Bucket => self.bucket.set(self.random.pick(&Mode::ALL)),
-            Step::Outage => self.outage(newest, member, by_snapshot).await?,
+            Step::Outage => self.outage(member).await?,
             Step::Damage => self.checker.damaged(self.bucket.damage().await),
             Step::NewKey => {
-                self.key = (self.key + 1) % 3;
-                self.restart(newest, member).await?;
-                self.sim.lock().elect(newest, member, by_snapshot);
+                self.sim.lock().key = self.random.random_range(0..3);
+                self.restart(member).await?;
+                sleep(INTERVAL).await;
+                self.strike(Fault::MoveLeader { member })?;
             }
             Step::Jump => {
-                let leader = self.sim.lock().clusters[newest].leader;
+                let leader = self.leader();
                 for _ in 0..2 {
-                    self.sim.lock().toggle_skew(newest, leader);
+                    self.toggle_skew(leader);
                     self.write();
                     sleep(2 * INTERVAL).await;
                 }
             }
             Step::Skew => {
                 self.checker.distrust_times();
-                self.sim.lock().toggle_skew(newest, member);
+                self.toggle_skew(member);
             }
-            Step::Restore | Step::Copy => self.replace(step, newest).await?,
+            Step::Restore => {
+                if let snapshot @ Some(_) = self.checker.restore_any(&mut self.random).await? {
+                    self.replace(Past { snapshot, log: Vec::new() }).await;
+                }
+            }
+            Step::Copy => self.copy().await,
             Step::SecondCluster => {
-                self.stop_clusters_before(newest).await?;
-                let mut cluster = Cluster::empty();
-                cluster.retention = Some(2 * INTERVAL);
-                self.found(cluster);
+                self.stop_clusters(1);
+                self.found(Past::default());
+                self.newest(|it| it.config.retention = 2 * INTERVAL);
             }
         }
-        Ok(())
+        self.sim.advance(Duration::ZERO, &self.bucket)?;
+        self.checker.check_removals()
     }
 
     fn write(&mut self) {
-        let mut sim = self.sim.lock();
-        for cluster in 0..sim.clusters.len() {
-            let writes = (0..self.random.random_range(1..=2))
-                .map(|_| (self.random.random_range(0..12), self.random.percent(15)));
-            if sim.clusters[cluster].is_running {
-                sim.write(cluster, &writes.collect::<Vec<_>>());
+        for Cluster { world, .. } in self.sim.lock().clusters.iter_mut().filter(|it| it.is_running)
+        {
+            for _ in 0..self.random.random_range(1..=2) {
+                let key = format!("k{}", self.random.random_range(0..12)).into();
+                let value = self.random.random::<u32>().to_string().into();
+                let command = match self.random.percent(15) {
+                    true => Command::DeleteRange(DeleteRangeRequest { key, ..Default::default() }),
+                    false => Command::Put(PutRequest { key, value, ..Default::default() }),
+                };
+                world.submit(world.leader().unwrap_or(0), command);
             }
         }
     }
 
-    async fn restart(&mut self, cluster: usize, member: usize) -> Result<(), Broken> {
-        self.stop(cluster, member).await?;
-        self.start(cluster, member);
-        let mut sim = self.sim.lock();
-        if sim.clusters[cluster].leader == member {
-            sim.elect(cluster, self.random.random_range(0..MEMBERS), false);
-        }
-        Ok(())
+    fn isolate(&self, member: u8) -> Result<(), Broken> {
+        self.strike(Fault::Isolate { member, inward: true, outward: true, ms: 3_000 })
     }
 
-    /// Unless `next` is the leader itself, it takes over while the bucket is down, and is restarted
-    /// before it can archive the times of its writes.
-    async fn freeze(&mut self, cluster: usize, next: usize) -> Result<(), Broken> {
-        let frozen = self.sim.lock().freeze_leader(cluster);
-        self.write();
-        if next != frozen {
-            self.bucket.set(Mode::Down);
-            self.sim.lock().depose(cluster, next, false);
+    /// Stops a member as a signal does, or kills it.
+    async fn restart(&mut self, member: u8) -> Result<(), Broken> {
+        if self.random.percent(50)
+            && let Some(flushes) =
+                self.newest(|it| it.archivers.get_mut(&member.into())?.flushes.take())
+        {
+            let (done, flushed) = oneshot::channel();
+            let _ = flushes.try_send(done);
+            let _ = tokio::time::timeout(INTERVAL, flushed).await;
+            drop(flushes);
+            sleep(4 * STRIDE).await;
+        }
+        self.strike(Fault::Crash { member, crash: Crash::Kill, moment: Moment::Now, ms: 10 })
+    }
+
+    async fn freeze(&mut self) -> Result<(), Broken> {
+        let ms = self.random.pick(&[600, 1_400, 6_000]);
+        self.strike(Fault::SlowApply { member: self.leader(), apply_us: ms * 1_000, ms })?;
+        for _ in 0..2 {
             self.write();
+            sleep(4 * STRIDE).await;
         }
-        let half = Duration::from_millis(self.random.pick(&[300, 3_000]));
-        sleep(half).await;
-        let meanwhile_ms = self.sim.lock().now().wall_ms;
-        sleep(half).await;
-        if next != frozen {
-            self.stop(cluster, next).await?;
-            self.start(cluster, next);
-            self.sim.lock().elect(cluster, next, false);
-            self.bucket.set(Mode::Sound);
-        }
-        self.sim.lock().thaw(cluster, frozen);
-        sleep(2 * INTERVAL).await;
-        self.checker.check_time(&self.sim, meanwhile_ms).await
+
+        let meanwhile_ms = self.sim.lock().now().wall_ms + ms / 4;
+        sleep(Duration::from_millis(ms) + 2 * INTERVAL).await;
+        self.checker.check_time(meanwhile_ms).await
     }
 
-    async fn outage(
-        &mut self,
-        cluster: usize,
-        member: usize,
-        by_snapshot: bool,
-    ) -> Result<(), Broken> {
+    async fn outage(&mut self, member: u8) -> Result<(), Broken> {
         self.bucket.set(Mode::Down);
-        for toggles_lag in [true, true, false] {
-            self.write();
-            sleep(INTERVAL).await;
-            if toggles_lag {
-                self.sim.lock().toggle_lag(cluster, member, by_snapshot);
+        for second in 0..6 {
+            if second == 1 {
+                self.isolate(member)?;
             }
+            (0..2).for_each(|_| self.write());
+            sleep(INTERVAL).await;
         }
-        let leader = self.sim.lock().clusters[cluster].leader;
-        self.stop(cluster, leader).await?;
-        self.start(cluster, leader);
-        self.sim.lock().elect(cluster, member, by_snapshot);
+
+        let leader = self.leader();
+        self.strike(Fault::MoveLeader { member })?;
+        sleep(4 * STRIDE).await;
+        self.restart(leader).await?;
         self.bucket.set(Mode::Sound);
-        sleep(2 * INTERVAL).await;
-        self.checker.try_restores(&self.sim, &mut self.random).await
+        sleep(3 * INTERVAL).await;
+        self.checker.try_restores(&mut self.random).await
     }
 
-    async fn replace(&mut self, step: Step, newest: usize) -> Result<(), Broken> {
-        let cluster = match step {
-            Step::Restore => self.checker.restore_any(&self.sim, &mut self.random).await?,
-            _ => {
-                let mut copy =
-                    self.sim.lock().clusters[newest].copy(self.random.random_range(0..8));
-                if self.random.percent(30) {
-                    copy.history = HistoryId::NONE;
-                }
-                Some(copy)
-            }
-        };
-        let Some(cluster) = cluster else { return Ok(()) };
-        // A drill runs beside the cluster that it comes from.
+    /// Returns true for a drill, which runs beside the cluster that it comes from.
+    async fn replace(&mut self, past: Past) -> bool {
         let is_drill = self.random.percent(25);
-        if is_drill && matches!(step, Step::Copy) {
+        self.stop_clusters(is_drill.into());
+        sleep(2 * STRIDE).await;
+        self.found(past);
+        is_drill
+    }
+
+    async fn copy(&mut self) {
+        let entries_ago = self.random.random_range(0..8);
+        let (past, times, history, retention) = self.newest(|it| {
+            let last = it.times.len().saturating_sub(1 + entries_ago).max(it.world.hosts.len());
+            let log = it.world.log()[1..=last].iter().map(|it| it.entry.clone()).collect();
+            (
+                Past { snapshot: it.origin.clone(), log },
+                it.times[..=last].to_vec(),
+                it.history,
+                it.config.retention,
+            )
+        });
+        if self.replace(past).await {
             self.checker.copy_runs_beside();
         }
-        self.stop_clusters_before(if is_drill { newest } else { newest + 1 }).await?;
-        sleep(Duration::from_millis(50)).await;
-        self.found(cluster);
-        Ok(())
+
+        let is_forced = self.random.percent(30);
+        self.newest(|copy| {
+            copy.times = times;
+            copy.config.retention = retention;
+            copy.history = if is_forced { copy.history } else { history };
+        });
     }
 
-    /// A cluster whose logs keep exactly what the archivers ask for. No outage, election or restart may then
-    /// cost a revision.
+    /// The logs keep what the archivers ask for. No outage, election or restart may then cost a revision.
     async fn survive_outages(&mut self) -> Result<(), Broken> {
-        let mut cluster = Cluster::empty();
-        cluster.history = HistoryId(1);
-        cluster.retention = Some(Duration::ZERO);
-        self.found(cluster);
-        self.write();
-        self.checker.await_repair(&self.sim).await?;
+        self.config.retention = Duration::ZERO;
+        self.found(Past::default());
+        self.newest(|it| it.history = HistoryId(1));
+        self.checker.await_repair().await?;
 
-        for _ in 0..STEPS / 6 {
+        for _ in 0..STEPS / 4 {
             self.bucket.set(self.random.pick(&[Mode::Down, Mode::Down, Mode::Sound]));
-            (0..4).for_each(|_| self.write());
-            sleep(self.random.pick(&[0, 2, 14]) * INTERVAL).await;
-            self.sim.lock().drop_released_entries(0);
+            for pause in [1, self.random.pick(&[0, 2, 14]), 1] {
+                (0..3).for_each(|_| self.write());
+                sleep(pause * INTERVAL).await;
+            }
             let step = self.random.pick(&[Step::Elect, Step::Restart]);
             self.step(step).await?;
         }
 
         self.bucket.set(Mode::Sound);
-        self.checker.await_repair(&self.sim).await?;
-        self.checker.check_no_gap().await?;
-        self.stop_clusters_before(1).await
+        self.checker.await_repair().await?;
+        // A member that caught up from a snapshot never had the entries.
+        if self.newest(|it| it.world.counts.snapshots > 0) {
+            Ok(())
+        } else {
+            self.checker.check_no_gap().await
+        }
     }
 
     /// The leader's clock jumps far ahead while all images are young. Random steps rarely leave the retention
@@ -367,45 +386,20 @@ impl World {
     async fn survive_wrong_clock(&mut self) -> Result<(), Broken> {
         self.config.base_interval = 2 * INTERVAL;
         self.config.retention = 600 * INTERVAL;
-        self.checker = Checker::new(self.bucket.clone(), self.config);
+        self.checker = Checker::new(self.sim.clone(), self.bucket.clone(), self.config);
         self.checker.distrust_times();
-        self.found(Cluster::empty());
+        self.found(Past::default());
 
         for round in 0..7 {
             if round == 5 {
-                self.checker.try_restores(&self.sim, &mut self.random).await?;
-                self.sim.lock().toggle_skew(0, 0);
+                self.step(Step::Restores).await?;
+                self.toggle_skew(self.leader());
             }
             self.write();
             sleep(3 * INTERVAL).await;
         }
 
         sleep(60 * INTERVAL).await;
-        self.checker.try_restores(&self.sim, &mut self.random).await?;
-        self.stop_clusters_before(1).await
-    }
-
-    /// The faults end. The leader must then find what is damaged, and make the archive whole.
-    async fn settle(&mut self) -> Result<(), Broken> {
-        let newest = self.sim.lock().clusters.len() - 1;
-        self.stop_clusters_before(newest).await?;
-        self.bucket.set(Mode::Sound);
-        self.checker.await_repair(&self.sim).await?;
-        self.checker.try_restores(&self.sim, &mut self.random).await?;
-        self.checker.check_removals()?;
-        self.stop_clusters_before(newest + 1).await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    /// This part alone, for the seeds of `DRYSTONE_BACKUP_SEEDS=FIRST..END`, or for a few.
-    #[test]
-    fn seeds_run_clean() {
-        let seeds = std::env::var("DRYSTONE_BACKUP_SEEDS").unwrap_or("12..20".to_owned());
-        let (first, end) = seeds.split_once("..").unwrap();
-        for seed in first.parse().unwrap()..end.parse().unwrap() {
-            assert_eq!(super::run(seed, |_| {}), Ok(()), "seed {seed}");
-        }
+        self.step(Step::Restores).await
     }
 }

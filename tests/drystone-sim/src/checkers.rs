@@ -12,6 +12,7 @@ mod extension;
 pub(crate) mod hashes;
 pub(crate) mod members;
 pub(crate) mod raft;
+pub(crate) mod replay;
 pub(crate) mod stall;
 pub(crate) mod store;
 
@@ -33,6 +34,8 @@ pub(crate) struct Checkers {
     verdict: Verdict,
     pub(crate) raft: raft::Raft,
     pub(crate) store: store::Stores,
+    /// Takes the place of `store` and of the judge in a run with a script.
+    pub(crate) replay: Option<replay::Replay>,
     pub(crate) hashes: hashes::Hashes,
     pub(crate) bounds: bounds::Bounds,
     pub(crate) stall: stall::Stall,
@@ -46,6 +49,7 @@ impl Checkers {
             verdict: Verdict::default(),
             raft: raft::Raft::new(knobs.learners_max),
             store: store::Stores::new(knobs.ttl_seconds_min),
+            replay: None,
             hashes: hashes::Hashes::default(),
             bounds: bounds::Bounds::default(),
             stall: stall::Stall::new(knobs.election_ticks),
@@ -113,7 +117,7 @@ impl Checkers {
 
     /// Takes all violations.
     pub(crate) fn take(&mut self) -> Vec<Violation> {
-        let Self { verdict, raft, store, hashes, bounds, stall, expiry, audit } = self;
+        let Self { verdict, raft, store, hashes, bounds, stall, expiry, audit, replay: _ } = self;
         for other in [
             &mut raft.verdict,
             &mut store.verdict,

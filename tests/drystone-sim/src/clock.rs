@@ -9,7 +9,7 @@ pub(crate) const MILLISECOND: Micros = 1_000;
 pub(crate) const SECOND: Micros = 1_000_000;
 
 /// A member's monotonic clock: it gains or loses, leaps forward, and never goes back.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Clock {
     /// Where the present stretch began, by the run's clock and by this one.
     since: Micros,

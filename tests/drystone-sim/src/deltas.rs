@@ -1,4 +1,4 @@
-//! Deltas, their bases and deferred deletes. It is the fourth part of each run.
+//! Deltas, their bases and deferred deletes, compared with a twin that has none.
 //!
 //! A key-value store writes similar values through the delta layer, whose caches are tiny, and a plain backend gets
 //! the same batches. The two must always read alike, through collections, rewrites, crashes and snapshots.
@@ -6,6 +6,7 @@
 mod checks;
 
 use crate::random::{Draw, Purpose, stream};
+use crate::rule::{Broken, failed};
 use drystone_backend::own::OwnRecord;
 use drystone_backend::{Backend as _, Batch, MemBackend, Read, Table};
 use drystone_delta::{Collection, Config, DeltaStore, Mode, Progress};
@@ -17,9 +18,6 @@ use rand::distr::Alphanumeric;
 use rand::rngs::StdRng;
 use std::fmt;
 use std::sync::Arc;
-
-/// The rule that is broken, and how.
-type Broken = (&'static str, String);
 
 const STEPS: usize = 200;
 const TENANTS: [&str; 2] = ["/t/a/", "/t/a0/"];
@@ -60,7 +58,7 @@ const WEIGHTS: [(Step, usize); 12] = [
     (Step::Corrupt, 1),
 ];
 
-struct World {
+struct Twins {
     config: Config,
     layer: Arc<DeltaStore<MemBackend>>,
     store: Store,
@@ -72,10 +70,6 @@ struct World {
     view: Option<(Arc<dyn Read>, MemBackend)>,
     templates: [Vec<u8>; WORKLOADS],
     random: StdRng,
-}
-
-fn failed(error: impl fmt::Display) -> Broken {
-    ("an intact store returns no error", error.to_string())
 }
 
 fn text(random: &mut StdRng, bytes: usize) -> Vec<u8> {
@@ -94,20 +88,20 @@ fn open(
 
 /// Runs this part of a seed. `trace` gets what happens.
 pub(crate) fn run(seed: u64, mut trace: impl FnMut(fmt::Arguments<'_>)) -> Result<(), Broken> {
-    let mut world = World::upgraded(stream(seed, Purpose::Deltas))?;
+    let mut twins = Twins::upgraded(stream(seed, Purpose::Deltas))?;
     let steps = Vec::from_iter(WEIGHTS.into_iter().flat_map(|(step, times)| vec![step; times]));
     for _ in 0..STEPS {
-        let step = world.random.pick(&steps);
-        world.step(step)?;
-        trace(format_args!("deltas: {step:?}: {} bytes", world.layer.size().allocated_bytes));
+        let step = twins.random.pick(&steps);
+        twins.step(step)?;
+        trace(format_args!("deltas: {step:?}: {} bytes", twins.layer.size().allocated_bytes));
     }
 
-    world.step(Step::Snapshot)?;
-    world.remove_everything()?;
-    checks::has_no_bases(&world.layer)
+    twins.step(Step::Snapshot)?;
+    twins.remove_everything()?;
+    checks::has_no_bases(&twins.layer)
 }
 
-impl World {
+impl Twins {
     /// Begins with some values that an earlier release has written.
     fn upgraded(mut random: StdRng) -> Result<Self, Broken> {
         let config = Config {
@@ -118,7 +112,7 @@ impl World {
         let (layer, store) = open(MemBackend::new(), config)?;
         let templates = [(); WORKLOADS].map(|()| text(&mut random, 1_200));
         let model = MemBackend::new();
-        let mut world = Self {
+        let mut twins = Self {
             config,
             layer,
             store,
@@ -133,15 +127,15 @@ impl World {
         let mut batch = Batch::new();
         for prefix in TENANTS {
             let quota = PrefixQuota { prefix: prefix.into(), bytes: 1 << 30, is_per_folder: false };
-            world.store.set_quota(&mut batch, quota);
+            twins.store.set_quota(&mut batch, quota);
         }
-        world.write(&batch)?;
-        (0..8).try_for_each(|_| world.put())?;
-        checks::reads_alike(world.layer.engine(), &world.model)?;
+        twins.write(&batch)?;
+        (0..8).try_for_each(|_| twins.put())?;
+        checks::reads_alike(twins.layer.engine(), &twins.model)?;
 
-        world.set_level(Some(FeatureLevel::DELTAS))?;
-        world.flush()?;
-        Ok(world)
+        twins.set_level(Some(FeatureLevel::DELTAS))?;
+        twins.flush()?;
+        Ok(twins)
     }
 
     fn step(&mut self, step: Step) -> Result<(), Broken> {

@@ -1,6 +1,6 @@
 //! Plans from seeds.
 
-use crate::knobs::Knobs;
+use crate::knobs::{Knobs, Scenario};
 use crate::plan::{
     Ask, Compare, CompareTarget, Crash, DiskOp, Fault, Incident, Keys, Misread, Moment, Op, Plan,
     Put, Range, Rev, Step, Txn, TxnOp, Watch, What, Who,
@@ -20,10 +20,19 @@ impl Plan {
     /// The plan of a seed.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
-        let knobs = Knobs::draw(seed);
+        Self::draw_for(seed, Scenario::of(seed))
+    }
+
+    /// The plan that a seed gives in a chosen scenario.
+    #[must_use]
+    pub fn draw_for(seed: u64, scenario: Scenario) -> Self {
+        let knobs = Knobs::draw(seed, scenario);
         let mut steps = Workload::new(seed, &knobs).steps();
         steps.extend(faults(seed, &knobs));
         steps.extend(incidents(seed, &knobs));
+        if scenario == Scenario::Replacements {
+            steps.extend(replacements(seed, &knobs));
+        }
         steps.extend(Operators::new(seed, &knobs).steps());
         steps.extend(crate::rights::steps(seed, &knobs));
         steps.sort_by_key(|step| step.at_ms);
@@ -126,7 +135,9 @@ impl<'a> Workload<'a> {
     }
 
     fn lease_id(&mut self) -> i64 {
-        i64::from(self.rng.random_range(1..=self.knobs.leases))
+        // A restore takes a key that ends with its lease ID for a lock.
+        let offset = if self.knobs.scenario == Scenario::Restores { 0xa0 } else { 0 };
+        offset + i64::from(self.rng.random_range(1..=self.knobs.leases))
     }
 
     fn put(&mut self) -> Put {
@@ -137,7 +148,11 @@ impl<'a> Workload<'a> {
         Put {
             key: self.key(),
             value,
-            value_bytes: if self.rng.percent(10) { 700 } else { 0 },
+            value_bytes: match self.knobs.scenario {
+                Scenario::Deltas | Scenario::Restores if self.rng.percent(30) => 1_100,
+                _ if self.rng.percent(10) => 700,
+                _ => 0,
+            },
             lease: if self.rng.percent(30) { self.lease_id() } else { 0 },
             prev_kv: self.rng.percent(30),
             ignore_value: self.rng.percent(6),
@@ -420,7 +435,10 @@ fn faults(seed: u64, knobs: &Knobs) -> Vec<Step> {
     let mut steps: Vec<Step> = (0..knobs.faults)
         .map(|_| {
             let kind = rng.pick(&kinds);
-            let mut fault = draw_fault(rng, knobs, kind);
+            let mut fault = match knobs.scenario.script_checker() {
+                Some(_) => draw_passing_fault(rng, knobs),
+                None => draw_fault(rng, knobs, kind),
+            };
             if let Fault::LoseDisk { member } = fault {
                 // A minority may be lost for good, and not again and again.
                 lost += 1;
@@ -458,6 +476,18 @@ fn incidents(seed: u64, knobs: &Knobs) -> Vec<Step> {
         Step { at_ms: rng.random_range(0..knobs.duration_ms), what: What::Incident(incident) }
     };
     (0..knobs.incidents).map(step).collect()
+}
+
+fn replacements(seed: u64, knobs: &Knobs) -> Vec<Step> {
+    let rng = &mut stream(seed, Purpose::Replacements);
+    let step = |unused_address| Step {
+        at_ms: rng.random_range(0..knobs.duration_ms),
+        what: What::Incident(Incident::Replace(
+            rng.random(),
+            rng.percent(30).then_some(unused_address),
+        )),
+    };
+    (100..103).map(step).collect()
 }
 
 const FAULT_KINDS: u32 = 24;
@@ -534,7 +564,7 @@ fn draw_fault(rng: &mut StdRng, knobs: &Knobs, kind: u32) -> Fault {
     }
 }
 
-fn crash(rng: &mut StdRng) -> Crash {
+pub(crate) fn crash(rng: &mut StdRng) -> Crash {
     rng.pick(&[
         Crash::Kill,
         Crash::PowerKeep,

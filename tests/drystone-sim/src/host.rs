@@ -4,6 +4,7 @@ use crate::clock::{Clock, Micros};
 use crate::plan::{Crash, Moment};
 use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_backend::MemBackend;
+use drystone_delta::{Collection, DeltaStore};
 use drystone_judge::Request;
 use drystone_machine::{EntrySettings, HistoryId};
 use drystone_member::drive::{
@@ -11,6 +12,7 @@ use drystone_member::drive::{
     WatchLoop,
 };
 use drystone_member::health::{CommittedTerms, History};
+use drystone_member::tenants::{Grace, Holds};
 use drystone_member::{Feed, Leadership, LogReader, Quarantine, QuarantineRecord, start};
 use drystone_mvcc::Snapshot;
 use drystone_types::{HardState, LogIndex, MemberId, Term};
@@ -19,6 +21,8 @@ use drystone_watch::{StreamId, WatchId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Names a linearizable read: the number of the request that waits for it.
 pub(crate) type Token = u64;
@@ -55,7 +59,7 @@ impl Disks {
 }
 
 /// A machine.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Host {
     pub(crate) id: MemberId,
     /// The number in its URLs.
@@ -236,6 +240,36 @@ pub(crate) struct LoadRules {
     pub(crate) hub_paused_until: Micros,
 }
 
+/// The last log entry that a member's archiver has released.
+#[derive(Debug, Default)]
+pub(crate) struct Released(pub(crate) AtomicU64);
+
+impl drystone_member::LogHold for Released {
+    fn released(&self) -> LogIndex {
+        LogIndex(self.0.load(Ordering::Relaxed))
+    }
+
+    fn segments_max(&self, held: usize) -> usize {
+        held
+    }
+}
+
+/// A member's store.
+#[derive(Debug)]
+pub(crate) struct Deltas {
+    pub(crate) store: Arc<DeltaStore<MemBackend>>,
+    pub(crate) collection: Option<Collection<MemBackend>>,
+}
+
+impl Deltas {
+    /// The limits are tiny, so that a run reaches them.
+    pub(crate) fn open(engine: MemBackend) -> Result<Self, drystone_backend::BackendError> {
+        let config =
+            drystone_delta::Config { cache_bytes: 4_000, hint_bytes: 8_000, deleted_pages_max: 4 };
+        Ok(Self { store: Arc::new(DeltaStore::open(engine, config)?), collection: None })
+    }
+}
+
 /// A running member.
 #[derive(Debug)]
 pub(crate) struct Process {
@@ -287,6 +321,13 @@ pub(crate) struct Process {
     pub(crate) feed: Feed,
     pub(crate) commands: VecDeque<HubCommand>,
     pub(crate) outlets: BTreeMap<usize, Outlet>,
+    // Background tasks.
+    pub(crate) deltas: Deltas,
+    pub(crate) grace: Grace,
+    pub(crate) holds: Holds,
+    pub(crate) released: Arc<Released>,
+    /// The last switch of a restore that it has appended as the leader.
+    pub(crate) switch_index: u64,
     // What all share.
     pub(crate) load: LoadRules,
     pub(crate) requests: BTreeMap<u64, PendingRequest>,

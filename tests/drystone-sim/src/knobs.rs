@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 #[expect(missing_docs, reason = "each is the setting of its name, in the crate that has it")]
 pub struct Knobs {
+    pub scenario: Scenario,
     // The cluster.
     pub members: u8,
     /// Requests of operators that change or list the members.
@@ -120,6 +121,52 @@ pub struct Knobs {
     pub priorities: bool,
     /// Whether members are defragmented all the time, which erases their old log entries.
     pub erases_logs: bool,
+    /// Whether members keep their log entries until the backup releases them.
+    pub holds_logs: bool,
+    /// Whether members collect the garbage of the delta layer all the time.
+    pub collects_deltas: bool,
+    /// The feature level that the members support, if it is not the newest.
+    pub feature_level: Option<u32>,
+}
+
+/// What a run does besides the steps of every plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+pub enum Scenario {
+    /// Nothing else.
+    Clients,
+    /// Operators run `member replace`.
+    Replacements,
+    /// Values are large and similar, and the delta layer is compared with its twin.
+    Deltas,
+    /// Tenants are compared with their private stores.
+    Tenants,
+    /// A tenant is restored, imported, and moved between two clusters.
+    Transfers,
+    /// The cluster is restored, rolled back and recovered.
+    Restores,
+    /// Several clusters write the continuous backup.
+    Backup,
+}
+
+impl Scenario {
+    /// The scenario of a seed. The modulus shares no factor with those of the rare settings.
+    #[must_use]
+    pub fn of(seed: u64) -> Self {
+        let all = <Self as clap::ValueEnum>::value_variants();
+        all.get((seed % 13) as usize).copied().unwrap_or(Self::Clients)
+    }
+
+    /// The name of the checker, if a script drives the scenario. The judge's model does not know a script's entries.
+    #[must_use]
+    pub fn script_checker(self) -> Option<&'static str> {
+        match self {
+            Self::Clients | Self::Replacements | Self::Deltas => None,
+            Self::Tenants => Some("tenants"),
+            Self::Transfers => Some("transfers"),
+            Self::Restores => Some("restores"),
+            Self::Backup => Some("backup"),
+        }
+    }
 }
 
 /// How a cluster begins.
@@ -136,8 +183,39 @@ pub enum Birth {
 impl Knobs {
     /// The settings of a seed.
     #[must_use]
-    pub fn draw(seed: u64) -> Self {
-        Self::drawn(seed).plausible()
+    pub fn draw(seed: u64, scenario: Scenario) -> Self {
+        let mut knobs = Self::drawn(seed, scenario);
+        if scenario.script_checker().is_some() {
+            knobs = knobs.scripted();
+        }
+        knobs.plausible()
+    }
+
+    /// A script needs a cluster that keeps its quorum and its users. It runs for long, so ticks are few.
+    fn scripted(self) -> Self {
+        let has_clients = self.scenario == Scenario::Restores;
+        Self {
+            members: 3,
+            tick_ms: 200,
+            election_ticks: 5,
+            loss_percent: self.loss_percent.min(1),
+            operations: if has_clients { self.operations / 3 } else { 0 },
+            faults: if has_clients || self.scenario == Scenario::Tenants {
+                self.faults / 2
+            } else {
+                0
+            },
+            keys: self.keys.min(6),
+            changes: 0,
+            alarms: 0,
+            rights: 0,
+            incidents: 0,
+            earlier_release_starts: 0,
+            birth: Birth::Founded,
+            flags_vary: false,
+            are_sweeps_held: false,
+            ..self
+        }
     }
 
     /// Keeps times in proportion: without faults a cluster must be able to elect and to confirm
@@ -154,7 +232,7 @@ impl Knobs {
         self
     }
 
-    fn drawn(seed: u64) -> Self {
+    fn drawn(seed: u64, scenario: Scenario) -> Self {
         let rng = &mut stream(seed, Purpose::Knobs);
         let span = |rng: &mut rand::rngs::StdRng, low: u64, high: u64| {
             let from = rng.magnitude(low, high);
@@ -247,6 +325,10 @@ impl Knobs {
             wal_prepare_bytes: if seed % 50 == 2 { 64 } else { 16 << 10 },
             priorities: seed % 4 == 3,
             erases_logs: seed % 10 == 6,
+            holds_logs: scenario == Scenario::Backup && seed % 2 == 1,
+            collects_deltas: scenario != Scenario::Clients && scenario != Scenario::Backup,
+            feature_level: (scenario == Scenario::Restores && seed.is_multiple_of(5)).then_some(8),
+            scenario,
         }
     }
 
@@ -342,6 +424,10 @@ impl Default for Knobs {
             quiet_end: false,
             priorities: false,
             erases_logs: false,
+            holds_logs: false,
+            collects_deltas: false,
+            feature_level: None,
+            scenario: Scenario::Clients,
         }
     }
 }

@@ -1,8 +1,8 @@
 //! A whole cluster in one thread, from one seed: real members under simulated time, disks and
 //! network, and checkers of everything they do.
 
-#[cfg(feature = "full")]
-mod admin;
+#![cfg_attr(not(feature = "full"), allow(dead_code, reason = "only scripts use parts of a world"))]
+
 mod attempt;
 #[cfg(feature = "full")]
 mod backup;
@@ -21,20 +21,24 @@ pub mod plan;
 mod random;
 mod report;
 mod requests;
+#[cfg(feature = "full")]
+mod restore;
 pub mod rights;
+mod rule;
 mod saved_plan;
+#[cfg(feature = "full")]
+mod scenario;
 mod shrink;
 mod tally;
 #[cfg(feature = "full")]
 mod tenants;
 mod trace;
+#[cfg(feature = "full")]
+mod transfers;
 mod world;
 
-#[cfg(feature = "full")]
-#[doc(hidden)]
-pub use attempt::may_find;
 pub use attempt::{Attempt, Finding, PANIC, attempt};
-pub use knobs::{Birth, Knobs};
+pub use knobs::{Birth, Knobs, Scenario};
 pub use panics::capture_panics;
 pub use plan::Plan;
 pub use report::{Counts, Report};
@@ -43,19 +47,13 @@ pub use shrink::{Shrunk, shrink};
 pub use tally::{Passed, Tally};
 pub use world::{LiveCall, LiveCluster};
 
-/// The earlier name of [`SavedPlan`].
-#[deprecated(note = "it is called `SavedPlan`")]
-pub type Kept = SavedPlan;
-
-/// The earlier name of [`capture_panics`].
-#[deprecated(note = "it is called `capture_panics`")]
-pub fn hear_panics() {
-    capture_panics();
-}
-
 /// Runs a plan and checks it.
 #[must_use]
 pub fn run(plan: Plan, keep_trace: bool) -> Report {
+    #[cfg(feature = "full")]
+    if plan.knobs.scenario != Scenario::Clients {
+        return scenario::run(plan, keep_trace);
+    }
     world::World::new(plan, keep_trace).with_load_rules().run()
 }
 

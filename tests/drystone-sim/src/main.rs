@@ -43,6 +43,9 @@ struct Arguments {
     /// The first seed of a campaign.
     #[arg(long, value_name = "SEED", default_value_t = 0)]
     from: u64,
+    /// Run only the seeds of this scenario in a campaign.
+    #[arg(long)]
+    scenario: Option<drystone_sim::Scenario>,
     /// End a campaign after so many minutes.
     #[arg(long)]
     minutes: Option<u64>,
@@ -82,7 +85,7 @@ struct Common {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Activate each mutant in turn, and require that it is found.
+    /// Replay the recorded plan of each mutant, and require that its checker finds it.
     Mutants(mutants::Options),
 }
 
@@ -115,6 +118,7 @@ fn main() -> anyhow::Result<ExitCode> {
                 runs: runs
                     .context("give --seed, --plan, --runs, --minutes, --repeat or mutants")?,
                 minutes: arguments.minutes,
+                scenario: arguments.scenario,
                 jobs,
                 keep: arguments.common.keep,
             };

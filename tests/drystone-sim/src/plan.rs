@@ -60,6 +60,8 @@ pub enum Incident {
     DamageTwo(u8),
     /// Each member whose bit is set runs for a while on the data of another history.
     RestoreSome(u8),
+    /// An operator runs `member replace`, with a new address if there is one.
+    Replace(u8, Option<u16>),
 }
 
 /// A client's request.

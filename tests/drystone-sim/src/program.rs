@@ -8,7 +8,7 @@ pub(crate) mod repeat;
 
 use anyhow::Context;
 use drystone_sim::faults::MUTANTS;
-use drystone_sim::{Attempt, Finding, Plan, SavedPlan, attempt, shrink};
+use drystone_sim::{Finding, Plan, SavedPlan, attempt, shrink};
 use indicatif::{ProgressBar, ProgressStyle};
 use std::path::Path;
 use std::time::Duration;
@@ -25,9 +25,18 @@ pub(crate) fn mutant(name: &str) -> anyhow::Result<&'static str> {
     Ok(mutant.with_context(|| format!("there is no mutant {name}"))?.name)
 }
 
-/// Runs a seed, with a mutant or without.
-pub(crate) fn try_seed(seed: u64, mutant: Option<&'static str>) -> Attempt {
-    attempt(Plan::draw(seed), mutant, false)
+/// Does `work` for each item on so many threads. The results are in no particular order.
+pub(crate) fn in_parallel<I: Iterator + Send, T: Send>(
+    items: I,
+    jobs: usize,
+    work: impl Fn(I::Item) -> T + Sync,
+) -> Vec<T> {
+    let items = parking_lot::Mutex::new(items);
+    let job = || Vec::from_iter(std::iter::from_fn(|| items.lock().next()).map(&work));
+    std::thread::scope(|scope| {
+        let threads = Vec::from_iter((0..jobs).map(|_| scope.spawn(job)));
+        threads.into_iter().flat_map(|it| it.join().expect("panics of runs are caught")).collect()
+    })
 }
 
 /// The processor time that this process has used.

@@ -9,7 +9,6 @@ use rand::{Rng, SeedableRng};
 
 /// What a stream is for.
 #[derive(Clone, Copy, Debug)]
-#[cfg_attr(not(feature = "full"), allow(dead_code, reason = "positions decide the streams"))]
 pub(crate) enum Purpose {
     Knobs,
     Workload,

@@ -1,13 +1,13 @@
 //! A failing plan as a file: what was found, and everything that is needed to reproduce it.
 
 use crate::attempt::Finding;
-use crate::plan::Plan;
+use crate::knobs::Knobs;
+use crate::plan::{Plan, Put, Range, Txn, Watch};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 /// Letters that a name takes from a rule, at most.
 const RULE_CHARS_MAX: usize = 40;
-/// The spaces before a step in a file.
-const STEP_INDENT: usize = 6;
 
 /// A plan that failed when it was saved.
 ///
@@ -36,26 +36,21 @@ impl SavedPlan {
         format!("{checker}-{}-{}.json", rule.trim_end_matches('-'), self.seed)
     }
 
-    /// The file's text, with one line for each setting and each step.
+    /// The file's text, with one line for each step, and without the fields that have their default.
     ///
     /// # Errors
     /// None that is known: every plan can be written.
     pub fn to_json(&self) -> serde_json::Result<String> {
-        let mut text = String::new();
-        for line in serde_json::to_string_pretty(self)?.lines() {
-            let content = line.trim_start();
-            let indent = line.len() - content.len();
-            let ends_step = indent == STEP_INDENT && content.starts_with(['}', ']']);
-            if indent > STEP_INDENT || ends_step {
-                text.pop();
-                text.push(' ');
-                text.push_str(content);
-            } else {
-                text.push_str(line);
-            }
-            text.push('\n');
-        }
-        Ok(text)
+        let defaults = json!({
+            "knobs": Knobs::default(),
+            "Put": Put::default(),
+            "Range": Range::default(),
+            "Txn": Txn::default(),
+            "watch": Watch::default(),
+        });
+        let mut value = serde_json::to_value(self)?;
+        omit(&defaults, &mut value);
+        Ok(value.to_string().replace("{\"at_ms\"", "\n{\"at_ms\"") + "\n")
     }
 
     /// Reads a file's text.
@@ -64,6 +59,16 @@ impl SavedPlan {
     /// The text is no saved plan.
     pub fn from_json(text: &str) -> serde_json::Result<Self> {
         serde_json::from_str(text)
+    }
+}
+
+fn omit(defaults: &Value, value: &mut Value) {
+    value.as_array_mut().into_iter().flatten().for_each(|item| omit(defaults, item));
+    for (name, field) in value.as_object_mut().into_iter().flatten() {
+        if let Some(inner) = field.as_object_mut() {
+            inner.retain(|key, it| defaults[name].get(key) != Some(it));
+        }
+        omit(defaults, field);
     }
 }
 

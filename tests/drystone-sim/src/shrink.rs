@@ -6,7 +6,8 @@
 //! each is tried with a few.
 
 use crate::knobs::Knobs;
-use crate::plan::{Plan, Step, What};
+use crate::plan::{Op, Plan, Step, What};
+use serde_json::{Value, json};
 
 /// Seeds that each smaller plan is tried with.
 const SEEDS: u64 = 3;
@@ -28,6 +29,7 @@ pub fn shrink(plan: Plan, runs_max: usize, still_fails: impl FnMut(&Plan) -> boo
     let mut shrinker = Shrinker { best: plan, runs: 0, runs_max, still_fails };
     loop {
         let before = shrinker.best.clone();
+        shrinker.fewer_requests();
         shrinker.fewer_steps();
         shrinker.simpler_knobs();
         shrinker.simpler_steps();
@@ -69,6 +71,21 @@ impl<F: FnMut(&Plan) -> bool> Shrinker<F> {
         false
     }
 
+    /// Leaves out whole kinds of requests, which are most of a plan.
+    fn fewer_requests(&mut self) {
+        let kinds: [fn(&Op) -> bool; 4] = [
+            |op| matches!(op, Op::Txn(_) | Op::Range(_) | Op::Watch { .. } | Op::Delete { .. }),
+            |op| matches!(op, Op::Txn(_)),
+            |op| matches!(op, Op::Range(_)),
+            |op| matches!(op, Op::Watch { .. }),
+        ];
+        for is_dropped in kinds {
+            let mut plan = self.best.clone();
+            plan.steps.retain(|step| !matches!(&step.what, What::Ask(ask) if is_dropped(&ask.op)));
+            self.take(plan);
+        }
+    }
+
     /// Leaves out runs of steps, long ones first.
     fn fewer_steps(&mut self) {
         let mut chunk = self.best.steps.len().div_ceil(2).max(1);
@@ -101,13 +118,16 @@ impl<F: FnMut(&Plan) -> bool> Shrinker<F> {
         for clients in [1, 2, 3] {
             self.tweak(|knobs| knobs.clients = knobs.clients.min(clients));
         }
-        self.tweak(|knobs| knobs.loss_percent = 0);
-        self.tweak(|knobs| knobs.duplicate_percent = 0);
-        self.tweak(|knobs| knobs.drift_ppm_max = 0);
         // A setting at its default does not matter for the failure.
-        let usual = Knobs::default();
-        for set in usual_groups() {
-            self.tweak(|knobs| set(knobs, &usual));
+        let Value::Object(mut usual) = json!(Knobs::default()) else { return };
+        usual.retain(|name, _| {
+            !["scenario", "duration_ms", "members", "clients"].contains(&&**name)
+        });
+        let usual = Vec::from_iter(usual);
+        for group in usual.chunks(usual.len()).chain(usual.chunks(8)).chain(usual.chunks(1)) {
+            let mut knobs = json!(self.best.knobs);
+            group.iter().for_each(|(name, value)| knobs[name] = value.clone());
+            self.tweak(|it| *it = serde_json::from_value(knobs).expect("the types are unchanged"));
         }
     }
 
@@ -149,81 +169,6 @@ fn simpler(step: &Step) -> Vec<Step> {
     add(&|ask| ask.member = 0);
     add(&|ask| ask.retries = 0);
     with
-}
-
-/// Settings that can be set to the usual ones, a group at a time.
-fn usual_groups() -> [fn(&mut Knobs, &Knobs); 5] {
-    [
-        |knobs, usual| {
-            // Times that things take.
-            knobs.sync_us = usual.sync_us;
-            knobs.apply_us = usual.apply_us;
-            knobs.thread_us = usual.thread_us;
-            knobs.flush_us = usual.flush_us;
-            knobs.link_us = usual.link_us;
-            knobs.client_us = usual.client_us;
-            knobs.read_us = usual.read_us;
-            knobs.long_reads_percent = usual.long_reads_percent;
-            knobs.late_news_percent = usual.late_news_percent;
-        },
-        |knobs, usual| {
-            // Watches.
-            knobs.feed_bytes_max = usual.feed_bytes_max;
-            knobs.piece_bytes = usual.piece_bytes;
-            knobs.pieces_max = usual.pieces_max;
-            knobs.queue_responses_max = usual.queue_responses_max;
-            knobs.queue_bytes_max = usual.queue_bytes_max;
-            knobs.queues_bytes_max = usual.queues_bytes_max;
-            knobs.response_revisions_max = usual.response_revisions_max;
-            knobs.response_bytes_max = usual.response_bytes_max;
-            knobs.fragment_bytes = usual.fragment_bytes;
-            knobs.catch_up_watchers_max = usual.catch_up_watchers_max;
-            knobs.catch_up_revisions = usual.catch_up_revisions;
-            knobs.progress_interval_ms = usual.progress_interval_ms;
-        },
-        |knobs, usual| {
-            // Leases.
-            knobs.spread_leases_min = usual.spread_leases_min;
-            knobs.expiry_retry_ms = usual.expiry_retry_ms;
-            knobs.checkpoint_interval_ms = usual.checkpoint_interval_ms;
-            knobs.expiries_max = usual.expiries_max;
-        },
-        |knobs, usual| {
-            // The log and the store.
-            knobs.large_sectors = usual.large_sectors;
-            knobs.segment_bytes = usual.segment_bytes;
-            knobs.recycle_segments_max = usual.recycle_segments_max;
-            knobs.wal_buffer_bytes_max = usual.wal_buffer_bytes_max;
-            knobs.unflushed_batches_max = usual.unflushed_batches_max;
-            knobs.value_cache_bytes = usual.value_cache_bytes;
-            knobs.delete_bytes_max = usual.delete_bytes_max;
-            knobs.compaction_batch_revisions = usual.compaction_batch_revisions;
-            knobs.compaction_sleep_ms = usual.compaction_sleep_ms;
-            knobs.are_sweeps_held = usual.are_sweeps_held;
-            knobs.wal_prepare_bytes = usual.wal_prepare_bytes;
-            knobs.flush_entries = usual.flush_entries;
-            knobs.flush_bytes = usual.flush_bytes;
-            knobs.catchup_entries = usual.catchup_entries;
-            knobs.log_bytes_max = usual.log_bytes_max;
-            knobs.older_bytes_max = usual.older_bytes_max;
-        },
-        |knobs, usual| {
-            // Raft and the queues.
-            knobs.tick_ms = usual.tick_ms;
-            knobs.election_ticks = usual.election_ticks;
-            knobs.snapshot_hold_ticks = usual.snapshot_hold_ticks;
-            knobs.unapplied_bytes_more = usual.unapplied_bytes_more;
-            knobs.reads_max = usual.reads_max;
-            knobs.read_retry_ticks = usual.read_retry_ticks;
-            knobs.message_bytes_max = usual.message_bytes_max;
-            knobs.inflight_messages_max = usual.inflight_messages_max;
-            knobs.uncommitted_bytes_max = usual.uncommitted_bytes_max;
-            knobs.committed_bytes_max_per_ready = usual.committed_bytes_max_per_ready;
-            knobs.inbox_max = usual.inbox_max;
-            knobs.round_inputs_max = usual.round_inputs_max;
-            knobs.request_timeout_ms = usual.request_timeout_ms;
-        },
-    ]
 }
 
 #[cfg(test)]

@@ -62,22 +62,6 @@ impl Tally {
         }
     }
 
-    /// Adds the sums over other runs.
-    pub fn merge(&mut self, other: Self) {
-        self.runs += other.runs;
-        self.simulated += other.simulated;
-        self.events += other.events;
-        self.counts.add(&other.counts);
-        for (name, theirs) in other.marks {
-            let mine = self.marks.entry(name).or_default();
-            mine.times += theirs.times;
-            mine.runs += theirs.runs;
-        }
-        self.failures.extend(other.failures);
-        self.twice += other.twice;
-        self.differing.extend(other.differing);
-    }
-
     /// The first seed of each checker and rule, and how many more are like it.
     #[must_use]
     pub fn kinds(&self) -> Vec<(u64, &Finding, usize)> {

@@ -38,6 +38,10 @@ impl Trace {
         }
     }
 
+    pub(crate) fn is_kept(&self) -> bool {
+        self.lines.is_some()
+    }
+
     pub(crate) fn hash(&self) -> u64 {
         self.hash
     }

@@ -19,11 +19,16 @@ mod quarantine;
 mod quiet;
 mod rejoin;
 mod repair;
+mod replace;
+pub(crate) mod script;
 mod serve;
 mod settle;
+pub(crate) mod survey;
+pub(crate) mod tasks;
 mod upgrade;
 mod watch;
 
+pub(crate) use birth::Past;
 pub use live::{LiveCall, LiveCluster};
 pub(crate) use serve::response;
 
@@ -47,8 +52,7 @@ use drystone_raft::{Message, MessageKind};
 use drystone_types::{LogIndex, MemberId};
 use rand::Rng;
 use rand::rngs::StdRng;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use watch::Stream;
@@ -105,6 +109,8 @@ pub(crate) enum Event {
     /// A member that lost its data, a part of which may be left, takes its next step with
     /// `--auto-join`.
     Rejoin(usize, bool, Option<Note>),
+    /// `member replace` takes its next step.
+    Replace(Box<replace::Replacement>),
     Settle,
 }
 
@@ -119,30 +125,6 @@ pub(crate) struct Envelope {
     pub(crate) store: Option<MemBackend>,
 }
 
-#[derive(Debug)]
-struct Due {
-    at: Micros,
-    number: u64,
-    event: Event,
-}
-
-impl PartialEq for Due {
-    fn eq(&self, other: &Self) -> bool {
-        (self.at, self.number) == (other.at, other.number)
-    }
-}
-impl Eq for Due {}
-impl PartialOrd for Due {
-    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
-        Some(self.cmp(other))
-    }
-}
-impl Ord for Due {
-    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-        (self.at, self.number).cmp(&(other.at, other.number))
-    }
-}
-
 /// Everything there is in one run.
 pub(crate) struct World {
     pub(crate) now: Micros,
@@ -151,7 +133,8 @@ pub(crate) struct World {
     /// As how many entries one counts for the rules of low and high load.
     load_weight: u16,
     plan: Plan,
-    queue: BinaryHeap<Reverse<Due>>,
+    /// By time, then in the order in which they were scheduled.
+    queue: BTreeMap<(Micros, u64), Event>,
     next_event: u64,
     pub(crate) hosts: Vec<Host>,
     numbers: BTreeMap<MemberId, usize>,
@@ -181,11 +164,18 @@ pub(crate) struct World {
     pub(crate) counts: Counts,
     settle: settle::Settle,
     best_leader: priority::BestLeader,
+    proposals: script::Proposals,
+    /// What members have to tell their archivers, and when.
+    pub(crate) notices: Vec<(Micros, usize, tasks::Notice)>,
     finished: bool,
 }
 
 impl World {
     pub(crate) fn new(plan: Plan, keep_trace: bool) -> Self {
+        Self::with_past(plan, keep_trace, &Past::default())
+    }
+
+    pub(crate) fn with_past(plan: Plan, keep_trace: bool, past: &Past) -> Self {
         let seed = plan.seed;
         let knobs = plan.knobs.clone();
         let names: Vec<_> = (0..knobs.members)
@@ -204,7 +194,7 @@ impl World {
             knobs,
             load_weight: 0,
             plan,
-            queue: BinaryHeap::new(),
+            queue: BTreeMap::new(),
             next_event: 0,
             hosts: Vec::new(),
             numbers: BTreeMap::new(),
@@ -226,67 +216,57 @@ impl World {
             counts: Counts::default(),
             settle: settle::Settle::default(),
             best_leader: priority::BestLeader::default(),
+            proposals: script::Proposals::default(),
+            notices: Vec::new(),
             finished: false,
         };
-        world.found();
+        world.found(past);
         world
     }
 
     /// Runs the plan to its end and checks what happened.
     pub(crate) fn run(mut self) -> Report {
-        for n in 0..self.plan.steps.len() {
-            self.at(self.plan.steps[n].at_ms * 1_000, Event::Step(n));
-        }
+        self.schedule_steps();
         self.at(self.knobs.duration_ms * 1_000, Event::Settle);
-        while let Some(Reverse(due)) = self.queue.pop() {
-            self.now = due.at;
-            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.happen(due.event))) {
-                self.checkers.add_violation(PANIC, "no panic", panics::caught(panic.as_ref()));
-                break;
-            }
-            if self.finished || self.checkers.is_full() {
-                break;
-            }
-            if self.next_event > EVENTS_MAX {
-                self.checkers.add_violation(
-                    "liveness",
-                    "the run ends",
-                    "nothing comes to rest".to_owned(),
-                );
-                break;
-            }
-        }
-        #[cfg(feature = "full")]
-        if let Err((rule, text)) =
-            crate::backup::run(self.seed, |line| self.trace.record(self.now, line))
-        {
-            self.checkers.add_violation("backup", rule, text);
-        }
-        #[cfg(feature = "full")]
-        if let Err((rule, text)) =
-            crate::tenants::run(self.seed, |line| self.trace.record(self.now, line))
-        {
-            self.checkers.add_violation("tenants", rule, text);
-        }
-        #[cfg(feature = "full")]
-        if let Err((rule, text)) =
-            crate::deltas::run(self.seed, |line| self.trace.record(self.now, line))
-        {
-            self.checkers.add_violation("deltas", rule, text);
-        }
-        #[cfg(feature = "full")]
-        if let Err((rule, text)) =
-            crate::admin::run(self.seed, |line| self.trace.record(self.now, line))
-        {
-            self.checkers.add_violation("admin", rule, text);
-        }
+        while self.run_event() {}
         self.report()
+    }
+
+    /// The plan's times count from now.
+    pub(crate) fn schedule_steps(&mut self) {
+        for n in 0..self.plan.steps.len() {
+            self.after(self.plan.steps[n].at_ms * 1_000, Event::Step(n));
+        }
+    }
+
+    /// Runs the next event; false if the run is over.
+    fn run_event(&mut self) -> bool {
+        if self.finished || self.checkers.is_full() {
+            return false;
+        }
+        let Some(((at, _), event)) = self.queue.pop_first() else { return false };
+
+        self.now = at;
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.happen(event))) {
+            self.checkers.add_violation(PANIC, "no panic", panics::caught(panic.as_ref()));
+        }
+        if self.next_event > EVENTS_MAX {
+            self.checkers.add_violation(
+                "liveness",
+                "the run ends",
+                "nothing comes to rest".to_owned(),
+            );
+        }
+        true
     }
 
     pub(crate) fn at(&mut self, at: Micros, event: Event) {
         self.next_event += 1;
-        let due = Due { at: at.max(self.now), number: self.next_event, event };
-        self.queue.push(Reverse(due));
+        self.queue.insert((at.max(self.now), self.next_event), event);
+    }
+
+    fn next_at(&self) -> Option<Micros> {
+        self.queue.first_key_value().map(|((at, _), _)| *at)
     }
 
     pub(crate) fn after(&mut self, micros: Micros, event: Event) {
@@ -330,6 +310,7 @@ impl World {
             | Event::Join(_)
             | Event::PutBack(_)
             | Event::Rejoin(..)
+            | Event::Replace(_)
             | Event::Settle => None,
         }
     }
@@ -374,6 +355,7 @@ impl World {
             Event::Retire(m, _) => self.retire(m),
             Event::PutBack(m) => self.put_back(m),
             Event::Rejoin(m, has_leftovers, note) => self.rejoin(m, has_leftovers, note),
+            Event::Replace(replacement) => self.replace(*replacement),
             Event::Settle => self.settle(),
         }
     }

@@ -1,40 +1,36 @@
-//! The checker of the backup: every restore equals the reference model or is refused, whenever the
+//! The checker of the backup: every restore gives a state that the cluster had or is refused, whenever the
 //! lag is low, the newest state restores, and no cluster removes what another one has written.
 
 use super::bucket::{Bucket, timeline_of};
-use super::cluster::{BEGIN_MS, Claim, Cluster, Model, Sim, records, store_of};
-use super::{CLUSTER, INTERVAL, key};
+use super::cluster::{Claim, Cluster, Sim};
+use super::{CLUSTER, INTERVAL, image, key};
+use crate::checkers::replay::{self, State};
 use crate::random::Draw;
-use drystone_api::mvccpb::KeyValue;
+use crate::rule::Broken;
 use drystone_archive::{Archive, Config, Error, Key, Listing, Reached, Replay, Target};
 use drystone_backend::MemBackend;
-use drystone_types::{Applied, Revision};
+use drystone_types::Applied;
 use object_store::path::Path;
-use prost::Message as _;
 use rand::Rng;
 use rand::rngs::StdRng;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use tokio::time::Instant;
 
 /// Intervals in which a leader verifies all objects that a run can have written.
 const VERIFIED_WITHIN: u32 = 80;
 /// Intervals after which an archive without faults must be whole.
 const REPAIRED_WITHIN: u32 = 800;
 
-/// The rule, and what was seen.
-pub(super) type Broken = (&'static str, String);
-
 struct Restored {
     store: MemBackend,
     reached: Reached,
-    model: Model,
+    model: State,
 }
 
 pub(super) struct Checker {
     bucket: Bucket,
     config: Config,
-    began: Instant,
+    sim: Sim,
     claims: Vec<Claim>,
     /// Timelines in which the bucket has lost or changed something.
     damaged: BTreeSet<u64>,
@@ -45,11 +41,11 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    pub(super) fn new(bucket: Bucket, config: Config) -> Self {
+    pub(super) fn new(sim: Sim, bucket: Bucket, config: Config) -> Self {
         Self {
             bucket,
             config,
-            began: Instant::now(),
+            sim,
             claims: Vec::new(),
             damaged: BTreeSet::new(),
             trusts_times: true,
@@ -77,20 +73,15 @@ impl Checker {
     }
 
     /// The last claim of each leader.
-    fn current_claims(sim: &Sim) -> Vec<Claim> {
-        let sim = sim.lock();
-        let running = sim.clusters.iter().filter(|cluster| cluster.is_running);
-        running.filter_map(|cluster| cluster.members[cluster.leader].claim).collect()
+    fn current_claims(&self) -> Vec<Claim> {
+        let sim = self.sim.lock();
+        sim.clusters.iter().filter_map(|it| it.archivers.get(&it.world.leader()?)?.claim).collect()
     }
 
     /// Restores what was reported as restorable since the last call, and some other states.
-    pub(super) async fn try_restores(
-        &mut self,
-        sim: &Sim,
-        random: &mut StdRng,
-    ) -> Result<(), Broken> {
+    pub(super) async fn try_restores(&mut self, random: &mut StdRng) -> Result<(), Broken> {
         let (now, jumps, clusters, mut claims) = {
-            let mut sim = sim.lock();
+            let mut sim = self.sim.lock();
             (sim.now(), sim.jumps, sim.clusters.len(), std::mem::take(&mut sim.claims))
         };
         // A jump of a clock may cost the time between two images, and a clock that stays wrong the
@@ -105,72 +96,62 @@ impl Checker {
         claims.retain(|claim| is_kept(claim) && !self.is_mixed);
         self.claims.retain(|claim| is_kept(claim) && !self.is_mixed);
         if let Some(claim) = self.claims.first() {
-            self.check_claim(sim, claim, "a state within the retention restores").await?;
+            self.check_claim(claim, "a state within the retention restores").await?;
         }
         for claim in &claims {
-            self.check_claim(sim, claim, "a low lag means that the newest state restores").await?;
+            self.check_claim(claim, "a low lag means that the newest state restores").await?;
         }
         self.claims.extend(claims);
-        self.restore_any(sim, random).await?;
+        self.restore_any(random).await?;
         for _ in 0..6 {
             let target =
                 Target::Time(now.wall_ms - random.random_range(0..=now.steady_ms.min(20_000)));
-            self.restore_and_compare(sim, target).await?;
+            self.restore_and_compare(target).await?;
         }
         Ok(())
     }
 
-    async fn check_claim(
-        &self,
-        sim: &Sim,
-        claim: &Claim,
-        rule: &'static str,
-    ) -> Result<(), Broken> {
+    async fn check_claim(&self, claim: &Claim, rule: &'static str) -> Result<(), Broken> {
         let restored =
             self.restore(Target::Index(claim.index), Some(claim.timeline), key(claim.key));
         let found = restored.await.map_err(|error| (rule, format!("{claim:x?}: {error}")))?.model;
-        let states = &sim.lock().clusters[claim.cluster].states[claim.index.0 as usize..];
-        if states.get(1).is_some_and(|(_, next_ms)| *next_ms < claim.time_ms) {
+        let cluster = &self.sim.lock().clusters[claim.cluster];
+        let index = claim.index.0 as usize;
+        if cluster.times.get(index + 1).is_some_and(|(_, next_ms)| *next_ms < claim.time_ms) {
             return Err(("the lag is the age of the state", format!("{claim:x?} was outdated")));
         }
-        let expected = &states[0].0;
+        let expected = &cluster.world.log()[index].state;
         if found != *expected {
             return Err((rule, format!("{claim:x?} gives {found:?}, not {expected:?}")));
         }
         Ok(())
     }
 
-    pub(super) async fn await_repair(&mut self, sim: &Sim) -> Result<(), Broken> {
+    pub(super) async fn await_repair(&mut self) -> Result<(), Broken> {
         const RULE: &str = "the leader finds damage and makes the archive whole";
         if !self.damaged.is_empty() || self.is_mixed {
             tokio::time::sleep(VERIFIED_WITHIN * INTERVAL).await;
         }
         for _ in 0..REPAIRED_WITHIN {
             tokio::time::sleep(INTERVAL).await;
-            let now_ms = sim.lock().now().wall_ms;
+            let now_ms = self.sim.lock().now().wall_ms;
             if let Some(claim) =
-                Self::current_claims(sim).pop().filter(|it| now_ms - it.time_ms < 1_000)
+                self.current_claims().pop().filter(|it| now_ms - it.time_ms < 1_000)
             {
-                return self.check_claim(sim, &claim, RULE).await;
+                return self.check_claim(&claim, RULE).await;
             }
         }
-        Err((RULE, format!("the lag stays high: {}", sim.lock())))
+        Err((RULE, format!("the lag stays high: {:?}", self.current_claims())))
     }
 
-    /// A new cluster from the newest state or some revision, unless that is refused.
+    /// The store of the newest state or some revision, unless that is refused.
     pub(super) async fn restore_any(
         &self,
-        sim: &Sim,
         random: &mut StdRng,
-    ) -> Result<Option<Cluster>, Broken> {
+    ) -> Result<Option<MemBackend>, Broken> {
         let revision = Target::Revision(random.random_range(1..30));
         let target = random.pick(&[Target::Newest, revision]);
-        let Some(restored) = self.restore_and_compare(sim, target).await? else {
-            return Ok(None);
-        };
-        let records =
-            records(&restored.store).map_err(|error| ("a store is read", error.to_string()))?;
-        Ok(Some(Cluster::restored(store_of(records, Applied::default()), restored.model)))
+        Ok(self.restore_and_compare(target).await?.map(|restored| restored.store))
     }
 
     /// Checks that the archive of a single cluster is one unbroken timeline.
@@ -186,33 +167,30 @@ impl Checker {
         }
     }
 
-    pub(super) async fn check_time(&self, sim: &Sim, time_ms: u64) -> Result<(), Broken> {
-        self.restore_and_compare(sim, Target::Time(time_ms)).await.map(drop)
+    pub(super) async fn check_time(&self, time_ms: u64) -> Result<(), Broken> {
+        self.restore_and_compare(Target::Time(time_ms)).await.map(drop)
     }
 
-    async fn restore_and_compare(
-        &self,
-        sim: &Sim,
-        target: Target,
-    ) -> Result<Option<Restored>, Broken> {
+    async fn restore_and_compare(&self, target: Target) -> Result<Option<Restored>, Broken> {
         let keys = key(1).zip(key(2)).map(|(one, two)| one.and(two));
-        let current = Self::current_claims(sim);
+        let current = self.current_claims();
         let restored = match self.restore(target, None, keys).await {
             Err(_) => self.restore(target, None, None).await,
             restored => restored,
         };
         let Ok(restored) = restored else { return Ok(None) };
-        let (sim, Restored { reached, model, .. }) = (sim.lock(), &restored);
+        let (sim, Restored { reached, model, .. }) = (self.sim.lock(), &restored);
         let is_right = |(number, cluster): (usize, &Cluster)| {
-            let is_at = |index: usize| cluster.states.get(index).is_some_and(|(it, _)| it == model);
+            let is_at =
+                |index: usize| cluster.world.log().get(index).is_some_and(|it| it.state == *model);
             let is_wanted = match (target, &current[..]) {
                 (Target::Revision(revision), _) => model.revision == revision,
-                (Target::Time(time_ms), _) if self.trusts_times => is_at(
-                    cluster
-                        .states
-                        .partition_point(|(_, began)| *began <= time_ms)
-                        .saturating_sub(1),
-                ),
+                (Target::Time(time_ms), _) if self.trusts_times => {
+                    let certain = cluster.times.partition_point(|(_, applied)| *applied <= time_ms);
+                    let possible =
+                        cluster.times.partition_point(|(appended, _)| *appended <= time_ms);
+                    (certain.saturating_sub(1)..possible).any(is_at)
+                }
                 (Target::Newest, [claim]) if self.damaged.is_empty() && sim.clusters.len() == 1 => {
                     claim.cluster == number && reached.index >= claim.index
                 }
@@ -237,9 +215,8 @@ impl Checker {
         let archive = Archive::in_store(Arc::new(self.bucket.objects.fork()), key);
         let mut listings: Vec<Listing> = archive.listings(CLUSTER).await?;
         listings.retain(|listing| timeline.is_none_or(|id| listing.timeline.id == id));
-        let choice = archive
-            .choose(CLUSTER, &listings, target, BEGIN_MS + self.began.elapsed().as_millis() as u64)
-            .await?;
+        let now_ms = self.sim.lock().now().wall_ms;
+        let choice = archive.choose(CLUSTER, &listings, target, now_ms).await?;
         let mut failed = Error::Cancelled;
         for plan in choice.plans() {
             let name = plan.base.name;
@@ -249,14 +226,14 @@ impl Checker {
                 Ok(())
             };
             let read = archive.image(CLUSTER, plan.timeline, name, out).await;
-            let (header, records) = match (read, serde_json::from_slice(&bytes)) {
-                (Ok(header), Ok(records)) => (header, records),
+            let applied = Applied { index: name.index, term: name.term };
+            let (header, store) = match (read, image::decode(&bytes, applied)) {
+                (Ok(header), Some(store)) => (header, store),
                 (read, _) => {
                     failed = read.err().unwrap_or(failed);
                     continue;
                 }
             };
-            let store = store_of(records, Applied { index: name.index, term: name.term });
             let open = |settings| {
                 let replay =
                     Replay::with_settings(Arc::new(store.clone()), choice.target, settings);
@@ -264,27 +241,10 @@ impl Checker {
             };
             let reached = archive.replay(CLUSTER, (&plan, choice.target), name.index, open, |_| {});
             let reached = reached.await?;
-            return Ok(Restored {
-                model: model_of(&store).map_err(Error::Member)?,
-                store,
-                reached,
-            });
+            let opened = replay::Replay::new(store.fork()).expect("the replay has opened it too");
+            let model = opened.log[0].state.clone();
+            return Ok(Restored { model, store, reached });
         }
         Err(failed)
     }
-}
-
-/// What the records of a store say.
-fn model_of(store: &MemBackend) -> Result<Model, drystone_archive::Cause> {
-    let mut model = Model { revision: 1, keys: BTreeMap::new() };
-    for (key, value) in records(store)? {
-        let (revision, is_tombstone) = Revision::from_key(&key).ok_or("a key is no revision")?;
-        let record = KeyValue::decode(&value[..])?;
-        model.revision = revision.main;
-        match is_tombstone {
-            true => model.keys.remove(&record.key),
-            false => model.keys.insert(record.key, record.value),
-        };
-    }
-    Ok(model)
 }

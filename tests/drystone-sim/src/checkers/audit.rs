@@ -4,9 +4,11 @@
 //! entries that the store has lost too.
 
 use crate::random::{Draw as _, Purpose, mix, stream};
+use drystone_api::adminpb::restore_step::Action;
 use drystone_audit::{Position, Sink, Trail, TrailId};
 use drystone_backend::Barrier;
 use drystone_judge::Verdict;
+use drystone_machine::command::Command;
 use drystone_machine::{AppliedEntry, Auditor};
 use drystone_types::text::escape;
 use drystone_types::{LogIndex, RevisionEvents};
@@ -15,6 +17,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 const CHECKER: &str = "audit";
@@ -40,6 +43,9 @@ struct File {
     checked: usize,
     /// After each entry: its index, the number of lines, and the trail's position.
     steps: Vec<(LogIndex, usize, Position)>,
+    /// The store's revision, and those that restores and transfers have skipped, which no client can see.
+    revision: i64,
+    skipped: Vec<Range<i64>>,
     random: StdRng,
 }
 
@@ -53,7 +59,14 @@ impl Audit {
     pub(crate) fn joined(&mut self) {
         let Some(seed) = self.seed else { return };
         let random = StdRng::seed_from_u64(mix(seed) ^ self.members.len() as u64);
-        let file = File { lines: Vec::new(), checked: 0, steps: Vec::new(), random };
+        let file = File {
+            lines: Vec::new(),
+            checked: 0,
+            steps: Vec::new(),
+            revision: 0,
+            skipped: Vec::new(),
+            random,
+        };
         self.members.push(Arc::new(SimTrail(Mutex::new((
             Trail::new(TrailId::default(), Position::default()),
             file,
@@ -80,8 +93,10 @@ impl Audit {
         let (_, file) = &mut *member.0.lock();
         for at in std::mem::replace(&mut file.checked, file.lines.len())..file.lines.len() {
             let line = &file.lines[at];
-            if let Some(before) =
-                at.checked_sub(1).map(|at| &file.lines[at]).filter(|before| !follows(line, before))
+            if let Some(before) = at
+                .checked_sub(1)
+                .map(|at| &file.lines[at])
+                .filter(|before| !follows(line, before, &file.skipped))
             {
                 self.verdict.add(
                     CHECKER,
@@ -110,17 +125,17 @@ impl Audit {
     }
 }
 
-fn follows(line: &Value, before: &Value) -> bool {
+fn follows(line: &Value, before: &Value, skipped: &[Range<i64>]) -> bool {
     let number = |line: &Value, name: &str| line[name].as_i64();
     // An entry whose last line is missing does not count as written.
     let unfinished = i64::from(before["more"] == true);
     let revision =
         number(before, "revision").or(number(before, "after_revision")).unwrap_or(0) - unfinished;
     let is_later = number(line, "index") > number(before, "index").map(|index| index - unfinished);
-    match number(line, "first_revision").or(number(line, "revision")) {
-        Some(first) => is_later && first == revision + 1,
-        None => is_later && line["after_revision"] == revision,
-    }
+    let first = number(line, "first_revision").or(number(line, "revision"));
+    let first = first.unwrap_or(number(line, "after_revision").unwrap_or(0) + 1);
+    let is_skipped = |between| skipped.iter().any(|it| it.contains(&between));
+    is_later && revision < first && (revision + 1..first).all(is_skipped)
 }
 
 impl SimTrail {
@@ -133,12 +148,19 @@ impl SimTrail {
 
 impl Auditor for SimTrail {
     fn resumed(&self, index: LogIndex, revision: i64) {
+        self.0.lock().1.revision = revision;
         self.step(index, |trail, file| _ = trail.resume(index, revision, file));
     }
 
     fn applied(&self, applied: &AppliedEntry<'_>) {
         self.step(applied.entry.index, |trail, file| {
-            trail.record(applied, file);
+            // The copy for a rollback only reserves revisions, so it has no line.
+let is_copy = matches!(applied.command, Command::Restore(it) if matches!(it.action, Some(Action::Copy(_))));
+let skipped = file.revision + 1..applied.revision() + i64::from(is_copy);
+file.skipped.extend((!skipped.is_empty()).then_some(skipped));
+file.revision = applied.revision();
+
+trail.record(applied, file);
             // The disk may work again before the next entry.
             if file.random.percent(50) {
                 trail.catch_up(file);

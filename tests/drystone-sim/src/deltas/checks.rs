@@ -1,6 +1,7 @@
 //! What must hold for a store with deltas.
 
-use super::{Broken, OWNERS, failed};
+use super::OWNERS;
+use crate::rule::{Broken, ensure, failed};
 use bytes::Bytes;
 use drystone_backend::own::records;
 use drystone_backend::{Backend as _, Batch, Change, MemBackend, Read, Table};
@@ -12,15 +13,10 @@ use drystone_types::Revision;
 use rand::Rng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use std::fmt::Debug;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 type Layer = DeltaStore<MemBackend>;
-
-fn ensure(holds: bool, rule: &'static str, found: impl Debug) -> Result<(), Broken> {
-    if holds { Ok(()) } else { Err((rule, format!("{found:?}"))) }
-}
 
 fn all(store: &dyn Read, table: Table) -> Result<Vec<(Bytes, Bytes)>, Broken> {
     records(store, table, b"").map_err(failed)

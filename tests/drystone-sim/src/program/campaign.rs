@@ -1,15 +1,14 @@
 //! `--runs` and `--minutes`: many seeds.
 
-use super::{bar, brief, processor_time, shrink_and_keep, try_seed};
-use drystone_sim::{Counts, Plan, Tally};
+use super::{bar, brief, in_parallel, processor_time, shrink_and_keep};
+use drystone_sim::{Counts, Plan, Scenario, Tally, attempt};
 use indicatif::ProgressBar;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Of so many runs one is made twice and compared with itself.
 const TWICE_EVERY: u64 = 100;
-/// Runs from which on every mark must have been passed.
+/// Runs from which on every mark must have been passed. The nightly workflow makes more.
 const RUNS_FOR_ALL_MARKS: u64 = 20_000;
 /// Failing seeds that are listed for each checker and rule.
 const SEEDS_LISTED_MAX: usize = 20;
@@ -22,6 +21,7 @@ pub(crate) struct Campaign {
     pub(crate) from: u64,
     pub(crate) runs: u64,
     pub(crate) minutes: Option<u64>,
+    pub(crate) scenario: Option<Scenario>,
     pub(crate) jobs: usize,
     pub(crate) keep: PathBuf,
 }
@@ -35,7 +35,7 @@ pub(crate) fn run(campaign: &Campaign) -> anyhow::Result<bool> {
     bar.finish_and_clear();
     print_rates(&tally, began.elapsed(), processor_time().saturating_sub(used));
     print_counts(&tally.counts);
-    let sees_all = print_marks(&tally);
+    let sees_all = print_marks(&tally) || campaign.scenario.is_some();
     println!("{} of {} runs made twice were alike", tally.twice - differing(&tally), tally.twice);
     for seed in &tally.differing {
         println!("FOUND seed {seed} differs from itself");
@@ -50,35 +50,26 @@ fn differing(tally: &Tally) -> u64 {
 
 /// Runs all seeds on as many threads as there are jobs.
 fn all(campaign: &Campaign, bar: &ProgressBar) -> Tally {
-    let next = AtomicU64::new(0);
     let end = campaign.minutes.map(|minutes| Instant::now() + Duration::from_secs(60 * minutes));
-    let work = || {
-        let mut tally = Tally::default();
-        loop {
-            let number = next.fetch_add(1, Ordering::Relaxed);
-            if number >= campaign.runs || end.is_some_and(|end| Instant::now() >= end) {
-                return tally;
-            }
-            let seed = campaign.from + number;
-            let first = try_seed(seed, None);
-            if let Some(finding) = &first.finding {
-                bar.suspend(|| println!("FOUND seed {seed}: {}", brief(finding)));
-            }
-            tally.add(&first);
-            if seed.is_multiple_of(TWICE_EVERY) {
-                tally.compare(&first, &try_seed(seed, None));
-            }
-            bar.inc(1);
+    let is_wanted = |seed: &u64| campaign.scenario.is_none_or(|it| it == Scenario::of(*seed));
+    let seeds = (campaign.from..).filter(is_wanted).zip(0..campaign.runs);
+    let seeds = seeds.take_while(|_| end.is_none_or(|end| Instant::now() < end));
+
+    let tally = parking_lot::Mutex::new(Tally::default());
+    in_parallel(seeds, campaign.jobs, |(seed, _)| {
+        let first = attempt(Plan::draw(seed), None, false);
+        if let Some(finding) = &first.finding {
+            bar.suspend(|| println!("FOUND seed {seed}: {}", brief(finding)));
         }
-    };
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..campaign.jobs).map(|_| scope.spawn(work)).collect();
-        let mut tally = Tally::default();
-        for thread in threads {
-            tally.merge(thread.join().expect("panics of runs are caught"));
+        tally.lock().add(&first);
+
+        if seed.is_multiple_of(TWICE_EVERY) {
+            let second = attempt(Plan::draw(seed), None, false);
+            tally.lock().compare(&first, &second);
         }
-        tally
-    })
+        bar.inc(1);
+    });
+    tally.into_inner()
 }
 
 fn print_rates(tally: &Tally, took: Duration, used: Duration) {
@@ -138,7 +129,8 @@ fn print_failures(campaign: &Campaign, tally: &Tally) -> anyhow::Result<()> {
             like.take(SEEDS_LISTED_MAX).map(|(seed, _)| seed.to_string()).collect();
         println!("  seeds {}", seeds.join(", "));
         println!("  replay: cargo xtask sim --seed {seed} --trace");
-        if number < KEPT_MAX {
+        // Most of what happens in a run with a script is not in its plan.
+        if number < KEPT_MAX && Scenario::of(seed).script_checker().is_none() {
             shrink_and_keep(Plan::draw(seed), None, finding, &campaign.keep)?;
         }
     }

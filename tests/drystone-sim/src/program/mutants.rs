@@ -1,199 +1,116 @@
-//! `mutants`: every mutant must be found, by runs that are clean without it.
+//! `mutants`: each mutant has a recorded plan that is clean without it, and in which the checker that it names finds it.
+//!
+//! A record has the steps and settings, so a change of the generator leaves it valid. A change of the members' timing
+//! may not, so a replay also tries the plan with a few other seeds.
 
-use super::{bar, brief, shrink_and_keep, thread_time, try_seed};
+use super::{brief, in_parallel, thread_time};
 use anyhow::Context;
+use clap::ValueEnum as _;
 use drystone_sim::faults::{MUTANTS, Mutant};
-use drystone_sim::{Finding, Plan, may_find};
-use std::collections::BTreeMap;
-use std::fmt::Write;
+use drystone_sim::{Finding, Plan, SavedPlan, Scenario, attempt, shrink};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// Letters of a finding in the table.
-const RULE_CHARS_MAX: usize = 60;
+/// Seeds with which a recorded plan is tried before it counts as stale.
+const OTHER_SEEDS: u64 = 40;
 
-/// How far to look.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Activate only mutants whose names contain this.
+    /// Only the mutants whose names contain this.
     #[arg(long, value_name = "NAME", default_value = "")]
     only: String,
-    /// Runs after which a mutant counts as not found.
-    #[arg(long, value_name = "N", default_value_t = 10_000)]
-    runs_max: u64,
-    /// Minutes of processor time after which a mutant counts as not found.
-    #[arg(long, value_name = "M", default_value_t = 20)]
-    minutes_max: u64,
-    /// The first seed.
+    /// Search for a new plan where the recorded one is missing or stale.
+    #[arg(long)]
+    record: bool,
+    /// Also shrink the plans that are still valid.
+    #[arg(long, requires = "record")]
+    shrink: bool,
+    /// The first seed of a search.
     #[arg(long, value_name = "SEED", default_value_t = 0)]
     from: u64,
-    /// Write the table into this file. `cargo xtask sim` gives one below `target/`.
-    #[arg(long, value_name = "FILE")]
-    write: Option<PathBuf>,
-    /// Make the plan that finds each mutant small, and keep it in this directory.
-    #[arg(long, value_name = "DIR")]
-    keep_plans: Option<PathBuf>,
+    /// Runs after which a search is given up.
+    #[arg(long, value_name = "N", default_value_t = 10_000)]
+    runs_max: u64,
+    /// Processor time for shrinking each new plan.
+    #[arg(long, value_name = "S", default_value_t = 20)]
+    shrink_seconds: u64,
+    /// Where the recorded plans are.
+    #[arg(long, value_name = "DIR", default_value = "tests/drystone-sim/mutants")]
+    plans: PathBuf,
 }
 
-/// The result for one mutant.
-struct Hunt {
-    mutant: &'static Mutant,
-    found: Option<(u64, Finding)>,
-    runs: u64,
-    used: Duration,
-}
-
-/// Activates each mutant in turn; true if all are found and nothing is found without.
+/// True if all mutants are found.
 pub(crate) fn run(options: &Options, jobs: usize) -> anyhow::Result<bool> {
     anyhow::ensure!(drystone_probe::ACTIVE, "this build has no mutants; run `cargo xtask sim`");
-    let mutants: Vec<&'static Mutant> =
-        MUTANTS.iter().filter(|mutant| mutant.name.contains(&options.only)).collect();
+    let mutants = Vec::from_iter(MUTANTS.iter().filter(|it| it.name.contains(&options.only)));
     anyhow::ensure!(!mutants.is_empty(), "no mutant is called {}", options.only);
-    let hunts = hunt_all(options, &mutants, jobs);
-    let farthest = hunts.iter().map(|hunt| hunt.runs).max().unwrap_or(0);
-    let dirty = control(options.from, farthest, jobs);
-    let page = table(&hunts);
-    println!("{page}");
-    print_sum(&hunts, farthest, &dirty);
-    if let Some(path) = &options.write {
-        std::fs::write(path, wrap(options, &page, &hunts))
-            .with_context(|| format!("cannot write {}", path.display()))?;
-    }
-    if let Some(keep) = &options.keep_plans {
-        for hunt in &hunts {
-            if let Some((seed, finding)) = &hunt.found {
-                println!("{}", hunt.mutant.name);
-                shrink_and_keep(Plan::draw(*seed), Some(hunt.mutant.name), finding, keep)?;
-            }
-        }
-    }
-    Ok(dirty.is_empty() && hunts.iter().all(|hunt| hunt.found.is_some()))
-}
 
-fn hunt_all(options: &Options, mutants: &[&'static Mutant], jobs: usize) -> Vec<Hunt> {
-    let next = AtomicUsize::new(0);
-    let bar = bar(Some(mutants.len() as u64));
-    let work = || {
-        let mut hunts = Vec::new();
-        while let Some(mutant) = mutants.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let hunt = hunt(options, mutant);
-            if hunt.found.is_none() {
-                bar.suspend(|| println!("NOT FOUND {} in {} runs", mutant.name, hunt.runs));
-            } else if bar.is_hidden() {
-                eprintln!("found {} in {} runs", mutant.name, hunt.runs);
-            }
-            hunts.push(hunt);
-            bar.inc(1);
+    let results = in_parallel(mutants.iter(), jobs, |mutant| {
+        let found = replay_or_record(options, mutant);
+        match &found {
+            Ok(found) => println!("{}: {}: {}", mutant.name, found.judge, found.rule),
+            Err(error) => println!("NOT FOUND {}: {error:#}", mutant.name),
         }
-        hunts
-    };
-    let mut hunts: Vec<Hunt> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().flat_map(|thread| thread.join().expect("panics are caught")).collect()
+        found.is_ok()
     });
-    bar.finish_and_clear();
-    hunts.sort_by_key(|hunt| hunt.mutant.name);
-    hunts
+
+    let found = results.iter().filter(|is_found| **is_found).count();
+    println!("{found} of {} mutants found", mutants.len());
+    Ok(found == mutants.len())
 }
 
-/// Runs seeds with one mutant until it is found. What the same seed finds without the
-/// mutant does not count.
-fn hunt(options: &Options, mutant: &'static Mutant) -> Hunt {
-    let began = thread_time();
-    let used = || thread_time().saturating_sub(began);
-    let mut runs = 0;
-    let found = loop {
-        let is_over = used() >= Duration::from_secs(60 * options.minutes_max);
-        if runs >= options.runs_max || is_over {
-            break None;
-        }
-        let seed = options.from + runs;
-        runs += 1;
-        if may_find(seed, mutant)
-            && let Some(finding) = try_seed(seed, Some(mutant.name)).finding
-            && try_seed(seed, None).finding.is_none()
-        {
-            break Some((seed, finding));
-        }
+fn replay_or_record(options: &Options, mutant: &Mutant) -> anyhow::Result<Finding> {
+    let path = options.plans.join(format!("{}.json", mutant.name));
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    let recorded = SavedPlan::from_json(&text).ok().map(|saved| saved.plan);
+    let with_seed = |seed| Some(Plan { seed, ..recorded.clone()? });
+    let replays = recorded.clone().into_iter().chain((0..OTHER_SEEDS).filter_map(with_seed));
+
+    let scenario = match mutant.checker {
+        "replace" => Scenario::Replacements,
+        checker => Scenario::from_str(checker, false).unwrap_or(Scenario::Clients),
     };
-    Hunt { mutant, found, runs, used: used() }
-}
-
-/// The same seeds without a mutant: what is found in them.
-fn control(from: u64, count: u64, jobs: usize) -> BTreeMap<u64, Finding> {
-    let next = AtomicU64::new(0);
-    let found = Mutex::new(BTreeMap::new());
-    std::thread::scope(|scope| {
-        for _ in 0..jobs {
-            scope.spawn(|| {
-                loop {
-                    let number = next.fetch_add(1, Ordering::Relaxed);
-                    if number >= count {
-                        return;
-                    }
-                    let seed = from + number;
-                    if let Some(finding) = try_seed(seed, None).finding {
-                        let mut found = found.lock().expect("no thread panics while it holds it");
-                        found.insert(seed, finding);
-                    }
-                }
-            });
-        }
+    let scenario = recorded.as_ref().map_or(scenario, |plan| plan.knobs.scenario);
+    let seeds = options.from..options.from + if options.record { options.runs_max } else { 0 };
+    let searches = seeds.flat_map(|seed| {
+        with_seed(seed + OTHER_SEEDS).into_iter().chain([Plan::draw_for(seed, scenario)])
     });
-    found.into_inner().expect("no thread panics while it holds it")
+
+    let mut others = BTreeSet::new();
+    let mut plans = replays.chain(searches);
+    let first = plans.find_map(|plan| Some((catch(&plan, mutant, &mut others)?, plan)));
+    let (mut found, plan) = first.with_context(|| {
+        let checker = mutant.checker;
+        format!("`{checker}` found nothing (other checkers: {others:?}). Run `cargo xtask sim mutants --record`")
+    })?;
+    if let Some(finding) = attempt(plan.clone(), None, false).finding {
+        anyhow::bail!("seed {} fails without the mutant too: {}", plan.seed, brief(&finding));
+    }
+    if !options.record || Some(&plan) == recorded.as_ref() && !options.shrink {
+        return Ok(found);
+    }
+
+    let seed = plan.seed;
+    let seconds = if plan.steps.is_empty() { 0 } else { options.shrink_seconds };
+    let end = thread_time() + Duration::from_secs(seconds);
+    let small = shrink(plan, usize::MAX, |plan| {
+        let caught = if thread_time() < end { catch(plan, mutant, &mut others) } else { None };
+        // Smaller settings may be absurd, and fail by themselves.
+        let is_valid = caught.is_some() && attempt(plan.clone(), None, false).finding.is_none();
+        is_valid && caught.map(|it| found = it).is_some()
+    });
+
+    found.text.clear();
+    let saved = SavedPlan { seed, found, planted: Some(mutant.name.to_owned()), plan: small.plan };
+    std::fs::write(&path, saved.to_json()?)
+        .with_context(|| format!("cannot write {}", path.display()))?;
+    Ok(saved.found)
 }
 
-fn print_sum(hunts: &[Hunt], farthest: u64, dirty: &BTreeMap<u64, Finding>) {
-    let missing: Vec<&Hunt> = hunts.iter().filter(|hunt| hunt.found.is_none()).collect();
-    println!("{} of {} mutants found", hunts.len() - missing.len(), hunts.len());
-    for hunt in missing {
-        println!(
-            "NOT FOUND {} in {} runs; expected from {}",
-            hunt.mutant.name, hunt.runs, hunt.mutant.judges,
-        );
-    }
-    println!("{farthest} seeds without a mutant: {} not clean", dirty.len());
-    for (seed, finding) in dirty {
-        println!("FOUND without a mutant, seed {seed}: {}", brief(finding));
-    }
-}
-
-fn table(hunts: &[Hunt]) -> String {
-    let mut table = "| mutant | what it breaks | like etcd's | found by | first seed | runs | \
-                     processor seconds |\n|---|---|---|---|---|---|---|\n"
-        .to_owned();
-    for hunt in hunts {
-        let (found_by, seed) = match &hunt.found {
-            Some((seed, finding)) => {
-                let rule: String = finding.rule.chars().take(RULE_CHARS_MAX).collect();
-                (format!("{}: {rule}", finding.judge), seed.to_string())
-            }
-            None => ("**not found**".to_owned(), String::new()),
-        };
-        let like = hunt.mutant.like.map(|number| format!("#{number}")).unwrap_or_default();
-        // Writing to a string cannot fail.
-        let _ = writeln!(
-            table,
-            "| `{}` | {} | {like} | {found_by} | {seed} | {} | {:.1} |",
-            hunt.mutant.name,
-            hunt.mutant.what,
-            hunt.runs,
-            hunt.used.as_secs_f64(),
-        );
-    }
-    table
-}
-
-fn wrap(options: &Options, table: &str, hunts: &[Hunt]) -> String {
-    let found = hunts.iter().filter(|hunt| hunt.found.is_some()).count();
-    format!(
-        "# Mutants, and which checker finds them\n\n\
-         Written by `cargo xtask sim mutants`. `docs/internals/simulation.md` explains mutants.\n\n\
-         Found: {found} of {}, each within {} runs from seed {}.\n\n{table}",
-        hunts.len(),
-        options.runs_max,
-        options.from,
-    )
+/// What the mutant's own checker finds. `others` gets the names of the checkers that report anything.
+fn catch(plan: &Plan, mutant: &Mutant, others: &mut BTreeSet<&'static str>) -> Option<Finding> {
+    let violations = attempt(plan.clone(), Some(mutant.name), false).report?.violations;
+    others.extend(violations.iter().map(|it| it.judge));
+    violations.iter().find(|it| it.judge == mutant.checker).map(Finding::from)
 }

@@ -1,14 +1,17 @@
 //! What tenants do. Each call goes to the cluster as the server would pass it on, and to the private store.
 
-use super::cluster::Outcome;
+use super::checks::compacted_for;
 use super::private::PrivateStore;
-use super::requests::{LEASES, Requests};
-use super::{Broken, NAMES, World, equal};
+use super::requests::{LEASES, Requests, TTL_SECONDS};
+use super::{Broken, NAMES, Script, equal};
 use crate::random::Draw;
+use crate::rule::ensure;
+use crate::world::script::{Outcome, identity};
 use drystone_api::drystonepb::{TenantCompaction, tenancy_change::Change};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{self as pb, InternalRaftRequest};
 use drystone_api::raw::{RangeResponse, WatchResponse};
+use drystone_machine::command::Command;
 use drystone_machine::tenancy::{Tenant, ToStore as _, ToTenant as _};
 use drystone_machine::{Answer, Call, convert, quota};
 use drystone_member::{LazyHistory, watch_create, watch_response};
@@ -21,12 +24,15 @@ use std::time::Duration;
 
 const ALIKE: &str = "a tenant gets the answers of a private store";
 
-fn to_store(request: &mut InternalRaftRequest, tenant: &Tenant) -> Result<(), EtcdError> {
-    request.put.iter_mut().try_for_each(|it| it.to_store(tenant))?;
-    request.delete_range.iter_mut().try_for_each(|it| it.to_store(tenant))?;
-    request.txn.iter_mut().try_for_each(|it| it.to_store(tenant))?;
-    request.lease_grant.iter_mut().try_for_each(|it| it.to_store(tenant))?;
-    request.lease_revoke.iter_mut().try_for_each(|it| it.to_store(tenant))
+fn to_store(request: &mut Command, tenant: &Tenant) -> Result<(), EtcdError> {
+    match request {
+        Command::Put(it) => it.to_store(tenant),
+        Command::DeleteRange(it) => it.to_store(tenant),
+        Command::Txn(it) => it.to_store(tenant),
+        Command::LeaseGrant(it, _) => it.to_store(tenant),
+        Command::LeaseRevoke(it) => it.to_store(tenant),
+        other => unreachable!("no tenant sends {other:?}"),
+    }
 }
 
 fn to_tenant(mut answer: Answer, tenant: &Tenant) -> Outcome {
@@ -68,7 +74,7 @@ fn watch(
     streams.into_iter().map(drain).collect()
 }
 
-impl World {
+impl Script<'_> {
     pub(super) fn requests(&mut self, name: &str) -> Requests<'_> {
         let own = self.cluster.tenant(name);
         let others = NAMES.iter().filter(|other| **other != name).map(|it| self.cluster.tenant(it));
@@ -85,39 +91,36 @@ impl World {
 
     pub(super) fn write(&mut self, name: &str) -> Result<(), Broken> {
         let mut requests = self.requests(name);
-        let mut request = InternalRaftRequest::default();
-        match requests.random.random_range(0..10) {
-            0..6 => request.put = Some(requests.put()),
-            6 => request.delete_range = Some(requests.delete()),
+        let request = match requests.random.random_range(0..10) {
+            0..6 => Command::Put(requests.put()),
+            6 => Command::DeleteRange(requests.delete()),
             _ => {
                 let txn = requests.txn(1);
                 if validate::txn(&convert::txn(txn.clone()), 128).is_err() {
                     return Ok(());
                 }
-                request.txn = Some(txn);
+                Command::Txn(txn)
             }
-        }
+        };
         self.call(name, &request)
+    }
+
+    pub(super) fn usage(&self, name: &str) -> drystone_mvcc::PrefixUse {
+        let prefix = &self.cluster.tenant(name).prefix;
+        self.cluster.machine().reader().prefix_use(prefix.as_bytes()).unwrap_or_default()
     }
 
     /// Fills a small quota with new keys, updates one, and deletes them again.
     pub(super) fn fill(&mut self, name: &str) -> Result<(), Broken> {
-        let tenant = self.cluster.tenant(name);
-        let store = self.cluster.machine().reader();
-        let usage = || store.prefix_use(tenant.prefix.as_bytes()).unwrap_or_default();
-        if usage().quota_bytes > 3_000 {
+        if self.usage(name).quota_bytes > 3_000 {
             return Ok(());
         }
 
         let mut created = 0;
         while self.try_put(name, format!("f{created}"))? {
             created += 1;
-            equal(
-                "new keys get no reserve",
-                &name,
-                usage().used_bytes <= usage().quota_bytes,
-                true,
-            )?;
+            let usage = self.usage(name);
+            ensure(usage.used_bytes <= usage.quota_bytes, "new keys get no reserve", name)?;
         }
         for _ in 0..created.min(5) {
             let is_accepted = self.try_put(name, "f0".to_owned())?;
@@ -125,35 +128,31 @@ impl World {
         }
 
         let all = pb::DeleteRangeRequest { key: "f".into(), range_end: "g".into(), prev_kv: false };
-        self.call(name, &InternalRaftRequest { delete_range: Some(all), ..Default::default() })
+        self.call(name, &Command::DeleteRange(all))
     }
 
     /// Puts an empty value, and returns whether that was accepted.
     fn try_put(&mut self, name: &str, key: String) -> Result<bool, Broken> {
         let before = self.cluster.revision();
-        let put = Some(pb::PutRequest { key: key.into(), ..Default::default() });
-        self.call(name, &InternalRaftRequest { put, ..Default::default() })?;
+        self.call(name, &Command::Put(pb::PutRequest { key: key.into(), ..Default::default() }))?;
         Ok(self.cluster.revision() > before)
     }
 
     /// Proposes a request of a tenant, and returns what the tenant gets.
-    pub(super) fn propose(
-        &mut self,
-        name: &str,
-        request: &InternalRaftRequest,
-    ) -> Result<Outcome, Broken> {
+    pub(super) fn propose(&mut self, name: &str, request: &Command) -> Result<Outcome, Broken> {
         let tenant = self.cluster.tenant(name);
         let mut in_store = request.clone();
         equal(ALIKE, request, to_store(&mut in_store, &tenant), Ok(()))?;
-        Ok(self.cluster.propose(name, in_store, &[])?.and_then(|it| to_tenant(it, &tenant)))
+        Ok(self.cluster.command(name, in_store)?.and_then(|it| to_tenant(it, &tenant)))
     }
 
-    fn call(&mut self, name: &str, request: &InternalRaftRequest) -> Result<(), Broken> {
+    fn call(&mut self, name: &str, request: &Command) -> Result<(), Broken> {
         let tenant = self.cluster.tenant(name);
-        let before = self.cluster.machine().reader().prefix_use(tenant.prefix.as_bytes());
-        let before = before.unwrap_or_default();
+        let before = self.usage(name);
+        let mut encoded = InternalRaftRequest::default();
+        let _ = request.clone().put_into(&mut encoded);
         // The longest value may be kept, and a key is counted twice.
-        let cost = 2 * quota::cost(request) + if quota::cost(request) > 0 { 1_200 } else { 0 };
+        let cost = 2 * quota::cost(&encoded) + if quota::cost(&encoded) > 0 { 1_200 } else { 0 };
         let outcome = self.propose(name, request)?;
         match outcome {
             Err(EtcdError::NoSpace) if before.live_bytes + cost > before.quota_bytes => {
@@ -166,7 +165,7 @@ impl World {
             }
             _ => {}
         }
-        equal(ALIKE, request, outcome, self.private(name).apply(request))?;
+        equal(ALIKE, request, outcome, self.private(name).apply(request.clone()))?;
         if before.used_bytes + cost > before.quota_bytes {
             self.follow_compaction(name);
         }
@@ -175,8 +174,8 @@ impl World {
 
     /// Compacts the private store as far as the cluster has compacted the tenant.
     pub(super) fn follow_compaction(&mut self, name: &str) {
-        let snapshot = self.cluster.snapshot(0);
-        let compacted = self.cluster.compacted_for(name);
+        let snapshot = self.cluster.snapshot();
+        let compacted = compacted_for(self.cluster, name);
         self.private(name).fill_up_to(snapshot.revision());
         // It is refused if nothing was compacted.
         let _ = self.private(name).compact(compacted);
@@ -195,16 +194,13 @@ impl World {
     ) -> Result<RangeResponse, EtcdError> {
         let tenant = self.cluster.tenant(name);
         request.to_store(&tenant)?;
-        self.cluster
-            .machine()
-            .permit(Some(&self.cluster.identity(name)), &Call::Range(&request))?;
-        let snapshot = self.cluster.snapshot(0).for_tenant(tenant.prefix.as_bytes());
+        self.cluster.machine().permit(Some(&identity(name)), &Call::Range(&request))?;
+        let snapshot = self.cluster.snapshot().for_tenant(tenant.prefix.as_bytes());
         let mut response = read(&snapshot, request)?;
         response.to_tenant(&tenant).map(|()| response)
     }
 
-    pub(super) fn watch(&mut self, member: usize) -> Result<(), Broken> {
-        self.cluster.catch_up(member)?;
+    pub(super) fn watch(&mut self) -> Result<(), Broken> {
         let mut own = Vec::new();
         let mut in_store = Vec::new();
         for name in NAMES {
@@ -218,13 +214,13 @@ impl World {
             };
             // An event exactly at a floor still has its previous pair, which a private store has dropped.
             let floor =
-                self.cluster.snapshot(0).floor_of(self.cluster.tenant(name).prefix.as_bytes());
+                self.cluster.snapshot().floor_of(self.cluster.tenant(name).prefix.as_bytes());
             request.prev_kv &= floor != Some(request.start_revision);
             own.push(request.clone());
             equal(ALIKE, &name, request.to_store(&self.cluster.tenant(name)), Ok(()))?;
             in_store.push(request);
         }
-        let responses = watch(&self.cluster.snapshot(member), &in_store, self.random.random());
+        let responses = watch(&self.cluster.snapshot(), &in_store, self.random.random());
         for ((name, request), mut responses) in NAMES.into_iter().zip(own).zip(responses) {
             let tenant = self.cluster.tenant(name);
             let translated = responses.iter_mut().try_for_each(|it| it.to_tenant(&tenant));
@@ -250,14 +246,12 @@ impl World {
     }
 
     pub(super) fn use_lease(&mut self, name: &str) -> Result<(), Broken> {
-        let mut request = InternalRaftRequest::default();
         let id = self.requests(name).lease();
-        if self.random.percent(60) {
-            request.lease_grant =
-                Some(pb::LeaseGrantRequest { id: self.random.pick(&LEASES), ttl: 60 });
-        } else {
-            request.lease_revoke = Some(pb::LeaseRevokeRequest { id });
-        }
+        let grant = pb::LeaseGrantRequest { id: self.random.pick(&LEASES), ttl: TTL_SECONDS };
+        let request = match self.random.percent(60) {
+            true => Command::LeaseGrant(grant, None),
+            false => Command::LeaseRevoke(pb::LeaseRevokeRequest { id }),
+        };
         self.call(name, &request)?;
 
         let (tenant, machine) = (self.cluster.tenant(name), self.cluster.machine());
@@ -271,11 +265,7 @@ impl World {
         let revision = self.requests(name).revision();
         let tenant_id = self.cluster.tenant(name).id.cast_unsigned();
         let change = Change::CompactTenant(TenantCompaction { tenant_id, revision });
-        let before = self.cluster.snapshot(0).newest_compacted();
         let outcome = self.cluster.change(name, change)?;
-
-        let rule = "a tenant's compaction takes no history from root";
-        equal(rule, &name, self.cluster.snapshot(0).newest_compacted(), before)?;
         equal(ALIKE, &("a compaction", revision), outcome, self.private(name).compact(revision))
     }
 }

@@ -1,12 +1,18 @@
 //! What the operator does.
 
+use super::NAMES;
+use super::checks::compacted_for;
 use super::private::PrivateStore;
-use super::requests::LEASES;
-use super::{Broken, World, equal};
+use super::requests::{LEASES, TTL_SECONDS};
+use super::{Broken, Script, equal};
 use crate::random::Draw;
+use crate::rule::ensure;
 use drystone_api::drystonepb::{self as own, TenantImport, TenantName, tenancy_change::Change};
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{self as pb, InternalRaftRequest};
+use drystone_api::etcdserverpb as pb;
+use drystone_machine::command::Command;
+use drystone_member::tenants::Reclaim;
+use drystone_types::Quota;
 use rand::Rng;
 
 const QUOTAS: [u64; 3] = [1_200, 3_000, 20_000];
@@ -19,7 +25,7 @@ fn all_keys() -> pb::RangeRequest {
     pb::RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() }
 }
 
-impl World {
+impl Script<'_> {
     fn must(&mut self, change: Change) -> Result<(), Broken> {
         let outcome = self.cluster.change("root", change.clone())?;
         equal("a change that is possible succeeds", &change, outcome.map(drop), Ok(()))
@@ -57,32 +63,41 @@ impl World {
     /// It is refused if the tenant's live data does not fit. History that does not fit is compacted.
     pub(super) fn change_limits(&mut self, name: &'static str) -> Result<(), Broken> {
         let settings = self.settings(name, name);
-        let prefix = self.cluster.tenant(name).prefix.clone();
-        let before = self.cluster.machine().reader().prefix_use(prefix.as_bytes());
-        let is_exceeded = before.is_some_and(|it| it.used_bytes > settings.quota_bytes);
+        let is_exceeded = self.usage(name).used_bytes > settings.quota_bytes;
         if self.cluster.change("root", Change::UpdateTenant(settings))?.is_ok() && is_exceeded {
             self.follow_compaction(name);
         }
         Ok(())
     }
 
-    pub(super) fn end_grace(&mut self, name: &str) -> Result<(), Broken> {
-        let tenant = self.cluster.tenant(name);
-        let Some(revision) = self.cluster.snapshot(0).floor_of(tenant.prefix.as_bytes()) else {
-            return Ok(());
-        };
-        let tenant_id = tenant.id.cast_unsigned();
-        self.must(Change::CompactTenant(own::TenantCompaction { tenant_id, revision }))?;
+    /// Makes room for a request as the server does, in a cluster that is exactly at its quota.
+    pub(super) fn reclaim(&mut self, frozen: &str) -> Result<(), Broken> {
+        self.must(Change::FreezeTenant(named(frozen)))?;
+        let before = NAMES.map(|name| compacted_for(self.cluster, name));
+        let bytes = self.cluster.machine().live_bytes();
+        let cost = self.random.pick(&[1, 500, bytes]);
 
-        let compacted = self.cluster.snapshot(0).compacted_in(&tenant.range());
-        equal("root's compaction of a tenant removes its history", &name, compacted, revision)
+        let mut reclaim = Reclaim::new(Quota { bytes: Some(bytes), ..Quota::default() }, cost);
+        let mut turn =
+            |it: &drystone_machine::Machine| reclaim.turn(it.auth(), &it.reader(), it.live_bytes());
+        while let Some(compaction) = turn(self.cluster.machine()) {
+            self.cluster.commit("root", Command::Tenancy(Change::CompactTenant(compaction)))?;
+        }
+
+        for (name, before) in NAMES.into_iter().zip(before) {
+            if compacted_for(self.cluster, name) != before {
+                ensure(name != frozen, "a frozen tenant keeps its history", name)?;
+                ensure(cost < bytes, "no history is taken for a request that cannot fit", name)?;
+                self.follow_compaction(name);
+            }
+        }
+        self.must(Change::ResumeTenant(named(frozen)))
     }
 
     pub(super) fn compact_all(&mut self) -> Result<(), Broken> {
         let revision = self.requests("a").revision();
-        let compaction = Some(pb::CompactionRequest { revision, physical: false });
-        let request = InternalRaftRequest { compaction, ..Default::default() };
-        if self.cluster.propose("root", request, &[])?.is_ok() {
+        let compaction = pb::CompactionRequest { revision, physical: false };
+        if self.cluster.command("root", Command::Compact(compaction))?.is_ok() {
             // It is refused for a tenant that is compacted further.
             self.private.values_mut().for_each(|private| drop(private.compact(revision)));
         }
@@ -92,26 +107,20 @@ impl World {
     /// Members must agree on the results, and the counts are checked. Many changes overlap, and are refused.
     pub(super) fn use_folders(&mut self) -> Result<(), Broken> {
         let prefix = self.random.pick(&["/f/", "/f/", "/f/x/", "/f/y/", "/"]).into();
-        let mut request = InternalRaftRequest::default();
+        let value = self.requests("a").value();
         let key = self.random.pick(&["/f/x/1", "/f/x/2", "/f/y/1", "/f/1"]).into();
-        match self.random.random_range(0..12) {
+        let command = match self.random.random_range(0..12) {
             0..3 => {
                 let per_folder = self.random.percent(60);
                 let quota =
                     own::Quota { prefix, bytes: self.random.pick(&QUOTAS[..2]), per_folder };
-                return self.cluster.change("root", Change::SetQuota(quota)).map(drop);
+                Command::Tenancy(Change::SetQuota(quota))
             }
-            3 => return self.cluster.change("root", Change::RemoveQuota(prefix)).map(drop),
-            4 => request.delete_range = Some(pb::DeleteRangeRequest { key, ..Default::default() }),
-            _ => {
-                request.put = Some(pb::PutRequest {
-                    key,
-                    value: self.requests("a").value(),
-                    ..Default::default()
-                })
-            }
-        }
-        self.cluster.propose("root", request, &[]).map(drop)
+            3 => Command::Tenancy(Change::RemoveQuota(prefix)),
+            4 => Command::DeleteRange(pb::DeleteRangeRequest { key, ..Default::default() }),
+            _ => Command::Put(pb::PutRequest { key, value, ..Default::default() }),
+        };
+        self.cluster.command("root", command).map(drop)
     }
 
     /// Checks that the writes of a tenant fail with `error`, and whether it can read.
@@ -122,8 +131,7 @@ impl World {
         may_read: bool,
     ) -> Result<(), Broken> {
         let rule = "a tenant that is frozen, removed or imported is refused";
-        let request =
-            InternalRaftRequest { put: Some(self.requests(name).put()), ..Default::default() };
+        let request = Command::Put(self.requests(name).put());
         equal(rule, &request, self.propose(name, &request)?, Err(error))?;
         let read = self.read_in_cluster(name, all_keys()).map(drop);
         equal(rule, &"a read", read, if may_read { Ok(()) } else { Err(error) })
@@ -140,12 +148,12 @@ impl World {
     pub(super) fn import(&mut self, name: &str) -> Result<(), Broken> {
         let seen = self.cluster.revision();
         let min_revision = seen + self.random.pick(&[-5, 0, 20]);
-        let next_import = |world: &Self, import_id| TenantImport {
+        let next_import = |script: &Self, import_id| TenantImport {
             name: name.to_owned(),
             import_id,
             min_revision,
             keys: Vec::new(),
-            tenant_version: world.cluster.tenant(name).version,
+            tenant_version: script.cluster.tenant(name).version,
         };
         self.must(Change::FreezeTenant(named(name)))?;
         let first = next_import(self, 1);
@@ -180,24 +188,22 @@ impl World {
 
         let pb::RangeRequest { key, range_end, .. } = all_keys();
         let delete = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
-        self.mirror(name, InternalRaftRequest { delete_range: Some(delete), ..Default::default() });
+        self.mirror(name, Command::DeleteRange(delete));
         self.must(Change::ClearTenant(import.clone()))?;
         for _ in 0..self.random.random_range(0..3) {
             let key = self.requests(name).key();
             let lease = self.random.pick(&[0, LEASES[0]]);
-            let grant = pb::LeaseGrantRequest { id: lease, ttl: 60 };
-            self.mirror(
-                name,
-                InternalRaftRequest { lease_grant: Some(grant), ..Default::default() },
-            );
+            let grant = pb::LeaseGrantRequest { id: lease, ttl: TTL_SECONDS };
+            self.mirror(name, Command::LeaseGrant(grant, None));
             let put = pb::PutRequest {
                 key: key.clone(),
                 value: "new".into(),
                 lease,
                 ..Default::default()
             };
-            self.mirror(name, InternalRaftRequest { put: Some(put), ..Default::default() });
-            let keys = vec![own::ImportedKey { key, value: "new".into(), lease, lease_ttl: 60 }];
+            self.mirror(name, Command::Put(put));
+            let keys =
+                vec![own::ImportedKey { key, value: "new".into(), lease, lease_ttl: TTL_SECONDS }];
             self.must(Change::ImportKeys(TenantImport { keys, ..import.clone() }))?;
         }
         self.must(Change::FinishImport(import))?;
@@ -210,10 +216,10 @@ impl World {
     }
 
     /// Gives the private store what the next entry of an import does. It refuses a lease that is 0 or exists.
-    fn mirror(&mut self, name: &str, request: InternalRaftRequest) {
+    fn mirror(&mut self, name: &str, request: Command) {
         let revision = self.cluster.revision();
         self.private(name).fill_up_to(revision);
-        let _ = self.private(name).apply(&request);
+        let _ = self.private(name).apply(request);
     }
 
     pub(super) fn replace(&mut self, name: &'static str) -> Result<(), Broken> {

@@ -11,6 +11,8 @@ use rand::rngs::StdRng;
 const KEYS: [&[u8]; 6] = [b"\0", b"/t/b/a", b"a", b"a/b", b"b", b"\xff"];
 const ENDS: [&[u8]; 6] = [b"", b"", b"\0", b"\0", b"b", b"\xff\xff"];
 pub(super) const LEASES: [i64; 3] = [1, 2, -3];
+/// Longer than any run, because a private store has no clock.
+pub(super) const TTL_SECONDS: i64 = 100_000;
 
 pub(super) struct Requests<'a> {
     pub(super) random: &'a mut StdRng,

@@ -1,8 +1,9 @@
 //! Drives the apply loop, and the flushes of the store.
 
 use super::node::Driver;
+use super::tasks::Notice;
 use super::{Event, World};
-use crate::host::{Actor, ApplyInput, ByNumber, Input, Process, Token};
+use crate::host::{Actor, ApplyInput, ByNumber, Deltas, Input, Process, Token};
 use crate::plan::Moment;
 use crate::random::Draw;
 use drystone_api::errors::EtcdError;
@@ -11,7 +12,6 @@ use drystone_machine::{Answer, TokenChange};
 use drystone_member::drive::{AppliedBatch, ApplyAnswer, ApplyDriver, ApplyStep, Swept};
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, LogIndex, MemberId, RevisionEvents};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a member looks at a compaction that is held.
@@ -172,15 +172,20 @@ impl World {
             self.now,
             format_args!("m{m} applied {} entries up to {}", entries.len(), done.applied.index),
         );
+        self.notify_archiver(m, |process| Notice::applied(process, entries));
+
+        let is_compared = self.compare_with_replay(m, entries, &done.outcomes);
         let process = self.hosts[m].process.as_ref().expect("it has just applied");
-        self.checkers.store.applied(
-            self.now,
-            m,
-            entries,
-            &done.outcomes,
-            (process, &self.checkers.raft.memberships),
-            &mut self.history.log,
-        );
+        if !is_compared {
+            self.checkers.store.applied(
+                self.now,
+                m,
+                entries,
+                &done.outcomes,
+                (process, &self.checkers.raft.memberships),
+                &mut self.history.log,
+            );
+        }
         self.checkers.hashes.applied(m, process);
         self.checkers.bounds.inbox(self.now, m, process, &self.knobs);
         if self.is_crash_due(m, Moment::AfterApply) {
@@ -298,8 +303,10 @@ impl World {
         disks.replace_store(snapshot.index, store);
         process.quarantine.store_replaced(snapshot.index);
         process.differs_after = None;
-        let store = Arc::new(disks.store.clone());
-        let installed = process.apply.clear().and_then(|()| process.apply.install(store, clock));
+        let installed = process.apply.clear().and_then(|()| {
+            process.deltas = Deltas::open(disks.store.clone())?;
+            process.apply.install(process.deltas.store.clone(), clock)
+        });
         let batch = match installed {
             Ok(batch) => batch,
             Err(error) => return self.give_up(m, &format!("installing: {error}")),
@@ -309,8 +316,10 @@ impl World {
         process.flushing = false;
         self.counts.snapshots += 1;
         self.trace.record(self.now, format_args!("m{m} installed snapshot {}", applied.index));
-        let seen = (self.hosts[m].process.as_ref(), &self.checkers.raft.memberships);
-        self.checkers.store.installed(self.now, m, seen, applied);
+        if !self.compare_with_replay(m, &[], &[]) {
+            let seen = (self.hosts[m].process.as_ref(), &self.checkers.raft.memberships);
+            self.checkers.store.installed(self.now, m, seen, applied);
+        }
         self.checkers.raft.installed(m, applied.index);
         self.check_quarantine(m);
         if self.is_crash_due(m, Moment::AfterInstall) {

@@ -3,6 +3,7 @@
 use super::partial_restore::record_restored_state;
 use super::serve::{command, response};
 use super::{Event, World};
+use crate::checkers::replay::Replay;
 use crate::clock::MILLISECOND;
 use crate::knobs::Birth;
 use crate::plan::{Crash, Keys, Op, Put, Rev};
@@ -27,11 +28,27 @@ const EARLIER_VALUES_FROM: u32 = 2_000_000_000;
 /// Its lease.
 const EARLIER_LEASE: i64 = 1;
 
+/// What a script's cluster inherits from another one.
+#[derive(Debug, Default)]
+pub(crate) struct Past {
+    /// The snapshot that it is restored from.
+    pub(crate) snapshot: Option<MemBackend>,
+    /// The committed entries on copied disks.
+    pub(crate) log: Vec<Entry>,
+}
+
 impl World {
     /// Makes the disks of a new cluster and starts its members.
-    pub(super) fn found(&mut self) {
-        let (entries, hard_state) = self.founding.log();
-        let snapshot = (self.knobs.birth != Birth::Founded).then(|| self.earlier_data());
+    pub(super) fn found(&mut self, past: &Past) {
+        let (mut entries, mut hard_state) = self.founding.log();
+        if let Some(last) = past.log.last() {
+            entries.clone_from(&past.log);
+            hard_state.term = last.term;
+            hard_state.commit = last.index;
+        }
+
+        let earlier = (self.knobs.birth != Birth::Founded).then(|| self.earlier_data());
+        let snapshot = earlier.or(past.snapshot.clone());
         let restored_state = self.restored_state();
         for member in self.founding.members.clone() {
             let address = member.name.strip_prefix('m').and_then(|number| number.parse().ok());
@@ -43,6 +60,13 @@ impl World {
                 disks.origin = Origin::Unknown;
             }
         }
+        if let (Some(_), Some(disks)) = (self.knobs.scenario.script_checker(), &self.hosts[0].disks)
+        {
+            let mut replay = Replay::new(disks.store.fork()).expect("a new store");
+            replay.committed(0, &entries).expect("they were applied before");
+            self.checkers.replay = Some(replay);
+        }
+
         // A store may hold the first of these before its member runs.
         if snapshot.is_some() {
             self.checkers.raft.handed_out(0, 0, &entries);
@@ -99,7 +123,7 @@ impl World {
 
     /// All members stop, and one goes on alone. It is one that has all committed entries, so that
     /// everything that clients saw must still hold.
-    pub(super) fn force_new_cluster(&mut self) {
+    pub(crate) fn force_new_cluster(&mut self) {
         let fits = |m: &usize| {
             let host = &self.hosts[*m];
             let is_sound =
@@ -161,7 +185,7 @@ fn fill(
     store: &MemBackend,
 ) -> anyhow::Result<()> {
     let options = RestoreOptions::default();
-    if birth == Birth::Restored {
+    if birth != Birth::Imported {
         return Ok(drystone_snapshot::restore(snapshot, store, &options, |_| {})?);
     }
     // As etcdutl restores: the database has the members, and the log begins with their entries.

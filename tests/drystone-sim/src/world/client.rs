@@ -180,7 +180,7 @@ impl World {
     /// The user of a client's call, by the users that the member has applied. At the end of a run
     /// every call has all permissions, because every member must serve again.
     pub(super) fn identity_of(&self, m: usize, id: u64) -> Option<Identity> {
-        if self.settle.has_begun() {
+        if self.settle.has_begun() || self.checkers.replay.is_some() {
             return Some(Identity::server());
         }
         let call = self.calls.get(&id)?;

@@ -42,6 +42,9 @@ impl World {
                     }
                     Incident::DamageTwo(member) => self.damage_two(member),
                     Incident::RestoreSome(members) => self.restore_some(members),
+                    Incident::Replace(member, address) => {
+                        self.begin_replacement(self.member(member), address)
+                    }
                     Incident::ForceNewCluster => self.force_new_cluster(),
                 }
             }
@@ -60,7 +63,7 @@ impl World {
         self.now + ms * MILLISECOND
     }
 
-    pub(super) fn strike(&mut self, fault: Fault) {
+    pub(crate) fn strike(&mut self, fault: Fault) {
         match fault {
             Fault::Crash { member, crash, moment, ms } => {
                 self.schedule_crash(self.member(member), ScheduledCrash { crash, moment, ms });
@@ -327,7 +330,7 @@ impl World {
     }
 
     /// Ends all faults, repairs the disks and starts the members that are down.
-    pub(super) fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.network.heal();
         for m in 0..self.hosts.len() {
             let host = &mut self.hosts[m];

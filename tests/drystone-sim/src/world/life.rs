@@ -1,8 +1,9 @@
 //! Members that start, stop and die.
 
+use super::tasks::{GRACE, Notice};
 use super::{Event, World};
 use crate::clock::{Clock, MILLISECOND, SECOND};
-use crate::host::{Actor, Disks, Host, Process, ScheduledCrash, Timer};
+use crate::host::{Actor, Deltas, Disks, Host, Process, Released, ScheduledCrash, Timer};
 use crate::network::Fate;
 use crate::plan::{Crash, Moment};
 use crate::random::Draw;
@@ -14,6 +15,7 @@ use drystone_member::drive::{
     WATCH_TICK, WatchLoop,
 };
 use drystone_member::start::{self, OnDisk, Origin, Start};
+use drystone_member::tenants::Grace;
 use drystone_member::{
     ApplierConfig, Feed, Leadership, LogWriter, Node, NodeConfig, Quarantine, TermLimit,
 };
@@ -30,35 +32,6 @@ use std::time::Duration;
 
 /// Where every member keeps its log.
 pub(super) const LOG_DIR: &str = "/wal";
-
-impl Host {
-    fn new(id: MemberId, address: u16, clock: Clock) -> Self {
-        Self {
-            id,
-            address,
-            disks: None,
-            copy: None,
-            is_awaited: false,
-            is_removed: false,
-            is_retired: false,
-            up_since: 0,
-            process: None,
-            incarnation: 0,
-            clock,
-            leaps: 0,
-            paused_until: 0,
-            slow_disk: (0, 0),
-            slow_apply: (0, 0),
-            scheduled_crash: None,
-            impaired: false,
-            starts: 0,
-            is_forced: false,
-            hung_disk: 0..0,
-            survey: None,
-            restored: None,
-        }
-    }
-}
 
 impl World {
     pub(super) fn log_settings(&self, m: usize) -> (drystone_wal::Config, Identity) {
@@ -86,7 +59,7 @@ impl World {
         let start = self.timing.random_range(0..1_000 * SECOND);
         let ppm = self.timing.random_range(-most..=most);
         self.numbers.insert(id, self.hosts.len());
-        self.hosts.push(Host::new(id, address, Clock::new(start, ppm)));
+        self.hosts.push(Host { id, address, clock: Clock::new(start, ppm), ..Host::default() });
         self.checkers.joined(id);
         self.hosts.len() - 1
     }
@@ -155,9 +128,12 @@ impl World {
                 let applied = process_applied(self.hosts[m].process.as_ref());
                 self.checkers.raft.installed(m, applied);
                 self.confirm_start(m);
-                let memberships = &self.checkers.raft.memberships;
-                let process = self.hosts[m].process.as_ref();
-                self.checkers.store.started(self.now, m, (process, memberships));
+                self.notify_archiver(m, |_| Notice::Started);
+                if !self.compare_with_replay(m, &[], &[]) {
+                    let memberships = &self.checkers.raft.memberships;
+                    let process = self.hosts[m].process.as_ref();
+                    self.checkers.store.started(self.now, m, (process, memberships));
+                }
                 self.check_quarantine(m);
                 self.end_if_removed(m);
             }
@@ -236,7 +212,8 @@ impl World {
         let quarantine = Quarantine::recover(disks.store_index, disks.quarantine);
         let disk = disks.log.clone();
         let stored_terms = disks.terms.clone();
-        let store = Arc::new(disks.store.clone());
+        let deltas = Deltas::open(disks.store.clone())?;
+        let store = deltas.store.clone();
         let log = (&mut wal, &mut recovered);
         let mut applier = start::resume(disks.origin, store, log, self.applier_config(flags))?;
         if let Some(trail) = self.checkers.audit.started(m, applier.machine().applied().index) {
@@ -293,7 +270,11 @@ impl World {
         let compacted = snapshot.compacted();
         let hub = Hub::new(self.hub_config(), hub_seed, revision, compacted);
         let auth = applier.machine().auth_reader().latest();
-        let log = LogWriter::new(wal).with_term_limit(limit);
+        let mut log = LogWriter::new(wal).with_term_limit(limit);
+        let released = Arc::new(Released::default());
+        if self.knobs.holds_logs {
+            log.hold_for(released.clone());
+        }
         Ok(Process {
             awake: [false; 4],
             timers: [Timer::default(); 4],
@@ -326,6 +307,11 @@ impl World {
             feed: Feed::new(revision, compacted, self.knobs.feed_bytes_max),
             commands: VecDeque::new(),
             outlets: BTreeMap::new(),
+            deltas,
+            grace: Grace::new(GRACE),
+            holds: Default::default(),
+            released,
+            switch_index: 0,
             load: Default::default(),
             requests: BTreeMap::new(),
             leadership: Leadership::default(),
@@ -432,6 +418,7 @@ impl World {
     pub(super) fn crash(&mut self, m: usize, crash: Crash) {
         let host = &mut self.hosts[m];
         let Some(process) = host.process.take() else { return };
+        process.mark_death();
         host.incarnation += 1;
         host.scheduled_crash = None;
         let Some(disks) = &mut host.disks else { return };

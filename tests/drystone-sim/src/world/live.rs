@@ -10,7 +10,6 @@ use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_judge::{Outcome, Request, StreamMessage};
 use drystone_watch::WatchId;
 use rand::rngs::StdRng;
-use std::cmp::Reverse;
 use std::fmt;
 use std::time::Duration;
 
@@ -28,6 +27,18 @@ pub struct LiveCluster(World);
 pub struct LiveCall {
     id: u64,
     operation: usize,
+}
+
+impl World {
+    pub(crate) fn call(&mut self, member: usize, request: Request) -> LiveCall {
+        let operation = self.history.operations.len();
+        LiveCall { id: self.send_call(CLIENT, member, request, None), operation }
+    }
+
+    pub(crate) fn outcome(&self, call: LiveCall) -> Option<Outcome> {
+        let outcome = &self.history.operations[call.operation].outcome;
+        (!self.calls.contains_key(&call.id)).then(|| outcome.clone())
+    }
 }
 
 impl fmt::Debug for LiveCluster {
@@ -48,14 +59,14 @@ impl LiveCluster {
     pub fn advance(&mut self, now: Duration) -> Option<Duration> {
         let world = &mut self.0;
         let now = u64::try_from(now.as_micros()).unwrap_or(u64::MAX);
-        while world.queue.peek().is_some_and(|next| next.0.at <= now)
-            && let Some(Reverse(due)) = world.queue.pop()
+        while world.next_at().is_some_and(|at| at <= now)
+            && let Some(((at, _), event)) = world.queue.pop_first()
         {
-            world.now = due.at;
-            world.happen(due.event);
+            world.now = at;
+            world.happen(event);
         }
         world.now = world.now.max(now);
-        world.queue.peek().map(|next| Duration::from_micros(next.0.at))
+        world.next_at().map(Duration::from_micros)
     }
 
     /// Injects a fault now.
@@ -108,15 +119,13 @@ impl LiveCluster {
             // High, so that it differs from the ids that a program chooses.
             grant.id = (1 << 60 | self.0.fresh_id()).cast_signed();
         }
-        let operation = self.0.history.operations.len();
-        LiveCall { id: self.0.send_call(CLIENT, member, request, None), operation }
+        self.0.call(member, request)
     }
 
     /// The outcome of a call, once it has one.
     #[must_use]
     pub fn outcome(&self, call: LiveCall) -> Option<Outcome> {
-        let outcome = &self.0.history.operations[call.operation].outcome;
-        (!self.0.calls.contains_key(&call.id)).then(|| outcome.clone())
+        self.0.outcome(call)
     }
 
     /// Opens a watch stream; `None` if the member does not serve.

@@ -112,6 +112,9 @@ impl World {
         let Some(process) = &mut self.hosts[m].process else { return };
         while !process.consensus.is_full() {
             let Some(input) = process.inbox.pop(clock) else { break };
+            if self.proposals.is_abandoned(&input) {
+                continue;
+            }
             let mut heartbeat_from = None;
             match &input {
                 Input::Lead(command) => self.checkers.expiry.decided(m, command),
@@ -172,7 +175,7 @@ impl World {
             waiters.contains(&id)
                 && (requests.contains_key(&id)
                     || proofs.contains_key(&id)
-                    || [*announcement, *own_change].contains(&Some(id)))
+                    || [*announcement, *own_change, self.proposals.awaited].contains(&Some(id)))
         };
         let round = consensus.finish_round(clock, progress, is_waiting);
         if !consensus.node().has_lost_entries() {
@@ -195,11 +198,16 @@ impl World {
             let rule = "a quarantined member is elected only if no other is";
             self.checkers.add_violation("quarantine", rule, text);
         }
+        for append in &round.effects.append {
+            self.appending(m, &append.entries);
+        }
         let has_ticked = round.has_ticked;
         round.carry_out(&mut Driver { world: self, m });
         self.round_ended(m);
         if has_ticked {
             self.contact_as_removed(m);
+            self.decide_for_tenants(m);
+            self.collect_deltas(m);
             if self.timing.percent(PERIODIC_PERCENT) {
                 self.raise_feature_level(m);
                 self.open_or_close(m);

@@ -91,12 +91,16 @@ impl World {
             Some(_) => return drystone_probe::mark!("sim.member_rejoined"),
         };
         if let Some(change) = change {
-            let id = self.fresh_id();
-            if let Some(process) = &mut self.hosts[leader].process {
-                process.own_change = Some(id);
-            }
-            self.input(leader, Input::Change { id, change });
+            self.propose_change(leader, change);
         }
         self.after(PAUSE, Event::Rejoin(m, has_leftovers, Some(note)));
+    }
+
+    pub(super) fn propose_change(&mut self, m: usize, change: Change) {
+        let id = self.fresh_id();
+        if let Some(process) = &mut self.hosts[m].process {
+            process.own_change = Some(id);
+        }
+        self.input(m, Input::Change { id, change });
     }
 }

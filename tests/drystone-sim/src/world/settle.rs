@@ -238,15 +238,8 @@ impl World {
                 continue;
             }
             self.settle.writes += 1;
-            let put = Put {
-                key: 0,
-                value: VALUES_FROM + self.settle.writes,
-                value_bytes: 0,
-                lease: 0,
-                prev_kv: true,
-                ignore_value: false,
-                ignore_lease: false,
-            };
+            let put =
+                Put { value: VALUES_FROM + self.settle.writes, prev_kv: true, ..Put::default() };
             let number = |n: usize| u8::try_from(n).unwrap_or(0);
             let read = Range { serializable: true, ..Range::default() };
             let op = if self.is_learner(m) { Op::Range(read) } else { Op::Put(put) };
@@ -324,8 +317,9 @@ impl World {
         self.checkers.hashes.finish(&self.hosts);
     }
 
-    pub(super) fn report(mut self) -> Report {
-        let searched = self.checkers.history(&self.history, self.seed);
+    pub(crate) fn report(mut self) -> Report {
+        let searched =
+            self.checkers.replay.is_none() && self.checkers.history(&self.history, self.seed);
         self.counts.searched += u64::from(searched);
         let mut marks = drystone_probe::take_marks();
         marks.retain(|_, count| *count > 0);

@@ -59,10 +59,11 @@ impl World {
         let Some(process) = self.hosts[m].process.as_ref().filter(|it| it.serving) else { return };
         let membership = process.apply.machine().membership();
         let ids = || membership.members().map(Member::member_id);
+        let supported = self.knobs.feature_level.map_or(FeatureLevel::SUPPORTED, FeatureLevel);
         let published = ids().map(|id| {
             let other = self.hosts[*self.numbers.get(&id)?].process.as_ref();
             let is_earlier = other.filter(|_| self.reaches(m, id))?.settings.is_none();
-            Some(if is_earlier { FeatureLevel::INITIAL } else { FeatureLevel::SUPPORTED })
+            Some(if is_earlier { FeatureLevel::INITIAL } else { supported })
         });
         let level = membership.feature_level().next(published);
         let Some(level) = level.filter(|_| !membership.is_open_to_etcd()) else { return };

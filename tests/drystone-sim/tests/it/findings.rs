@@ -44,22 +44,6 @@ fn a_saved_plan_is_named_by_checker_rule_and_seed_in_plain_letters() {
 }
 
 #[test]
-fn sums_do_not_depend_on_which_thread_made_which_run() {
-    let attempts: Vec<_> = (0..4).map(|seed| attempt(Plan::draw(seed), None, false)).collect();
-    let mut whole = Tally::default();
-    attempts.iter().for_each(|attempt| whole.add(attempt));
-    let mut parts = [Tally::default(), Tally::default()];
-    for (number, attempt) in attempts.iter().enumerate() {
-        parts[number % 2].add(attempt);
-    }
-    let [mut sum, other] = parts;
-    sum.merge(other);
-    assert_eq!((sum.runs, sum.events, sum.simulated), (4, whole.events, whole.simulated));
-    assert_eq!(sum.counts.numbers(), whole.counts.numbers());
-    assert_eq!(sum.marks, whole.marks);
-}
-
-#[test]
 fn failures_are_sorted_by_what_was_found() {
     let mut tally = Tally::default();
     for (seed, rule) in [(5, "answer"), (3, "lost"), (4, "answer")] {

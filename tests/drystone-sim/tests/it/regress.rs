@@ -44,3 +44,10 @@ fn a_kept_plan_outlives_settings_that_come_and_go() {
     assert!(report.is_clean(), "{:?}", report.violations);
     assert!(report.counts.answered > 0, "{:?}", report.counts);
 }
+
+#[test]
+fn every_mutant_is_found_in_its_recorded_plan_by_the_checker_that_it_names() {
+    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_drystone-sim"));
+    let status = program.args(["mutants", "--jobs", "1", "--plans", "mutants"]).status();
+    assert!(status.expect("the program is built").success(), "see the lines with NOT FOUND");
+}

@@ -1,0 +1,168 @@
+//! What must hold after a switch or a recovery, and after all standby states are dropped.
+
+use super::clients::LOCK;
+use crate::checkers::replay;
+use crate::rule::{Broken, ensure, equal, failed};
+use bytes::Bytes;
+use drystone_api::adminpb::Switch;
+use drystone_backend::own::{OwnRecord, meta_records, records};
+use drystone_backend::{Backend, Read as _, Table};
+use drystone_judge::{StreamEnd, StreamMessage, WatchStream};
+use drystone_machine::{Machine, MachineConfig};
+use drystone_mvcc::scope::{Revisions, Scoped};
+use drystone_mvcc::{KeyValue, PrefixQuota};
+use drystone_types::LeaseId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// What clients see, except for modification revisions.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct State {
+    keys: BTreeMap<Bytes, KeyValue>,
+    leases: BTreeMap<i64, BTreeSet<Bytes>>,
+    accounts: (Vec<String>, Vec<PrefixQuota>),
+}
+
+impl State {
+    pub(super) fn of(state: &replay::State) -> Self {
+        let replay::State { mut keys, leases, auth, quotas, .. } = state.clone();
+        keys.values_mut().for_each(|pair| pair.mod_revision = 0);
+        Self { keys, leases, accounts: (auth.users().map(str::to_owned).collect(), quotas) }
+    }
+}
+
+/// A switch has no events, so it must cancel every watcher. `switches` has the last revision before each.
+pub(super) fn watchers(stream: &WatchStream, switches: &[i64]) -> Result<(), Broken> {
+    let rule = "no watcher continues across a switch";
+    let era = |revision: i64| switches.partition_point(|last| *last < revision);
+    let mut eras = BTreeMap::new();
+    for event in &stream.events {
+        let StreamMessage::Response { response, .. } = &event.what else { continue };
+        for pair in response.events.iter().filter_map(|event| event.kv.as_ref()) {
+            let now = era(pair.mod_revision);
+            equal(rule, response, now, *eras.entry(response.watch_id).or_insert(now))?;
+        }
+        if response.canceled
+            && eras.remove(&response.watch_id).is_some_and(|it| it < era(response.compact_revision))
+        {
+            drystone_probe::mark!("sim.watcher_canceled_by_switch");
+        }
+    }
+
+    let are_current = eras.values().all(|era| *era == switches.len());
+    ensure(are_current || !matches!(stream.end, StreamEnd::Drained), rule, eras)
+}
+
+/// The last modification revision and value that clients have seen of each key, even if it was deleted since.
+#[derive(Default)]
+pub(super) struct SeenKeys(BTreeMap<Bytes, (i64, Bytes)>);
+
+impl SeenKeys {
+    pub(super) fn read(&mut self, state: &replay::State) -> Result<(), Broken> {
+        for KeyValue { key, mod_revision, value, .. } in state.keys.values().cloned() {
+            let now = (mod_revision, value);
+            let before = self.0.insert(key.clone(), now.clone()).unwrap_or_default();
+            let rises = now == before || now.0 > before.0;
+            ensure(rises, "a modification revision rises with every change", (key, before, now))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn assume_lost_writes(&mut self, state: &State, revision: i64) {
+        self.0.extend(state.keys.keys().map(|key| (key.clone(), (revision, "lost".into()))));
+    }
+}
+
+pub(super) fn recovered(before: &State, after: &State) -> Result<(), Broken> {
+    let renewable = before.leases.keys().find(|id| after.leases.contains_key(id));
+    equal("a recovery ends every lease", &(), renewable, None)?;
+
+    let mut expected = before.keys.clone();
+    for pair in expected.values_mut().filter(|pair| pair.lease != 0) {
+        let lease = after.leases.iter().find(|(_, keys)| keys.contains(&pair.key));
+        pair.lease = lease.map_or(-1, |(id, _)| *id);
+    }
+    equal(
+        "a recovery keeps all keys and accounts",
+        &(),
+        (&after.keys, &after.accounts),
+        (&expected, &before.accounts),
+    )
+}
+
+pub(super) fn switched(
+    before: &State,
+    wanted: &State,
+    after: &State,
+    Switch { keeps_users, includes_owned, .. }: Switch,
+) -> Result<(), Broken> {
+    // Nobody holds the leases of an earlier restore, so they protect no key.
+    let mut before = before.clone();
+    before.leases.retain(|id, _| !LeaseId(*id).is_stand_in());
+    before.keys.retain(|_, pair| !LeaseId(pair.lease).is_stand_in());
+
+    let is_lock = |key: &Bytes| key.starts_with(LOCK.as_bytes());
+    for (key, pair) in wanted.keys.iter().filter(|(key, _)| includes_owned && !is_lock(key)) {
+        if before.keys.get(key).is_none_or(|it| it.lease == 0)
+            && let Some(keys) = before.leases.get_mut(&pair.lease)
+        {
+            keys.insert(key.clone());
+            before.keys.insert(key.clone(), pair.clone());
+        }
+    }
+    let before = &before;
+
+    equal(
+        "users and quotas are restored",
+        &(),
+        &after.accounts,
+        if keeps_users { &before.accounts } else { &wanted.accounts },
+    )?;
+    for (id, keys) in &before.leases {
+        equal("a live lease keeps its keys", id, after.leases.get(id), Some(keys))?;
+    }
+
+    for key in [before, wanted, after].into_iter().flat_map(|state| state.keys.keys()) {
+        let [old, source, new] = [before, wanted, after].map(|state| state.keys.get(key));
+        match source.filter(|pair| pair.lease != 0) {
+            _ if is_lock(key) => equal("a lock keeps its holder and its queue", key, new, old)?,
+            _ if old.is_some_and(|pair| pair.lease != 0) => {
+                equal("a live lease keeps its keys", key, new, old)?
+            }
+            None => equal("a switch gives exactly the source", key, new, source)?,
+            Some(pair) if before.leases.contains_key(&pair.lease) => {
+                equal("a released key stays released", key, new, old)?
+            }
+            Some(pair) => {
+                let is_revived = |(id, keys): &(&i64, &BTreeSet<Bytes>)| {
+                    keys.contains(key) && **id != pair.lease
+                };
+                let lease = after.leases.iter().find(is_revived).map_or(-1, |(id, _)| *id);
+                equal(
+                    "the key of an ended lease returns under a new one",
+                    key,
+                    new,
+                    Some(&KeyValue { lease, ..pair.clone() }),
+                )?;
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn leaves_nothing(store: Arc<dyn Backend>) -> Result<(), Broken> {
+    let mut machine = Machine::open(store.clone(), MachineConfig::default()).map_err(failed)?;
+    while machine.sweep(3).map_err(failed)? {}
+
+    let hidden =
+        Scoped::standby(&*store, Revisions::live_in(&*store).map_err(failed)?.complement());
+    let mut left = records(&hidden, Table::Key, b"").map_err(failed)?;
+    left.extend(meta_records(&*store, OwnRecord::Standby.key()).map_err(failed)?);
+    let scanned = hidden.scan_summaries(b"", &mut |key, _| {
+        left.push((Bytes::copy_from_slice(key), Bytes::new()));
+        ControlFlow::Continue(())
+    });
+    scanned.map_err(failed)?;
+    equal("a dropped state leaves no record", &(), left, Vec::new())
+}
