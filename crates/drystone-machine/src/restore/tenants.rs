@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 /// What becomes of one tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "each is stored beside a whole record anyway")]
 pub enum Fate {
     /// Only the source has the tenant, and it comes back.
     Returns,
