@@ -1,7 +1,5 @@
 //! Each promise, kept and broken.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{self as pb, request_op::Request};
 use drystone_api::mvccpb::KeyValue;
