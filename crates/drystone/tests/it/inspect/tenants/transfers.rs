@@ -366,7 +366,7 @@ async fn a_tenant_that_moved_in_outlasts_the_restore_of_an_earlier_state() {
         &new,
         "ctl tenant freeze ada; ctl tenant export ada a.db; ctl tenant resume ada --bump-revision 0",
     );
-    let state = format!("{PAIRS}; ctl tenant list | awk '{{print $1, $2, $(NF - 2), $NF}}'");
+    let state = format!("{PAIRS}; ctl tenant list | awk 'NF {{print $1, $2, $(NF - 2), $NF}}'");
     let expected = run(&new, &state);
 
     for (command, other) in
