@@ -111,11 +111,12 @@ fn only_the_announced_state_comes_back_and_with_new_mod_revisions() {
 
     ledger.announce(21..=21);
     assert_eq!(restored.read(&mut ledger), "kept");
-    assert_eq!([1..=1, 0..=0].map(|it| rule(ledger.conclude(it))), ["kept", "honest-commands"]);
+    assert_eq!(rule(ledger.conclude(1..=1)), "kept");
     assert_eq!(live.restored_at(60).read(&mut ledger), "writes-stay");
 
     ledger.announce(41..=41);
     assert_eq!(Store(60, live.1).read(&mut ledger), "mod-revisions-rise");
+    assert_eq!(rule(ledger.conclude(0..=0)), "honest-commands");
 }
 
 #[test]
