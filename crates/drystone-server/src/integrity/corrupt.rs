@@ -26,6 +26,8 @@ use tokio::sync::watch;
 const HASH_SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Compaction checks that pass before the whole store is hashed again. Some prefix may be compacted all the time.
 const CHECKS_BETWEEN_HASHES: u32 = 4;
+/// Before a member that gave no hash is asked again.
+const LAGGING_PEER_PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
 
 /// Why a member gave no hash.
 #[derive(Debug, thiserror::Error)]
@@ -238,16 +240,9 @@ async fn check_newest_compaction(
     let unchecked = hashes.into_iter().take_while(|hash| hash.revision > *checked);
     let unchecked: Vec<HashKv> = unchecked.collect();
     for (number, hash) in (1..).zip(&unchecked) {
-        let answers = ask(&proposer.cluster, hash.revision).await;
-        if answers.is_empty() {
-            continue;
-        }
-        let answers: Vec<(MemberId, Option<HashKv>)> = answers
-            .into_iter()
-            .map(|(member, answer)| (member, answer.ok().map(|answer| as_kv(&answer))))
-            .collect();
+        let Some(verdict) = compare_compaction(&proposer.cluster, *hash).await else { continue };
         let revision = hash.revision;
-        match CompactionVerdict::of((proposer.cluster.member, *hash), &answers) {
+        match verdict {
             CompactionVerdict::Whole => {
                 tracing::info!(revision, "successfully checked hash on whole cluster");
                 *checked = revision;
@@ -278,6 +273,27 @@ async fn check_newest_compaction(
         }
     }
     unchecked.len()
+}
+
+/// `None` without other members. A member that has not applied the revision yet may be the one that makes a majority,
+/// so it gets a moment before the alarm is raised without naming anybody.
+async fn compare_compaction(cluster: &Cluster, own: HashKv) -> Option<CompactionVerdict> {
+    let mut answers: Vec<(MemberId, Option<HashKv>)> = Vec::new();
+    let mut pauses = LAGGING_PEER_PAUSES.into_iter();
+    loop {
+        let is_missing = |member| answers.iter().all(|(known, _)| *known != member);
+        let more = ask_some(cluster, own.revision, is_missing).await;
+        let is_complete = more.iter().all(|(_, answer)| answer.is_ok());
+        answers.extend(more.iter().map(|(member, it)| (*member, it.as_ref().ok().map(as_kv))));
+
+        let verdict = CompactionVerdict::of((cluster.member, own), &answers);
+        let may_change = verdict == CompactionVerdict::Undecided && !is_complete;
+        let Some(pause) = pauses.next().filter(|_| may_change) else {
+            return (!answers.is_empty()).then_some(verdict);
+        };
+        answers.retain(|(_, hash)| hash.is_some());
+        tokio::time::sleep(pause).await;
+    }
 }
 
 /// A snapshot of the current keys.
