@@ -188,12 +188,13 @@ impl Node {
         Ok(())
     }
 
-    /// The same, but it must have been running, and must end by that signal or without an error.
+    /// The same, but it must have been running, and must end by that signal. After SIGTERM it may also exit with 0.
     pub(super) async fn stop_cleanly(&mut self, how: Stop) -> anyhow::Result<()> {
         self.stop(how).await?;
         let signal = if how == Stop::Kill { Signal::KILL } else { Signal::TERM };
         let status = self.stopped_with.context("the member was not running")?;
-        let is_clean = status.success() || status.signal() == Some(signal.as_raw());
+        let is_clean = (how == Stop::Terminate && status.success())
+            || status.signal() == Some(signal.as_raw());
         anyhow::ensure!(is_clean, "it ended with {status}\n{}", self.process.log_tail());
         Ok(())
     }
