@@ -215,8 +215,7 @@ impl<'a> Script<'a> {
             request.kept_revision =
                 command.now_or_never().expect("nothing waits").map_err(failed)?.kept_revision;
 
-            // A snapshot from before the tenant arrived does not have it.
-            let is_at_home = self.serving()?.map_or(!is_rollback, |it| it == home);
+            let is_at_home = self.serving()? == Some(home);
             ensure(is_at_home, "a restore does not change where a tenant is served", request)?;
         }
         Ok(())
