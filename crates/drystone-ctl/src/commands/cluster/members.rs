@@ -11,8 +11,12 @@ use drystone_admin::{local, quorum};
 use drystone_api::adminpb::{ClusterSurvey, Member, ReplaceRequest};
 use serde_json::json;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// `member replace` removes a member before it adds one. The addition normally follows within this time.
+const REPLACEMENT_GAP: Duration = Duration::from_secs(5);
 
 /// The outer error is final. The inner one says what is still missing.
 type Attempt<T> = Result<Result<T, String>, Failure>;
@@ -53,6 +57,16 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
 
     let mut task = Task::new(context)?;
     let admin = if data_dir.is_empty() { Some(task.connect_for_change().await?) } else { None };
+
+    // Waiting is pointless in a cluster that is too small, unless it is about to get a member back.
+    let began = Instant::now();
+    let was_larger = AtomicBool::new(false);
+    let is_worth_waiting = |survey: &ClusterSurvey| {
+        was_larger.fetch_or(survey.members.len() >= 3, Ordering::Relaxed);
+        was_larger.load(Ordering::Relaxed)
+            || !survey.former_members.is_empty() && began.elapsed() < REPLACEMENT_GAP
+    };
+
     let check = || async {
         let survey = match &admin {
             Some(admin) => match try_survey(&admin.client).await {
@@ -71,8 +85,7 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
         match quorum::can_stop(&survey, member)
             .map_err(|reason| format!("cannot stop {}: {reason}", label(member)))
         {
-            // No wait can help.
-            Err(reason) if survey.members.len() < 3 => Err(reason.into()),
+            Err(reason) if !is_worth_waiting(&survey) => Err(reason.into()),
             verdict => Ok(verdict.map(|()| label(member))),
         }
     };

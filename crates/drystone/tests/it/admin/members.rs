@@ -81,6 +81,24 @@ fn a_lost_member_is_replaced_at_a_new_address_and_guards_the_others_meanwhile() 
 }
 
 #[test]
+fn can_stop_waits_for_a_removed_member_to_come_back_but_not_in_a_cluster_that_stays_small() {
+    let mut site = Site::started(3, "");
+    site.kill(3);
+    site.wait_for_voters(2);
+    let mut waiting = site.spawn("wait", "ctl member can-stop m1 --wait");
+    site.eventually("grep 'Waiting: .* m3 is unreachable' wait.log");
+
+    site.ok("ctl member remove m3");
+    site.eventually("grep 'fewer than three voters' wait.log");
+    site.fails("ctl member can-stop m1 --wait", "Error: cannot stop m1: a cluster with fewer");
+    assert_eq!(waiting.ended(), None, "{}", waiting.log());
+
+    site.ok("ctl member replace m3 -y");
+    site.start(3, "");
+    assert!(waiting.wait_for_end().success());
+}
+
+#[test]
 fn a_restarted_survivor_recovers_once_and_the_others_come_back() {
     let mut site = Site::started(3, "");
     site.ok("first; ctl put k v");
