@@ -146,10 +146,12 @@ impl<C: Replies> AppliedBatch<C> {
         }
         // Before the answers: when a login is answered, its token must already be valid.
         driver.tokens_changed(done.tokens);
-        driver.applied(done.applied);
+        // Before the applied index: from then on, the consensus loop releases linearizable reads by
+        // itself, and they must not see the earlier members, alarms or restores.
         if done.cluster_changed && !replaces_store {
             driver.cluster_changed();
         }
+        driver.applied(done.applied);
         // Before the answers: this also passes on the callers of accepted changes, and the
         // consensus loop answers them when raft counts the new members.
         for (index, change) in done.membership {

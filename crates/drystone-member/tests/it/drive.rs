@@ -301,14 +301,21 @@ fn entries_are_applied_in_bounded_batches_and_watchers_come_before_callers() {
     assert!(!apply.has_work());
 }
 
+fn add(index: u64, id: u64) -> Entry {
+    let member = Member { id, peer_urls: vec![format!("http://m{id}:1")], ..Member::default() };
+    let data = Change::Add(member).encode(0);
+    Entry { term: Term(1), index: LogIndex(index), kind: EntryKind::ConfChange, data }
+}
+
+#[test]
+fn a_change_of_the_cluster_is_visible_before_the_applied_index_releases_reads() {
+    let calls = applied(&mut apply(100), vec![add(1, 1)]).calls;
+    assert_eq!(calls[..5], ["events", "tokens", "cluster", "applied", "membership"]);
+}
+
 #[test]
 fn a_snapshot_from_before_a_change_of_membership_is_not_offered() {
     let mut apply = apply(100);
-    let add = |index, id| {
-        let member = Member { id, peer_urls: vec![format!("http://m{id}:1")], ..Member::default() };
-        let data = Change::Add(member).encode(0);
-        Entry { term: Term(1), index: LogIndex(index), kind: EntryKind::ConfChange, data }
-    };
     let entries = vec![add(1, 1), put(2), add(3, OTHER.0)];
     apply.take(ApplyInput::Work(vec![Work::Entries(entries)]), Duration::ZERO);
     assert!(matches!(apply.advance(Duration::ZERO, 0), Ok(ApplyStep::Applied(_))));
