@@ -21,7 +21,6 @@ use drystone_inspect::http_get;
 /// How often hashes are compared before a difference counts.
 const TRIES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(300);
-const OTHER_MEMBER: &str = "a different member responded at that URL";
 
 #[derive(Debug)]
 pub(super) struct Survey {
@@ -34,8 +33,40 @@ pub(super) struct Survey {
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) listed: pb::Member,
-    /// Or why it did not respond.
-    pub(super) reached: Result<Reached, String>,
+    pub(super) reached: Result<Reached, Unreached>,
+}
+
+/// Why a member did not respond, with the URL that was tried first.
+#[derive(Debug)]
+pub(super) enum Unreached {
+    NotStarted,
+    Denied(String, String),
+    OtherMember(String),
+    Failed(String, String),
+}
+
+impl Unreached {
+    fn of(url: &str, message: String) -> Self {
+        // etcd's messages are its error codes.
+        if DENIALS.contains(&message.as_str()) {
+            Self::Denied(url.to_owned(), message)
+        } else {
+            Self::Failed(url.to_owned(), message)
+        }
+    }
+}
+
+impl fmt::Display for Unreached {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotStarted => write!(f, "has not started, or cannot join"),
+            Self::Denied(url, error) => write!(f, "rejected the request at {url} ({error})"),
+            Self::OtherMember(url) => {
+                write!(f, "does not respond at {url} (a different member responded at that URL)")
+            }
+            Self::Failed(url, error) => write!(f, "does not respond at {url} ({error})"),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -52,13 +83,15 @@ pub(super) struct Reached {
 }
 
 impl Reached {
-    async fn ask(settings: &Settings, endpoints: &[String], id: u64) -> Result<Self, String> {
-        let client = settings.client(endpoints).await.map_err(|failure| failure.message)?;
-        let status = client.status(pb::StatusRequest {}).await.map_err(|e| call_message(&e))?;
+    async fn ask(settings: &Settings, url: &str, id: u64) -> Result<Self, Unreached> {
+        let failed = |error: Error| Unreached::of(url, call_message(&error));
+        let client = settings.client(&[url.to_owned()]).await;
+        let client = client.map_err(|failure| Unreached::of(url, failure.message))?;
+        let status = client.status(pb::StatusRequest {}).await.map_err(failed)?;
         if status.header.as_ref().is_none_or(|header| header.member_id != id) {
-            return Err(OTHER_MEMBER.to_owned());
+            return Err(Unreached::OtherMember(url.to_owned()));
         }
-        let migration = migration(&client).await.map_err(|error| call_message(&error))?;
+        let migration = migration(&client).await.map_err(failed)?;
         let is_readable = !status.is_learner && status.leader != 0;
         let mut reached =
             Self { client, status, migration, auth: None, members: None, read_error: None };
@@ -110,26 +143,18 @@ impl Member {
         let has_started = !listed.client_ur_ls.is_empty();
         let others = given.iter().filter(|url| has_started && !listed.client_ur_ls.contains(url));
         for url in listed.client_ur_ls.iter().chain(others).cloned().collect::<Vec<_>>() {
-            match Reached::ask(&settings, std::slice::from_ref(&url), listed.id).await {
+            match Reached::ask(&settings, &url, listed.id).await {
                 Ok(reached) => return Self { listed, reached: Ok(reached) },
-                Err(reason) if DENIALS.contains(&reason.as_str()) => {
-                    failure.get_or_insert(format!("rejected the request at {url} ({reason})"))
-                }
-                Err(reason) => {
-                    failure.get_or_insert(format!("does not respond at {url} ({reason})"))
-                }
+                Err(reason) => failure.get_or_insert(reason),
             };
         }
-        Self {
-            listed,
-            reached: Err(failure.unwrap_or_else(|| "has not started, or cannot join".to_owned())),
-        }
+        Self { listed, reached: Err(failure.unwrap_or(Unreached::NotStarted)) }
     }
 
     /// etcd's error, if the member rejected the request for lack of permission.
-    pub(super) fn denial(&self) -> Option<&'static str> {
-        let reason = self.reached.as_ref().err()?;
-        DENIALS.into_iter().find(|denial| reason.contains(*denial))
+    pub(super) fn denial(&self) -> Option<&str> {
+        let Err(Unreached::Denied(_, error)) = &self.reached else { return None };
+        Some(error)
     }
 
     pub(super) fn id(&self) -> String {
@@ -217,7 +242,7 @@ impl Survey {
         let others = self.members.iter().filter(|other| other.listed.id != member.listed.id);
         let mut urls = others.flat_map(|other| &other.listed.client_ur_ls);
         urls.any(|url| member.listed.client_ur_ls.contains(url))
-            || member.reached.as_ref().is_err_and(|reason| reason.contains(OTHER_MEMBER))
+            || matches!(member.reached, Err(Unreached::OtherMember(_)))
     }
 
     pub(super) fn drystones(&self) -> impl Iterator<Item = (&Member, &MigrationStatus)> {
