@@ -31,6 +31,17 @@ pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
             Severity::Warning,
             "the cluster can lose quorum if one more member fails".to_owned(),
         ));
+    } else if let [alone] = Vec::from_iter(voters(survey))[..]
+        && details(alone).is_some_and(|it| it.was_recovered)
+    {
+        found.push((
+            Severity::Warning,
+            format!(
+                "{0} has been the only voter since its recovery: bring the other members back \
+                 with `drystone ctl member replace`. To keep a single-member cluster, restart {0}",
+                label(alone)
+            ),
+        ));
     }
     for alarm in &survey.alarms {
         found.push((

@@ -49,7 +49,12 @@ pub(crate) fn run(args: &Defrag, timeout: Option<Duration>) -> anyhow::Result<()
         .map_err(|error| store.explain(error))?;
         store.refuse_moved()?;
 
-        let fields = json!({"path": shown, "current-db-size-bytes": bytes_below(&path)});
+        // Only a running member knows whether the others and the backup still need its log.
+        let fields = json!({
+            "path": shown,
+            "current-db-size-bytes": bytes_below(&path),
+            "note": "compacted values can remain in the WAL; to erase them, start the member and run `drystone ctl defrag`",
+        });
         log("finished defragmenting directory", &fields);
         anyhow::Ok(())
     };

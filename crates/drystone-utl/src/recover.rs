@@ -155,13 +155,21 @@ fn plan(survey: &ClusterSurvey, best: &Member) -> anyhow::Result<String> {
     } else {
         ""
     };
+    // The survivor has no record of a move that it missed, so only the operator can find out.
+    let moves = if survey.has_tenants {
+        "A recent `tenant move` may be among the lost writes. Both clusters would then serve that \
+         tenant, or neither would. Compare `drystone ctl tenant list` on both clusters afterward, \
+         and remove a stale copy with `drystone ctl tenant remove`.\n"
+    } else {
+        ""
+    };
     Ok(format!(
         "\n\
          Restart {name} as a single-member cluster, and remove {}.\n\
          All writes up to revision {} are kept, along with any later entries in its log \
          (count: {}). Writes that never reached {name} are lost.\n\
-         {skip}{leases}Make sure that the unreachable members ({}) are really down. If they are \
-         only cut off by a network partition, you will end up with two clusters.\n",
+         {skip}{leases}{moves}Make sure that the unreachable members ({}) are really down. If they \
+         are only cut off by a network partition, you will end up with two clusters.\n",
         labels(others()),
         details.revision,
         details.last_index.saturating_sub(details.applied_index),

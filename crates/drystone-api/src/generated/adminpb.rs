@@ -21,11 +21,13 @@ pub struct ClusterSurvey {
     pub max_learners: u64,
     #[prost(message, optional, tag = "8")]
     pub restores: ::core::option::Option<Restores>,
-    /// These two are set only for `utl recover`. The first says why the survivors have not agreed on the surveyor.
+    /// These three are set only for `utl recover`. The first says why the survivors have not agreed on the surveyor.
     #[prost(string, tag = "9")]
     pub recovery_error: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "10")]
     pub archived: ::core::option::Option<Archived>,
+    #[prost(bool, tag = "11")]
+    pub has_tenants: bool,
 }
 /// The newest state of this cluster lineage in the continuous backup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -149,7 +151,7 @@ pub struct Details {
     pub prepared_rollback: u64,
     #[prost(string, tag = "19")]
     pub prepare_error: ::prost::alloc::string::String,
-    /// These three are unset for Drystone 0.3. The size of its store's files:
+    /// The rest is unset for Drystone 0.3. The size of its store's files:
     #[prost(uint64, tag = "20")]
     pub store_bytes: u64,
     /// The space for another store, beside a new log and beside the present one.
@@ -157,6 +159,9 @@ pub struct Details {
     pub successor_room_bytes: ::core::option::Option<u64>,
     #[prost(uint64, tag = "22")]
     pub store_room_bytes: u64,
+    /// It has been running since `utl recover` restarted it.
+    #[prost(bool, tag = "23")]
+    pub was_recovered: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplaceRequest {

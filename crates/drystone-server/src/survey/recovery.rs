@@ -32,7 +32,11 @@ impl Surveyor {
             Request::PlanRecovery => survey.archived = self.describe_backup().await,
             Request::Recover | Request::Survey => {}
         }
-        pb::ClusterSurvey { recovery_error: agreed.err().unwrap_or_default(), ..survey }
+        pb::ClusterSurvey {
+            recovery_error: agreed.err().unwrap_or_default(),
+            has_tenants: self.cluster.auth().has_tenants(),
+            ..survey
+        }
     }
 
     /// Returns the survivor that has this member's promise.

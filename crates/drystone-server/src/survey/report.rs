@@ -91,6 +91,7 @@ impl Surveyor {
             verify_error,
             prepared_rollback,
             prepare_error,
+            was_recovered: crate::member::restart::is_forced(),
             replacing: self.replacing.load(Ordering::Acquire),
             ..files.unwrap_or_default()
         };

@@ -117,7 +117,9 @@ fn a_restore_takes_new_volumes_and_logs_as_etcdutl() {
         assert!(errors.contains(id), "{errors}");
     }
     assert_eq!(run(&["verify"]).0, Some(0));
-    assert_eq!(logged(&run(&["defrag"]).2), ["defragmenting", "finished defragmenting directory"]);
+    let (_, _, errors) = run(&["defrag"]);
+    assert_eq!(logged(&errors), ["defragmenting", "finished defragmenting directory"]);
+    assert!(errors.contains("compacted values can remain in the WAL"), "{errors}");
 }
 
 #[test]

@@ -114,6 +114,7 @@ fn a_restarted_survivor_recovers_once_and_the_others_come_back() {
     // A client may have seen later revisions on the lost members.
     site.fails("first; timeout 60 drystone ctl watch k --rev 5000000", "compacted");
     assert_eq!(site.contents(), "k v");
+    site.fails("ctl cluster status --data-dir d1", "m1 has been the only voter since its recovery");
 
     // One has lost its disk, and the other still has its data.
     site.ok("rm -r d2");

@@ -8,6 +8,8 @@ fn a_lagging_survivor_ends_leases_renumbers_keys_and_points_to_its_backup() {
     let lease = site.ok(&format!(
         "first; id={GRANT}; ctl put lock/$id 1 --lease $id >&2; ctl put k old >&2; printf $id"
     ));
+    site.eventually("ctl tenant add shop --quota 1MiB");
+    site.assert_equal_hashes();
     site.kill(1);
     site.wait_for_voters(2);
     site.ok("ctl put k new");
@@ -22,6 +24,7 @@ fn a_lagging_survivor_ends_leases_renumbers_keys_and_points_to_its_backup() {
     assert!(site.field("k", "ModRevision") > seen);
     site.fails(&format!("ctl lease keep-alive --once {lease}"), "lease not found");
 
+    assert!(printed.contains("`tenant move` may be among the lost writes"), "{printed}");
     assert!(
         printed.contains(&format!("the continuous backup reached revision {seen},")),
         "{printed}"
