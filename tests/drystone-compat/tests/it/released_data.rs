@@ -161,3 +161,37 @@ fn the_tenants_priorities_and_backup_of_0_2_open_whole() {
         assert!(list.lines().any(|line| line.contains(name) && line.contains(value)), "{list}");
     }
 }
+
+#[test]
+fn the_deltas_and_the_previous_state_of_0_3_open_whole() {
+    let (server, folder) = opens_whole_and_goes_on(&Release {
+        commit: "a53ac09a",
+        revision: 203,
+        hash: 2542699313,
+        lease: "05eaa2d4a08d4902",
+        users: "bob\ncold\nreader\nroot\nshop\n",
+    });
+    let verified = backup(folder.path(), "verify --all").unwrap();
+    assert!(verified.contains("complete: revision 203, hash 2542699313\n"), "{verified}");
+
+    let before = server.ask_json(&["get", "k/1", ROOT])["header"]["revision"].as_i64();
+    let rollback = server.ctl(&["cluster", "rollback", "--keep-users", "--yes", ROOT]).output();
+    assert!(rollback.as_ref().unwrap().status.success(), "{rollback:?}");
+    assert_eq!(server.ask(&["get", "replaced", ROOT]), "replaced\nyes\n");
+    assert!(
+        server.ask_json(&["get", "replaced", ROOT])["kvs"][0]["mod_revision"].as_i64() > before
+    );
+}
+
+#[test]
+fn the_restores_rollbacks_and_moves_of_0_3_replay_to_the_same_state() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    unpack("a53ac09a/restores.tar.gz", folder);
+    let verified = backup(folder, "verify --all").unwrap();
+    assert!(verified.contains("complete: revision 92, hash 2368508487\n"), "{verified}");
+
+    backup(folder, "restore --data-dir data").unwrap();
+    let all: Value = serde_json::from_reader(File::open(folder.join("all.json")).unwrap()).unwrap();
+    assert_eq!(start(folder).ask_json(&["get", "", "--prefix", ROOT])["kvs"], all["kvs"]);
+}
