@@ -1,14 +1,17 @@
 //go:build linux
 
-// Undo checks that every kind that a real kube-apiserver stores is decoded, and that one revert from
-// the backup brings a deleted namespace back. It needs drystone, kube-apiserver and
-// kube-controller-manager in PATH, and uses port 31202. After a failure the logs are kept.
+// Undo checks that every kind that a real kube-apiserver stores is decoded, that one revert from
+// the backup brings a deleted namespace back, and that volume claims still bind after a restore, a
+// rollback and a recovery. It needs drystone, kube-apiserver and kube-controller-manager in PATH, and
+// uses port 31202. After a failure the logs are kept.
 package main
 
 import (
 	"flag"
 	"log"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"drystone/load/internal/harness"
@@ -20,10 +23,10 @@ import (
 var (
 	deployments = flag.Int("deployments", 1, "Deployments in the namespace, with six keys each")
 	settle      = flag.Duration("settle", 30*time.Second, "how long the objects must stay after the revert")
-	only        = flag.String("only", "", "run one check: kinds or revert")
+	only        = flag.String("only", "", "run one check: kinds, revert or claims")
 	stop        = flag.Bool("stop-controllers", false, "stop the controllers during the revert; then no object may be replaced")
 
-	// endpoint is the client URL of the store.
+	// endpoint is the client URL of the first member.
 	endpoint    string
 	controllers *process.Process
 	api         = kube.Server{Port: 31202}
@@ -32,7 +35,7 @@ var (
 func main() {
 	flag.DurationVar(&process.Timeout, "timeout", 5*time.Minute, "limit for each wait and command")
 	flag.Parse()
-	must.Hold(*only == "" || *only == "kinds" || *only == "revert", "-only takes kinds or revert")
+	must.Hold(slices.Contains([]string{"", "kinds", "revert", "claims"}, *only), "-only takes kinds, revert or claims")
 	must.Hold(*deployments > 0, "-deployments must be at least 1")
 	dir := must.Get(os.MkdirTemp("", "drystone-undo-"))
 	must.Do(os.Chdir(dir))
@@ -47,21 +50,24 @@ func run(backup string) {
 	cluster := startControlPlane(backup)
 	store := cluster.Connect()
 	defer store.Close()
-	if *only != "revert" {
+	if *only == "" || *only == "kinds" {
 		checkKinds(store)
 	}
-	if *only != "kinds" {
+	if *only == "" || *only == "revert" {
 		checkRevert(store, backup)
+	}
+	if *only == "" || *only == "claims" {
+		checkClaims(cluster)
 	}
 }
 
 func startControlPlane(backup string) *harness.Cluster {
 	must.Do(os.Mkdir("backup", 0o700))
 	flags := []string{"--backup-url=" + backup, "--backup-interval=1s"}
-	cluster := harness.Found("drystone", 1, harness.Options{Dir: ".", Flags: flags})
+	cluster := harness.Found("drystone", 3, harness.Options{Dir: ".", Flags: flags})
 	endpoint = cluster.Members[0].ClientURL
 	process.Start("kube-apiserver", "kube-apiserver", append(must.Get(api.Prepare()),
-		"--etcd-servers="+endpoint, "--etcd-compaction-interval=0", "--advertise-address=127.0.0.1",
+		"--etcd-servers="+strings.Join(cluster.Endpoints(), ","), "--etcd-compaction-interval=0", "--advertise-address=127.0.0.1",
 		"--runtime-config=resource.k8s.io/v1beta2=true,storage.k8s.io/v1beta1=true", // 1.34 stores these
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
 	process.Await(func() error { return api.Call("GET", "/readyz", "", nil) })
@@ -74,7 +80,7 @@ func startControllers(name string) {
 	controllers = process.Start(name, "kube-controller-manager", "--kubeconfig="+kube.Config,
 		"--leader-elect=false", "--secure-port=0", "--root-ca-file=certs/apiserver.crt",
 		"--kube-api-qps=200", "--kube-api-burst=200",
-		"--controllers=namespace,garbagecollector,deployment,replicaset,serviceaccount,root-ca-cert-publisher")
+		"--controllers=namespace,garbagecollector,deployment,replicaset,serviceaccount,root-ca-cert-publisher,persistentvolume-binder")
 }
 
 // awaitNamespace waits for what the controllers add to each namespace.
