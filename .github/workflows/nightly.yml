@@ -37,7 +37,7 @@ jobs:
             run: >-
               cargo xtask build --release &&
               failover="$(tests/drystone-cluster/go/build)/failover -drystone target/release/drystone" &&
-              $failover -seed $GITHUB_RUN_NUMBER flap && $failover -seed $GITHUB_RUN_NUMBER flip
+              $failover -seed $GITHUB_RUN_NUMBER flap && cargo xtask stress flip --release
           - name: arbiter
             packages: strace
             run: >-
@@ -183,6 +183,8 @@ jobs:
         run: go run -C tests/drystone-cluster/go ./kubernetes -range-stream
       - name: Revert the deletion of a namespace
         run: go run -C tests/drystone-cluster/go ./undo -only revert
+      - name: Bind volume claims after a restore, a rollback and a recovery
+        run: go run -C tests/drystone-cluster/go ./undo -only claims
       - name: Fill, restore and move API servers that are tenants
         run: go run -C tests/drystone-cluster/go ./tenants -compaction-interval 10s
       - name: Restore and move an API server's tenant, with kills

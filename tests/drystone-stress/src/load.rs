@@ -37,8 +37,8 @@ const REVISIONS_KEPT: i64 = 2_000;
 const REVISIONS_BACK_MAX: i64 = 3_000;
 /// The longest a lease may live beyond its TTL once the faults are over.
 const LEASE_SLACK: Duration = Duration::from_secs(6);
-/// Limit on the last writes together.
-const LAST_WRITES_MAX: Duration = Duration::from_secs(60);
+/// Limit on the last writes and reads together.
+const LAST_CALLS_MAX: Duration = Duration::from_secs(60);
 
 /// What the clients do.
 #[derive(Clone, Copy, Debug)]
@@ -129,23 +129,29 @@ impl RecordedWorkload {
         Ok(revisions.last().copied().unwrap_or(0))
     }
 
-    /// Writes every key once more, so that each watch has a last event to wait for. Gives the
-    /// revision of each write.
+    /// Writes every key once more, so that each watch has a last event to wait for, and gives the
+    /// revision of each write. Then each member lists all keys, which shows the judge any lost write.
     async fn write_last(&self) -> anyhow::Result<Vec<i64>> {
+        let until = Instant::now() + LAST_CALLS_MAX;
+        let insist = async |client: &mut RecordedClient, request: &(dyn Fn() -> Request + Sync)| loop {
+            if let Some(answer) = client.call(request()).await {
+                return anyhow::Ok(revision(&answer));
+            }
+            anyhow::ensure!(Instant::now() < until, "the last calls took over {LAST_CALLS_MAX:?}");
+            tokio::time::sleep(FAILURE_PAUSE).await;
+        };
+
         let mut client = self.recorder.client(None);
-        let until = Instant::now() + LAST_WRITES_MAX;
         let mut revisions = Vec::new();
         for number in 0..self.config.keys {
-            loop {
-                let serial = self.recorder.serial();
-                if let Some(answer) = client.call(put(key(number), serial, (0, true))).await {
-                    revisions.push(revision(&answer));
-                    break;
-                }
-                let late = Instant::now() > until;
-                anyhow::ensure!(!late, "the last writes were not done within {LAST_WRITES_MAX:?}");
-                tokio::time::sleep(FAILURE_PAUSE).await;
-            }
+            let write = || put(key(number), self.recorder.serial(), (0, true));
+            revisions.push(insist(&mut client, &write).await?);
+        }
+
+        let (key, range_end) = (KEY_PREFIX.into(), KEY_PREFIX_END.into());
+        let list = pb::RangeRequest { key, range_end, ..Default::default() };
+        for n in 0..self.recorder.state.endpoints.len() {
+            insist(&mut self.recorder.client(Some(n)), &|| Request::Range(list.clone())).await?;
         }
         Ok(revisions)
     }

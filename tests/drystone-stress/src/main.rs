@@ -48,9 +48,11 @@ enum Run {
     OldDisk(UpkeepArgs),
     /// Restart members by SIGTERM while etcd's own Go client writes. Needs Go.
     RollingRestart(RollingArgs),
-    /// Upgrade a cluster member by member under load, while one member is quarantined or in the
-    /// middle of a repair.
+    /// Upgrade a cluster member by member under load: once by the manual, with its rollbacks, and
+    /// then while one member is quarantined or in the middle of a repair.
     Upgrade(UpgradeArgs),
+    /// Corrupt one byte after another under load. Each member must come back without help.
+    Flip(UpkeepArgs),
     /// Change the members of a cluster between etcd and Drystone under load, and kill them during
     /// conversions and snapshots. Every answer and every event is checked.
     Mixed(mixed::Config),
@@ -211,8 +213,12 @@ async fn dispatch(run: Run) -> anyhow::Result<ExitCode> {
         }
         Run::Upgrade(UpgradeArgs { server, from, runs, seed }) => {
             let from = Program::named(Some(&from))?;
-            preset(Preset::Upgrade(server.program()?), &from, &server, seed, runs).await
+            let to = server.program()?;
+            let guide = preset(Preset::UpgradeGuide(to.clone()), &from, &server, seed, 1).await?;
+            let others = preset(Preset::Upgrade(to), &from, &server, seed, runs).await?;
+            Ok(if guide == ExitCode::SUCCESS { others } else { guide })
         }
+        Run::Flip(args) => upkeep(Preset::Flip, &args.program()?, &args).await,
         Run::Grow(args) => upkeep(Preset::Grow, &args.program()?, &args).await,
         Run::OldDisk(args) => upkeep(Preset::OldDisk, &args.program()?, &args).await,
 

@@ -35,7 +35,7 @@ func flapLinks() {
 	for _, follower := range followers {
 		id, hits := must.Get(follower.AskStatus()).Header.MemberId, leader.Relay.Hits.Load()
 		for end := time.Now().Add(*duration / 2); time.Now().Before(end); count++ {
-			f, length := pick(random, flaps), randomDuration(random, longestFlap)
+			f, length := flaps[random.IntN(len(flaps))], randomDuration(random, longestFlap)
 			if count < len(flaps) {
 				f, length = flaps[count], longestFlap
 			}

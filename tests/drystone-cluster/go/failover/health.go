@@ -6,25 +6,15 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"drystone/load/internal/harness"
-	"drystone/load/internal/must"
 )
 
 // repairLevel is the feature level of fast elections and repairs.
 const repairLevel = 4
-
-// repairsOf counts the repairs in all starts of a member.
-func repairsOf(m *harness.Member) (count int) {
-	for _, name := range m.LogPaths {
-		count += strings.Count(string(must.Get(os.ReadFile(name))), "repairing this member")
-	}
-	return count
-}
 
 // sound fails unless the member serves and reports no damage.
 func sound(m *harness.Member) error {

@@ -1,7 +1,7 @@
 //go:build linux
 
-// Failover tests three real members with etcd's client while leaders die, links flap and files are
-// damaged. After a failure the logs and data directories are kept.
+// Failover tests three real members with etcd's client while leaders die and links flap.
+// After a failure the logs and data directories are kept.
 package main
 
 import (
@@ -24,20 +24,18 @@ var (
 	etcd     = flag.String("etcd", "etcd", "table, arbiter: the binary to compare with")
 	rounds   = flag.Int("rounds", 10, "table: runs for each figure")
 	duration = flag.Duration("duration", 10*time.Minute, "flap: how long")
-	flips    = flag.Int("flips", 200, "flip: how many bytes")
-	only     = flag.String("only", "", "flip: only kinds of files whose names contain this")
-	seed     = flag.Uint64("seed", 1, "flap, flip, arbiter: seed of the faults")
+	seed     = flag.Uint64("seed", 1, "flap, arbiter: seed of the faults")
 )
 
 func main() {
 	flag.DurationVar(&process.Timeout, "timeout", time.Minute, "limit for each wait")
 	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "Usage: failover [flags] table|flap|flip|arbiter")
+		fmt.Fprintln(os.Stderr, "Usage: failover [flags] table|flap|arbiter")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
-	run := map[string]func(){"table": printTable, "flap": flapLinks, "flip": flipBytes, "arbiter": compareArbiters}[flag.Arg(0)]
-	if run == nil || flag.NArg() != 1 || *rounds < 1 || *flips < 1 {
+	run := map[string]func(){"table": printTable, "flap": flapLinks, "arbiter": compareArbiters}[flag.Arg(0)]
+	if run == nil || flag.NArg() != 1 || *rounds < 1 {
 		flag.Usage()
 		os.Exit(2)
 	}

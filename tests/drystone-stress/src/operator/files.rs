@@ -3,6 +3,9 @@
 use super::plan::{Damage, Fault, File};
 use crate::tools;
 use anyhow::Context as _;
+use rand::Rng as _;
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
 use rustix::fs::{XattrFlags, fsetxattr};
 use std::fs;
 use std::io;
@@ -11,6 +14,8 @@ use std::path::{Path, PathBuf};
 
 /// Folders whose files the member does not depend on.
 const UNUSED: [&str; 3] = ["damaged", "etcd", "snapshots"];
+/// Where a repair moves the member's data.
+const DAMAGED: [&str; 2] = ["member/damaged", "member/wal/damaged"];
 const SECTOR: usize = 512;
 /// The exit code of rsync if source files were deleted while it ran.
 const RSYNC_FILES_VANISHED: i32 = 24;
@@ -64,7 +69,33 @@ pub(super) fn has_store(data_dir: &Path) -> bool {
 
 /// Whether a repair has begun to move the member's data.
 pub(super) fn has_given_up_data(data_dir: &Path) -> bool {
-    ["member/damaged", "member/wal/damaged"].iter().any(|name| data_dir.join(name).exists())
+    DAMAGED.iter().any(|name| data_dir.join(name).exists())
+}
+
+/// Deletes what repairs have kept, and lifts their daily limit. A list of one repair stays, to be corrupted too.
+pub(super) fn forget_repairs(data_dir: &Path) -> anyhow::Result<()> {
+    let list = data_dir.join("member/repairs.json");
+    if fs::read(&list).is_ok_and(|text| text.contains(&b',')) {
+        fs::remove_file(list)?;
+    }
+    DAMAGED.iter().try_for_each(|name| remove(&data_dir.join(name)))
+}
+
+/// Changes a byte before the zeros at the end of any file. A single bit more often leaves a text valid.
+pub(super) fn flip_any(data_dir: &Path, random: &mut SmallRng) -> anyhow::Result<String> {
+    // The member deletes files meanwhile.
+    let open = |(path, _): (PathBuf, u64)| {
+        Some((fs::read(&path).ok()?, fs::File::options().write(true).open(&path).ok()?, path))
+    };
+    let mut files = Vec::from_iter(below(data_dir, &[]).into_iter().filter_map(open));
+    files.retain(|(bytes, ..)| !bytes.is_empty());
+    let (bytes, file, path) = files.choose(random).context("there are no files")?;
+
+    let place = random.random_range(0..=bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0));
+    let masks = [1 << random.random_range(0..8), random.random_range(1..=u8::MAX)];
+    let mask = masks[random.random_range(0..2)];
+    file.write_all_at(&[bytes[place] ^ mask], place as u64)?;
+    Ok(format!("byte {place} of {} is flipped with {mask:#04x}", path.display()))
 }
 
 /// The file that a damage hits, if the directory has one of that kind.

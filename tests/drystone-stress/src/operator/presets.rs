@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod chaos;
+mod flip;
 mod frozen_leader;
 mod grow;
 mod import;
@@ -14,9 +15,11 @@ mod round_trip;
 pub mod torture;
 mod turnover;
 mod upgrade;
+mod upgrade_guide;
 
 use super::clients::Load;
 use super::cluster::{Operator, Setup, VOLUME_BYTES};
+use super::plan::Security;
 use crate::report::Run;
 use drystone_cluster::Program;
 use rand::SeedableRng as _;
@@ -44,6 +47,10 @@ pub enum Preset {
     FrozenLeader(Duration),
     /// All members are upgraded to this program, while one is quarantined or repairs itself.
     Upgrade(Program),
+    /// A cluster with a tenant and a backup is upgraded to this program, and rolled back.
+    UpgradeGuide(Program),
+    /// Single bytes of the members' files are corrupted.
+    Flip,
     /// Three members are restarted six times in all, and etcd's own Go client gets no error that etcd would
     /// not have given. With a program, each member is upgraded to it once, and no error is allowed.
     RollingRestart(Option<Program>),
@@ -69,6 +76,11 @@ impl Preset {
             Preset::RoundTrip(_) => setup = Setup::new(program, 1, flags),
             // A start reads the newest values, so the damage must lie well before them.
             Preset::Upgrade(_) => setup.load.first_writes = 500,
+            Preset::UpgradeGuide(_) => {
+                setup.options.security = Security::Tenants;
+                setup.options.has_archive = true;
+            }
+            Preset::Flip => setup.flags.extend(flip::FLAGS.map(str::to_owned)),
             Preset::Turnover { writes, .. } => {
                 let pause = Duration::from_millis(40);
                 setup.load = Load { writers: 8, pause, first_writes: *writes, ..setup.load };
@@ -88,6 +100,8 @@ impl Preset {
                 }
                 Preset::FrozenLeader(time) => frozen_leader::run(operator, *time).await?,
                 Preset::Upgrade(to) => upgrade::run(operator, to, seed, random).await?,
+                Preset::UpgradeGuide(to) => upgrade_guide::run(operator, to).await?,
+                Preset::Flip => flip::run(operator, random).await?,
                 Preset::RollingRestart(to) => {
                     return rolling_restart::run(operator, to.as_ref(), random).await;
                 }

@@ -84,7 +84,7 @@ impl Operator {
         }
     }
 
-    fn name(&self, n: usize) -> String {
+    pub(super) fn name(&self, n: usize) -> String {
         self.nodes[n].process.name().to_owned()
     }
 

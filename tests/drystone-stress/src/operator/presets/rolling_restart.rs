@@ -23,7 +23,7 @@ const LOAD_END_MAX: Duration = Duration::from_secs(90);
 /// The load is ended by a signal, and by itself after this long.
 const LOAD_MAX: &str = "10m";
 /// The feature level that an upgraded cluster must reach.
-const LEVEL: f64 = 9.0;
+pub(super) const LEVEL: f64 = 9.0;
 
 /// Errors that etcd 3.7.1 gives in this sequence too, now and then: proposals on their way to a
 /// leader that steps down are lost, and given up some seconds later.

@@ -102,7 +102,7 @@ async fn check(operator: &mut Operator, report: &mut Report) -> anyhow::Result<(
     let last = report.counts.revisions;
     eprintln!("torture: reading the history, {last} revisions");
     let events = final_state::events(endpoints, last, &mut report.faults).await;
-    final_state::compare(endpoints, last, &events, &mut report.faults).await;
+    final_state::compare_member_lists(endpoints, &mut report.faults).await;
 
     let history = &mut report.history;
     eprintln!("torture: checking {} calls", history.operations.len());

@@ -1,10 +1,9 @@
-//! Whether all members have the same history, keys and member list at the end.
+//! Whether all members have the same history and member list at the end.
 
-use crate::members::{all_pairs, config, events_until, watch_from, with_timeout};
-use anyhow::{Context as _, ensure};
+use crate::members::{config, events_until, watch_from, with_timeout};
+use anyhow::Context as _;
 use drystone_api::etcdserverpb as pb;
-use drystone_api::mvccpb::{Event, KeyValue, event::EventType};
-use drystone_client::Client;
+use drystone_api::mvccpb::Event;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -43,20 +42,10 @@ pub(super) async fn events(
     first.unwrap_or_default()
 }
 
-/// Compares the members with each other and with the history.
-pub(super) async fn compare(
-    endpoints: &[String],
-    last: i64,
-    events: &[Event],
-    faults: &mut Vec<String>,
-) {
-    let expected = pairs_after(events);
+pub(super) async fn compare_member_lists(endpoints: &[String], faults: &mut Vec<String>) {
     let mut lists: BTreeMap<String, Vec<&String>> = BTreeMap::new();
     for endpoint in endpoints {
         let client = with_timeout(config(std::slice::from_ref(endpoint)), CALL_MAX);
-        if let Err(why) = check_pairs(&client, last, &expected).await {
-            faults.push(format!("keys of {endpoint}: {why}"));
-        }
         match client.member_list(pb::MemberListRequest { linearizable: true }).await {
             Ok(mut list) => {
                 list.members.sort_by_key(|member| member.id);
@@ -67,57 +56,5 @@ pub(super) async fn compare(
     }
     if lists.len() > 1 {
         faults.push(format!("member lists differ: {lists:?}"));
-    }
-}
-
-/// The keys that there are after some events.
-fn pairs_after(events: &[Event]) -> Vec<KeyValue> {
-    let mut pairs = BTreeMap::new();
-    for event in events {
-        let Some(pair) = &event.kv else { continue };
-        if event.r#type == EventType::Put as i32 {
-            pairs.insert(&pair.key, pair);
-        } else {
-            pairs.remove(&pair.key);
-        }
-    }
-    pairs.into_values().cloned().collect()
-}
-
-/// A linearizable read must return these pairs, at exactly the last revision.
-async fn check_pairs(client: &Client, last: i64, expected: &[KeyValue]) -> anyhow::Result<()> {
-    let pb::RangeResponse { header, kvs, .. } = all_pairs(client).await?;
-    let revision = header.unwrap_or_default().revision;
-    ensure!(revision == last, "it is at revision {revision}, not {last}");
-
-    let difference = kvs.iter().zip(expected).find(|(one, other)| one != other);
-    ensure!(difference.is_none(), "the first difference is {difference:?}");
-    ensure!(kvs.len() == expected.len(), "it lists {} of {}", kvs.len(), expected.len());
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn events_leave_the_newest_pair_of_each_key() {
-        let event = |kind: EventType, key: &str, mod_revision| {
-            let kv = KeyValue { key: key.to_owned().into(), mod_revision, ..Default::default() };
-            Event { r#type: kind.into(), kv: Some(kv), prev_kv: None }
-        };
-        let events = [
-            event(EventType::Put, "b", 2),
-            event(EventType::Put, "a", 3),
-            event(EventType::Put, "b", 4),
-            event(EventType::Delete, "a", 5),
-            event(EventType::Put, "a", 6),
-            event(EventType::Put, "c", 7),
-            event(EventType::Delete, "c", 8),
-        ];
-        let left = pairs_after(&events);
-        let left: Vec<(&[u8], i64)> =
-            left.iter().map(|pair| (pair.key.as_ref(), pair.mod_revision)).collect();
-        assert_eq!(left, [(&b"a"[..], 6), (&b"b"[..], 4)]);
     }
 }
