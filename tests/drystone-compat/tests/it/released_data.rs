@@ -169,7 +169,7 @@ fn the_deltas_and_the_previous_state_of_0_3_open_whole() {
         revision: 203,
         hash: 2542699313,
         lease: "05eaa2d4a08d4902",
-        users: "bob\ncold\nreader\nroot\nshop\n",
+        users: "bob\ncold\nroot\nshop\n",
     });
     let verified = backup(folder.path(), "verify --all").unwrap();
     assert!(verified.contains("complete: revision 203, hash 2542699313\n"), "{verified}");
