@@ -79,8 +79,15 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
             None => local::ask(Path::new(&data_dir), local::Request::Survey).await?,
         };
         let [name] = name.clone().unwrap_or_else(|| [format!("{:x}", survey.surveyor)]);
-        let member =
-            find(&survey.members, &name)?.ok_or_else(|| not_found(&survey.members, &name))?;
+        let Some(member) = find(&survey.members, &name)? else {
+            let reason = not_found(&survey.members, &name);
+            return match survey.former_members.iter().rfind(|it| is_named(it, &name)) {
+                // IDs are never reused, so this process has no vote.
+                Some(removed) if removed.name != name => Ok(Ok(label(removed))),
+                Some(_) if began.elapsed() < REPLACEMENT_GAP => Ok(Err(reason)),
+                _ => Err(reason.into()),
+            };
+        };
 
         match quorum::can_stop(&survey, member)
             .map_err(|reason| format!("cannot stop {}: {reason}", label(member)))
@@ -95,6 +102,10 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
         &format!("{name} can stop: the cluster keeps its quorum without this member."),
         &json!({"member": name, "can_stop": true}),
     )
+}
+
+fn is_named(member: &Member, name_or_id: &str) -> bool {
+    find(std::slice::from_ref(member), name_or_id).is_ok_and(|found| found.is_some())
 }
 
 pub(crate) async fn replace(context: &mut Context<'_>) -> Result<Exit, Failure> {

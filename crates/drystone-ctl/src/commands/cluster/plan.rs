@@ -112,7 +112,11 @@ impl Plan<'_> {
         let auth = &self.restore.source.auth;
         if has_safe_switch(self.survey) {
             let source = Vec::from_iter(auth.tenants().map(|it| Tenant::clone(it)));
-            return super::tenants::plan(self.cluster, &source, self.keeps_users);
+            let mut lines = super::tenants::plan(self.cluster, &source, self.keeps_users);
+            if self.is_foreign() {
+                lines.extend(super::tenants::missed_moves(self.cluster, &source, self.keeps_users));
+            }
+            return lines;
         }
 
         // Drystone 0.3 reports only their names.

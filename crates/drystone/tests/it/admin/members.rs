@@ -88,7 +88,9 @@ fn can_stop_waits_for_a_removed_member_to_come_back_but_not_in_a_cluster_that_st
     let mut waiting = site.spawn("wait", "ctl member can-stop m1 --wait");
     site.eventually("grep 'Waiting: .* m3 is unreachable' wait.log");
 
-    site.ok("ctl member remove m3");
+    let old = site.ok("ctl member list | awk -F', ' '$3 == \"m3\" {printf $1}'");
+    site.ok(&format!("ctl member remove m3; first; ctl member can-stop {old}"));
+    site.fails("ctl member can-stop m3 --wait", "Error: there is no member");
     site.eventually("grep 'fewer than three voters' wait.log");
     site.fails("ctl member can-stop m1 --wait", "Error: cannot stop m1: a cluster with fewer");
     assert_eq!(waiting.ended(), None, "{}", waiting.log());
