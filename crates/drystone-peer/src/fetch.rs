@@ -234,6 +234,16 @@ impl Fetch {
         response.is_ok_and(|(head, _)| head.headers.contains_key(headers::SENDER_REMOVED))
     }
 
+    /// Tells a new member at `url` that `cluster` is running, and where. Other processes ignore that.
+    #[doc(hidden)]
+    pub async fn announce(&self, url: &PeerUrl, cluster: ClusterId, own_urls: &[PeerUrl]) {
+        let own_urls = Vec::from_iter(own_urls.iter().map(ToString::to_string));
+        let mut request = OutgoingRequest::get("/version");
+        request.headers.insert(headers::CLUSTER_ID, headers::value(&cluster));
+        request.headers.insert(headers::PEER_URLS, headers::value(&own_urls.join(",")));
+        let _ = self.send(url, request).await;
+    }
+
     /// `GET /downgrade/enabled`: whether a downgrade is in progress.
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 pub(crate) mod connectivity;
 pub(crate) mod convert;
 pub(crate) mod force;
+pub(crate) mod left_out;
 pub(crate) mod level;
 pub(crate) mod priority;
 pub(crate) mod reconfigure;

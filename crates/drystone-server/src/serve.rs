@@ -358,6 +358,7 @@ impl Server {
             tokio::spawn(crate::member::shrink::periodically(cluster.clone(), stop())),
             tokio::spawn(watch_for_moves(cluster.layout.clone(), stop())),
             tokio::spawn(crate::membership::superseded::watch(cluster.clone(), stop())),
+            tokio::spawn(crate::membership::left_out::call(cluster.clone(), stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),
             tokio::spawn(compact_tenants(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),

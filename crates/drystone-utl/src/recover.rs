@@ -71,18 +71,33 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
         std::thread::sleep(POLL_INTERVAL);
     };
 
-    let others =
-        survey.members.iter().filter(|member| member.id != best.id && !member.name.is_empty());
-    let commands = String::from_iter(others.map(|member| {
-        format!("  drystone ctl member replace {0}    # then start {0}\n", label(member))
-    }));
     Ok(lines(&format!(
         "Recovered: {} is now running as a single-member cluster. {}\n\
-         Replace and start the other members, one at a time:\n\
-         {commands}{backup}",
+         {}{backup}",
         label(best),
-        effect_on_clients(&survey, &recovered)
+        effect_on_clients(&survey, &recovered),
+        how_to_regrow(&survey, &recovered, best)
     ))?)
+}
+
+/// `member replace` needs the cluster's record of a removed member, which low feature levels do not keep.
+fn how_to_regrow(before: &ClusterSurvey, after: &ClusterSurvey, best: &Member) -> String {
+    let others = before.members.iter().filter(|it| it.id != best.id && !it.name.is_empty());
+    let (known, forgotten): (Vec<_>, Vec<_>) =
+        others.partition(|member| after.former_members.iter().any(|it| it.id == member.id));
+    if !forgotten.is_empty() {
+        return format!(
+            "Add the other members ({}) again, one at a time: start each with an empty data \
+             directory and --join {}, or use `drystone ctl member add`.\n",
+            labels(known.into_iter().chain(forgotten)),
+            best.client_urls.join(",")
+        );
+    }
+
+    let commands = String::from_iter(known.into_iter().map(|member| {
+        format!("  drystone ctl member replace {0}    # then start {0}\n", label(member))
+    }));
+    format!("Replace and start the other members, one at a time:\n{commands}")
 }
 
 fn effect_on_clients(before: &ClusterSurvey, after: &ClusterSurvey) -> &'static str {
@@ -96,7 +111,7 @@ fn effect_on_clients(before: &ClusterSurvey, after: &ClusterSurvey) -> &'static 
 }
 
 fn compare_with_backup(survey: &ClusterSurvey, best: &Member) -> Option<String> {
-    let Archived { url, error, revision, timeline, index } = survey.archived.as_ref()?;
+    let Archived { url, error, revision, timeline, index, key_file } = survey.archived.as_ref()?;
     let name = label(best);
     if !error.is_empty() {
         return Some(format!(
@@ -106,14 +121,18 @@ fn compare_with_backup(survey: &ClusterSurvey, best: &Member) -> Option<String> 
     }
 
     let (own, cluster) = (details(best)?.revision, best.report.as_ref()?.cluster_id);
+    let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+    let mut source = quote(url);
+    if !key_file.is_empty() {
+        source += &format!(" --backup-key-file {}", quote(key_file));
+    }
     (*revision > own).then(|| {
         format!(
             "Warning: the continuous backup reached revision {revision}, but {name} only reached \
              revision {own}. To get the later writes back, restore the backup after the recovery \
              and before clients write again:\n  \
-             drystone ctl cluster restore '{}' --backup-cluster {cluster:x} --backup-timeline \
-             {timeline:016x} --to-index {index}\n",
-            url.replace('\'', r"'\''")
+             drystone ctl cluster restore {source} --backup-cluster {cluster:x} --backup-timeline \
+             {timeline:016x} --to-index {index}\n"
         )
     })
 }

@@ -44,6 +44,9 @@ pub struct Archived {
     pub timeline: u64,
     #[prost(uint64, tag = "5")]
     pub index: u64,
+    /// Empty if the backup is not encrypted.
+    #[prost(string, tag = "6")]
+    pub key_file: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Member {

@@ -29,6 +29,9 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 const LISTEN_TIME: Duration = Duration::from_millis(250);
 const CALLERS_MAX: usize = 16;
 
+/// The cluster and the URLs of a member that has called this one.
+type Caller = (ClusterId, Vec<PeerUrl>);
+
 /// How a member starts that cannot resume from its data directory.
 #[derive(Debug)]
 pub(crate) enum StartMode {
@@ -59,7 +62,7 @@ pub(crate) async fn start_mode(
     let (report, callers) = mpsc::channel(CALLERS_MAX);
     let decide = async {
         find_members(config).await?;
-        let callers = listen_for_cluster(config, layout, callers).await?;
+        let callers = listen_for_cluster(config, layout, callers).await;
         start_new(config, layout, &callers).await
     };
     tokio::select! {
@@ -69,35 +72,36 @@ pub(crate) async fn start_mode(
 }
 
 /// The settings of a cluster's first member often list no other, so it has nobody to ask. But if the cluster is
-/// running, the other members keep calling its address. Returns their URLs.
+/// running, the other members keep calling its address.
 async fn listen_for_cluster(
     config: &Config,
     layout: &Layout,
-    mut callers: mpsc::Receiver<(ClusterId, Vec<PeerUrl>)>,
-) -> anyhow::Result<Vec<PeerUrl>> {
-    let mut urls = Vec::new();
+    mut callers: mpsc::Receiver<Caller>,
+) -> Vec<Caller> {
     // A server for tests has no disk to lose, and should start at once.
     if !other_urls(config).is_empty() || layout.storage.is_some() {
-        return Ok(urls);
+        return Vec::new();
     }
 
-    let own = Founding::new(&config.initial_cluster, &config.initial_cluster_token)?.cluster;
     tokio::time::sleep(LISTEN_TIME).await;
     callers.close();
-    while let Ok((cluster, caller)) = callers.try_recv() {
-        urls.extend(caller.into_iter().filter(|_| cluster == own));
-    }
+    std::iter::from_fn(|| callers.try_recv().ok()).collect()
+}
+
+fn urls_of<'a>(callers: impl IntoIterator<Item = &'a Caller>) -> Vec<PeerUrl> {
+    let mut urls = Vec::from_iter(callers.into_iter().flat_map(|(_, urls)| urls.clone()));
     urls.sort_by_key(ToString::to_string);
     urls.dedup();
-    Ok(urls)
+    urls
 }
 
 async fn start_new(
     config: &mut Config,
     layout: &Layout,
-    callers: &[PeerUrl],
+    callers: &[Caller],
 ) -> anyhow::Result<StartMode> {
-    if let Some(joining) = super::successor::take_over(config, layout, callers).await? {
+    // After an offline restore or a change of address, the settings give another ID than the cluster has.
+    if let Some(joining) = super::successor::take_over(config, layout, &urls_of(callers)).await? {
         return Ok(StartMode::Joiner(joining));
     }
     if let Some(joining) = rejoin(config, layout, None).await? {
@@ -114,11 +118,12 @@ async fn start_new(
 }
 
 /// Fails if another member or the backup shows that bootstrapping would replace a cluster that has run.
-async fn refuse_if_bootstrapped(config: &Config, callers: &[PeerUrl]) -> anyhow::Result<()> {
+async fn refuse_if_bootstrapped(config: &Config, callers: &[Caller]) -> anyhow::Result<()> {
     let founding = Founding::new(&config.initial_cluster, &config.initial_cluster_token)?;
     // A member that is missing in the list gets an error later.
     let Some(own) = founding.id_of(&config.name) else { return Ok(()) };
-    let urls = [&other_urls(config), callers].concat();
+    let callers = callers.iter().filter(|(cluster, _)| *cluster == founding.cluster);
+    let urls = [other_urls(config), urls_of(callers)].concat();
     if urls.is_empty() {
         return refuse_if_archived(config, founding.cluster).await;
     }
@@ -137,7 +142,7 @@ async fn refuse_if_bootstrapped(config: &Config, callers: &[PeerUrl]) -> anyhow:
         match cluster.members.iter().find(is_own) {
             // Until a member has started, the peer may still be applying the initial member list.
             None if cluster.members.iter().any(was_started) => bail!(
-                "refusing to bootstrap a second, empty cluster: {url} in --initial-cluster is \
+                "refusing to bootstrap a second, empty cluster: {url} is \
                  already running cluster {}, which does not include this member. If this member \
                  used to belong to that cluster, run `drystone ctl member replace {}` and start \
                  this member again. To join as a new member, use --join, or run {}. To replace \

@@ -34,6 +34,7 @@ pub(crate) fn continue_alone(
     // The flag keeps the revision, as in etcd. Only `utl recover` raises it.
     let is_by_command = crate::member::restart::is_forced();
     if is_by_command {
+        super::left_out::remember(machine.membership(), own);
         changes.push(ClusterChange::SkipRevisions(revision_after_loss(
             machine.reader().snapshot().revision(),
             crate::member::times::Times::now_ms(),

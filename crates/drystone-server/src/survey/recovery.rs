@@ -77,9 +77,12 @@ impl Surveyor {
     }
 
     async fn describe_backup(&self) -> Option<pb::Archived> {
-        let url = super::report::location(&self.cluster.config.backup.as_ref()?.url);
+        let backup = self.cluster.config.backup.as_ref()?;
+        let url = super::report::location(&backup.url);
+        let key_file = backup.key_file.as_ref().and_then(|path| std::path::absolute(path).ok());
+        let key_file = key_file.unwrap_or_default().display().to_string();
         Some(match self.newest_archived().await {
-            Ok(newest) => pb::Archived { url, ..newest },
+            Ok(newest) => pb::Archived { url, key_file, ..newest },
             Err(error) => pb::Archived { url, error: format!("{error:#}"), ..Default::default() },
         })
     }

@@ -222,6 +222,15 @@ fn a_replaced_first_member_joins_with_its_usual_settings() {
 }
 
 #[test]
+fn a_replaced_first_member_joins_although_its_settings_give_another_cluster_id() {
+    let (mut site, _) = without_first_member();
+    site.ask(1, "member replace m0 -y");
+    site.start(0, &[0], &["--initial-cluster-token=before-a-restore"]);
+    site.wait_for_log(0, "joining as a replacement");
+    has_old_key(&site, 0);
+}
+
+#[test]
 fn a_replaced_first_member_that_was_cut_off_at_its_start_joins_later() {
     let (mut site, old) = without_first_member();
     site.ask(1, "member replace m0 -y");

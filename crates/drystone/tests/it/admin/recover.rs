@@ -5,11 +5,10 @@ use super::{BACKUP, GRANT, Site};
 #[test]
 fn a_lagging_survivor_ends_leases_renumbers_keys_and_points_to_its_backup() {
     let mut site = Site::started(3, BACKUP);
+    site.eventually("ctl tenant add shop --quota 1MiB");
     let lease = site.ok(&format!(
         "first; id={GRANT}; ctl put lock/$id 1 --lease $id >&2; ctl put k old >&2; printf $id"
     ));
-    site.eventually("ctl tenant add shop --quota 1MiB");
-    site.assert_equal_hashes();
     site.kill(1);
     site.wait_for_voters(2);
     site.ok("ctl put k new");
@@ -48,4 +47,43 @@ fn only_one_of_two_equal_survivors_recovers() {
     assert_eq!(results.iter().filter(|(is_recovered, _)| *is_recovered).count(), 1, "{results:?}");
     let forced = site.running.values().filter(|it| it.log().contains("forcing restart member"));
     assert_eq!(forced.count(), 1);
+}
+
+/// A cluster whose first member's settings list only itself.
+fn grown() -> Site {
+    let mut site = Site::started(1, "");
+    site.ok(&format!(
+        "ctl put k v; drystone init --join m2={} m3={}",
+        site.address(2),
+        site.address(3)
+    ));
+    (2..=3).for_each(|n| site.start(n, ""));
+    site.wait_for_voters(3);
+    site
+}
+
+#[test]
+fn a_first_member_without_its_disk_does_not_bootstrap_beside_the_recovered_one() {
+    let mut site = grown();
+    site.assert_equal_hashes();
+    [1, 3].into_iter().for_each(|n| site.kill(n));
+    site.eventually("rm -rf d1; drystone utl recover --data-dir d2 -y");
+
+    site.fails(
+        "timeout 60 drystone --settings-dir drystone-cluster/m1 --data-dir d1",
+        "run `drystone ctl member replace m1`",
+    );
+    site.ok("ctl member replace m1 -y");
+    site.start(1, "");
+    site.eventually("first; ctl get k | grep v");
+}
+
+#[test]
+fn a_recovery_below_feature_level_8_advises_a_join() {
+    let mut site = Site::init(3);
+    (1..=2).for_each(|n| site.start(n, ""));
+    site.eventually("first; ctl put k v");
+    site.kill(2);
+    site.eventually("drystone utl recover --data-dir d1 -y > printed");
+    site.ok("grep 'Add the other members (m2, m3) again' printed; ! grep 'member replace' printed");
 }
