@@ -112,7 +112,11 @@ impl Operator {
 
         let mut running = self.launch(args)?;
         let until = Instant::now() + patience::current();
-        while running.stderr.as_file().metadata()?.len() == 0 && running.is_running()? {
+        let prints_plan = !args.starts_with(&["ctl", "tenant", "move"]);
+        while prints_plan
+            && running.stderr.as_file().metadata()?.len() == 0
+            && running.is_running()?
+        {
             ensure!(Instant::now() < until, "`{}` prints no plan", running.line);
             self.wait(PLAN_POLL).await?;
         }

@@ -8,7 +8,7 @@ use crate::operator::security::TENANT;
 use anyhow::Context as _;
 use drystone_judge::promises::{Ledger, Promise};
 use std::ops::RangeInclusive;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// So that every backup has all keys of the ledger.
 const FIRST_WRITES: u64 = 40;
@@ -138,7 +138,11 @@ impl Operator {
         let (source, target) = (self.home(), 1 - self.home());
         let [from, to] = [source, target].map(|it| self.endpoints_of(it));
         let args = ["ctl", "tenant", "move", TENANT, "--endpoints", &from, "--to", &to, "--yes"];
+
+        // With --yes, a move prints nothing before its end. Its first change comes after the work of a dry run.
+        let began = Instant::now();
         self.dry_run(&args).await?;
+        let kill = kill.map(|it| Kill { delay: it.delay + began.elapsed(), ..it });
 
         self.has_skipped_revisions = true;
         self.tenant().clients.state().home.destination = target;
