@@ -33,6 +33,7 @@ pub(super) async fn run(operator: &mut Operator, to: &Program) -> anyhow::Result
     operator.spawn(2)?;
     let refusal = operator.nodes[2].process.ready().await.err().map(|it| it.to_string());
     ensure!(refusal.as_ref().is_some_and(|it| it.contains("feature level")), "it said {refusal:?}");
+    operator.nodes[2].process.reap();
     operator.nodes[2].program = to.clone();
     operator.recover().await?;
 
