@@ -33,6 +33,8 @@ pub(super) struct Standby {
     replaced_at: Option<i64>,
     /// Revisions that no state owns, and whose records may still exist.
     orphans: Option<Revisions>,
+    /// All revisions that no state owned at the last look. Those that are not orphans have been swept.
+    unowned: Revisions,
     /// Replaced states that may still have readers, with their revisions.
     retired: Vec<(Weak<dyn Send + Sync>, Revisions)>,
 }
@@ -46,8 +48,15 @@ impl Standby {
         let copied = state.prepared.and_then(reserved_for_copy);
         let copy = copied.map(|it| live.open_standby(it.into())).transpose()?.map(KeptCopy::new);
 
-        let mut standby =
-            Self { state, staged, copy, replaced_at: None, orphans: None, retired: Vec::new() };
+        let mut standby = Self {
+            state,
+            staged,
+            copy,
+            replaced_at: None,
+            orphans: None,
+            unowned: (0..0).into(),
+            retired: Vec::new(),
+        };
         standby.find_orphans(live)?;
         standby.choose_preload(live)?;
         Ok(standby)
@@ -106,6 +115,11 @@ impl Standby {
         }
 
         live.set_standby_bytes(bytes);
+
+        // Swept revisions are full of tombstones for a while, and a scan across them would pause writes for seconds.
+        let before = std::mem::replace(&mut self.unowned, orphans.clone());
+        let swept = self.orphans.iter().fold(before, |all, left| all.without(left));
+        let orphans = orphans.without(&swept);
         let has_records = !live.delete_orphans(&mut orphans.clone(), 1)?.is_empty();
         self.orphans = has_records.then_some(orphans);
         Ok(())

@@ -11,7 +11,7 @@ use drystone_inspect::Progress;
 use drystone_inspect::tenancy::persistently;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -112,7 +112,15 @@ impl Admin {
 
 impl Target for Admin {
     async fn advance(&self, step: pb::RestoreStep) -> Result<pb::Restores, String> {
-        persistently(|| call!(self.client, advance_restore, step.clone())).await.map_err(explain)
+        let began = Instant::now();
+        let state = persistently(|| call!(self.client, advance_restore, step.clone())).await;
+
+        // Only the endpoint has applied the step. Without a rest, a slower member would fall further behind with each
+        // one, and its clients' writes would time out.
+        if matches!(step.action, Some(pb::restore_step::Action::Copy(_))) {
+            tokio::time::sleep(began.elapsed().min(POLL_INTERVAL)).await;
+        }
+        state.map_err(explain)
     }
 
     async fn survey(&self) -> Result<pb::ClusterSurvey, String> {
