@@ -26,8 +26,9 @@ const CONNECTIONS_MAX: usize = 64;
 /// Delay after a failed accept, most often because there are no file descriptors left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Receives the cluster and the URLs of members that call. What does not fit is dropped.
-type Callers = mpsc::Sender<(ClusterId, Vec<PeerUrl>)>;
+/// Receives the cluster and the URLs of members that call, and `None` for each new connection. What does not fit is
+/// dropped.
+type Callers = mpsc::Sender<Option<(ClusterId, Vec<PeerUrl>)>>;
 
 /// Answers all requests on these listeners with the error that this member is new and belongs to no
 /// cluster yet, so that others do not wait for it
@@ -53,6 +54,7 @@ async fn accept(listener: &mut Box<dyn Listen>, callers: &Callers) -> Infallible
         }
         match listener.accept().await {
             Ok(opening) => {
+                let _ = callers.try_send(None);
                 connections.spawn(timeout(CONNECTION_MAX, answer(opening, callers.clone())));
             }
             Err(error) => {
@@ -72,7 +74,7 @@ async fn answer(opening: PendingStream, callers: Callers) {
         if let Ok(cluster) = u64::from_str_radix(text(headers, &CLUSTER_ID), 16)
             && !urls.is_empty()
         {
-            let _ = callers.try_send((ClusterId(cluster), urls));
+            let _ = callers.try_send(Some((ClusterId(cluster), urls)));
         }
 
         let text = "this member is new and does not belong to a cluster yet";

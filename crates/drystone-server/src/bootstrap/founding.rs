@@ -21,13 +21,16 @@ use drystone_types::ClusterId;
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
 /// Timeout for asking another member (etcd: 1 s). In a new cluster the others may not run yet, so
 /// no response counts as no.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a member that is about to bootstrap alone listens for its cluster. Members redial every 100 ms.
 const LISTEN_TIME: Duration = Duration::from_millis(250);
-const CALLERS_MAX: usize = 16;
+/// How long it listens if somebody has connected. On a busy machine, a TLS handshake can outlast the usual time.
+const CONNECTED_TIME: Duration = Duration::from_secs(2);
+const CALLS_MAX: usize = 64;
 
 /// The cluster and the URLs of a member that has called this one.
 type Caller = (ClusterId, Vec<PeerUrl>);
@@ -59,7 +62,7 @@ pub(crate) async fn start_mode(
         return start_new(config, layout, &[]).await;
     }
 
-    let (report, callers) = mpsc::channel(CALLERS_MAX);
+    let (report, callers) = mpsc::channel(CALLS_MAX);
     let decide = async {
         find_members(config).await?;
         let callers = listen_for_cluster(config, layout, callers).await;
@@ -76,16 +79,22 @@ pub(crate) async fn start_mode(
 async fn listen_for_cluster(
     config: &Config,
     layout: &Layout,
-    mut callers: mpsc::Receiver<Caller>,
+    mut calls: mpsc::Receiver<Option<Caller>>,
 ) -> Vec<Caller> {
     // A server for tests has no disk to lose, and should start at once.
     if !other_urls(config).is_empty() || layout.storage.is_some() {
         return Vec::new();
     }
 
-    tokio::time::sleep(LISTEN_TIME).await;
-    callers.close();
-    std::iter::from_fn(|| callers.try_recv().ok()).collect()
+    let began = Instant::now();
+    let mut time = LISTEN_TIME;
+    let mut callers = Vec::new();
+    for _ in 0..CALLS_MAX {
+        let Ok(Some(call)) = timeout_at(began + time, calls.recv()).await else { break };
+        callers.extend(call);
+        time = if callers.is_empty() { CONNECTED_TIME } else { LISTEN_TIME };
+    }
+    callers
 }
 
 fn urls_of<'a>(callers: impl IntoIterator<Item = &'a Caller>) -> Vec<PeerUrl> {
@@ -142,11 +151,11 @@ async fn refuse_if_bootstrapped(config: &Config, callers: &[Caller]) -> anyhow::
         match cluster.members.iter().find(is_own) {
             // Until a member has started, the peer may still be applying the initial member list.
             None if cluster.members.iter().any(was_started) => bail!(
-                "refusing to bootstrap a second, empty cluster: {url} is \
-                 already running cluster {}, which does not include this member. If this member \
-                 used to belong to that cluster, run `drystone ctl member replace {}` and start \
-                 this member again. To join as a new member, use --join, or run {}. To replace \
-                 the running cluster, stop it first",
+                "refusing to bootstrap a second, empty cluster: {url} is already running cluster \
+                 {}, which does not include this member. If this member used to belong to that \
+                 cluster, run `drystone ctl member replace {}` and start this member again. To \
+                 join as a new member, use --join, or run {}. To replace the running cluster, \
+                 stop it first",
                 cluster.cluster,
                 config.name,
                 how_to_add(config)
