@@ -452,13 +452,15 @@ describe("the console", { concurrency: 2 }, () => {
 
   test("a click on a chart leads to the clients and prefixes of that time", async (tab, store, page) => {
     const [{ url }] = store.members;
+    // The console's own requests can make an earlier point just as high. A point covers ten seconds.
+    const firstFullPoint = Date.now() + 10_000;
     await eventually(async () => {
       for (const key of numbered("/spike/", 50)) await call(url, "kv/put", { key: btoa(key) });
       await tab.open("./");
       // Before the chart is read: a refresh could add a later point, which the click would then hit.
       await tab.control("Pause").click();
       const { times, lines } = JSON.parse(await page.getAttribute("[data-name=Requests]", "data-chart"));
-      assert(times.length > 1 && lines.some((line) => line.at(-1) > 10));
+      assert(times.length > 1 && times.at(-1) >= firstFullPoint && lines.some((line) => line.at(-1) > 10));
     });
     const plot = page.locator("[data-name=Requests] .u-over");
     await plot.waitFor();
