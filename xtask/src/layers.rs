@@ -1,5 +1,6 @@
 //! The layers of the workspace: which crate may depend on which, and who uses it.
 
+mod network;
 mod page;
 
 use anyhow::{Context, bail};
@@ -50,6 +51,7 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
         ],
     ),
     (0, "common types", &["drystone-types", "drystone-api", "drystone-metrics", "drystone-probe"]),
+    (0, "network", &["drystone-net"]),
     // Outside `crates/`.
     (
         10,
@@ -110,7 +112,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("rustls", &["drystone-tls"]),
     ("tokio-rustls", &["drystone-tls"]),
     ("rcgen", &["drystone-init", "drystone-tls"]),
-    ("hickory-resolver", &["drystone-client", "drystone-tls"]),
+    ("hickory-resolver", &["drystone-client", "drystone-net"]),
     (
         "tokio",
         &[
@@ -118,6 +120,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
             "drystone-access",
             "drystone-admin",
             "drystone-go",
+            "drystone-net",
             "drystone-tls",
             "drystone-archive",
             "drystone-discovery",
@@ -184,7 +187,7 @@ enum Need {
     InTests,
 }
 
-/// Fails on a forbidden dependency, an import cycle, or an outdated page of crates.
+/// Fails on a forbidden dependency, an import cycle, a bypassed network layer, or an outdated page of crates.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     let crates = crates(root)?;
     let mut errors: Vec<_> = crates.iter().flat_map(|it| violations(it, &crates)).collect();
@@ -196,6 +199,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
         bail!("{} is outdated: run `cargo xtask fix`", page::PATH);
     }
     check_lint_settings(root)?;
+    network::check(root)?;
     eprintln!("layers: {} crates, no forbidden dependency", crates.len());
     crate::modules::run(root)
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use drystone_api::errors::EtcdError;
 use drystone_client::{Endpoint, Target};
+use drystone_types::address::Address;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use http::header::{CONTENT_TYPE, TE};
@@ -16,7 +17,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::UnixStream;
 use tonic::Status;
 
 use crate::scan::{Scan, whole_fields_len};
@@ -182,7 +183,7 @@ impl Wire {
         if let Some(sender) = self.live.lock().clone() {
             return Ok(sender);
         }
-        let opened = tokio::time::timeout(self.timeout, self.open()).await;
+        let opened = drystone_net::timeout(self.timeout, self.open()).await;
         let opened = opened.unwrap_or_else(|_| Err("timed out while connecting".to_owned()));
         let failed = |reason| Status::unavailable(format!("{}: {reason}", self.endpoint));
         let sender = opened.map_err(failed)?;
@@ -194,8 +195,9 @@ impl Wire {
     async fn open(&self) -> Result<SendRequest<Bytes>, String> {
         match self.endpoint.target() {
             Target::Tcp(address) => {
-                let stream = TcpStream::connect(address).await.map_err(|e| e.to_string())?;
-                stream.set_nodelay(true).map_err(|e| e.to_string())?;
+                let address = Address::parse(address).map_err(|e| e.to_string())?;
+                let stream = drystone_net::connect(address.host(), address.port()).await;
+                let stream = stream.map_err(|e| e.to_string())?;
                 handshake(stream).await
             }
             Target::Unix(path) => {

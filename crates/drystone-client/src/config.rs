@@ -40,7 +40,8 @@ pub enum TlsSettings {}
 /// Timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// The timeout for connecting to one address, including name resolution and the HTTP/2 preface.
+    /// The timeout for connecting to one endpoint, including the HTTP/2 preface. Resolving its name
+    /// does not count, and has a limit of 60 s.
     pub connect: Duration,
     /// The timeout for a unary request, including all retries. `None` means no timeout.
     pub call: Option<Duration>,
@@ -48,7 +49,8 @@ pub struct Timeouts {
     /// Servers close connections that ping more often than every 5 s. Values below 10 s are
     /// therefore treated as 10 s, as in gRPC's Go library.
     pub keepalive_interval: Duration,
-    /// How long to wait for a ping response before the connection is considered lost.
+    /// How long to wait for a ping response before the connection is considered lost. The time starts
+    /// again whenever a transfer on the connection makes progress.
     pub keepalive_answer: Duration,
 }
 

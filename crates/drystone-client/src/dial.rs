@@ -67,16 +67,12 @@ async fn connect_tcp(address: String) -> io::Result<TcpStream> {
         return connect(address).await;
     }
     let address = Address::parse(&address).map_err(io::Error::other)?;
-    TcpStream::connect((address.host(), address.port())).await
+    drystone_net::connect(address.host(), address.port()).await
 }
 
 pub(crate) async fn connect(target: Target) -> io::Result<Box<dyn Stream>> {
     let stream: Box<dyn Stream> = match target {
-        Target::Tcp(address) => {
-            let stream = connect_tcp(address).await?;
-            stream.set_nodelay(true)?;
-            Box::new(stream)
-        }
+        Target::Tcp(address) => Box::new(connect_tcp(address).await?),
         #[cfg(unix)]
         Target::Unix(path) => Box::new(tokio::net::UnixStream::connect(path).await?),
         #[cfg(not(unix))]

@@ -1,15 +1,8 @@
 //! DNS SRV records: the servers of a domain for a service.
 
-use std::time::Duration;
-
+use drystone_net::dns::{NameServers, Service};
 pub use drystone_types::Resolver;
-use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
-use hickory_resolver::proto::rr::RData;
 
-/// Timeout for looking up one name, including all name servers and retries.
-const LOOKUP_MAX: Duration = Duration::from_secs(15);
 /// Go's text, and so etcd's, for a name without records.
 const NO_SUCH_HOST: &str = "no such host";
 
@@ -67,7 +60,7 @@ pub enum SrvError {
 ///
 /// # Errors
 /// Returns [`SrvError`] if the lookup fails, or if the name exists but lists no servers. The lookup
-/// times out after 15 s.
+/// times out after 60 s.
 pub async fn lookup_srv(
     service: &str,
     domain: &str,
@@ -75,23 +68,16 @@ pub async fn lookup_srv(
 ) -> Result<Vec<SrvTarget>, SrvError> {
     let name = format!("_{service}._tcp.{domain}");
     let failed = |message: String| SrvError::Lookup { name: name.clone(), message };
-    let resolver = open(resolver)?;
-    let asked = tokio::time::timeout(LOOKUP_MAX, resolver.srv_lookup(name.as_str())).await;
-    let found = asked
-        .map_err(|_| failed(format!("no response within {} s", LOOKUP_MAX.as_secs())))?
-        .map_err(|error| match error.is_no_records_found() {
-            true => failed(NO_SUCH_HOST.to_owned()),
-            false => failed(error.to_string()),
-        })?;
-    let mut targets = Vec::new();
-    for record in found.answers() {
-        let RData::SRV(srv) = &record.data else { continue };
-        let host = srv.target.to_utf8().trim_end_matches('.').to_owned();
-        // A single dot means that the service is deliberately unavailable (RFC 2782).
-        if !host.is_empty() {
-            targets.push(SrvTarget { priority: srv.priority, host, port: srv.port });
-        }
-    }
+    let servers = match resolver {
+        Resolver::System => NameServers::of_system(),
+        Resolver::At(server) => NameServers::at(server),
+    };
+    let found = servers.services(&name).await.map_err(|error| failed(error.to_string()))?;
+
+    // A single dot means that the service is deliberately unavailable (RFC 2782).
+    let available = found.into_iter().filter(|service| !service.host.is_empty());
+    let target = |Service { priority, host, port }| SrvTarget { priority, host, port };
+    let mut targets = Vec::from_iter(available.map(target));
     targets.sort();
     targets.dedup();
     if targets.is_empty() { Err(failed(NO_SUCH_HOST.to_owned())) } else { Ok(targets) }
@@ -123,22 +109,4 @@ pub async fn discover_endpoints(
         targets.map(move |target| format!("{scheme}://{}", target.authority()))
     };
     Ok(urls("https", secure).chain(urls("http", clear)).collect())
-}
-
-fn open(resolver: Resolver) -> Result<TokioResolver, SrvError> {
-    let unusable = |error: &dyn std::error::Error| SrvError::System { message: error.to_string() };
-    let builder = match resolver {
-        Resolver::System => TokioResolver::builder_tokio().map_err(|error| unusable(&error))?,
-        Resolver::At(server) => {
-            let to = |mut connection: ConnectionConfig| {
-                connection.port = server.port();
-                connection
-            };
-            let connections = vec![to(ConnectionConfig::udp()), to(ConnectionConfig::tcp())];
-            let server = NameServerConfig::new(server.ip(), true, connections);
-            let config = ResolverConfig::from_name_servers(vec![server]);
-            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
-        }
-    };
-    builder.build().map_err(|error| unusable(&error))
 }

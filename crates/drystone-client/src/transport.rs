@@ -183,6 +183,7 @@ impl Transport {
         let in_turn = nodes.iter().cycle().skip(turn % nodes.len()).take(nodes.len());
         let (healthy, suspected): (Vec<_>, Vec<_>) =
             in_turn.partition(|node| nodes.len() == 1 || node.check_health());
+        let mut still_connecting = Vec::new();
         for group in [healthy, suspected] {
             let any_live = group.iter().any(|node| node.live().is_some());
             for node in group {
@@ -194,12 +195,24 @@ impl Transport {
                 }
                 if any_live {
                     node.connect_in_background();
-                } else if let Ok(sender) = node.connect().await {
-                    return Ok((node.clone(), sender));
+                    continue;
+                }
+                // Only a slow lookup outlasts this wait. It must not hold up the other endpoints, and must
+                // not start over with every call that gives up.
+                node.connect_in_background();
+                let wait = node.timeouts.connect + ATTEMPT_DELAY;
+                match tokio::time::timeout(wait, node.connect()).await {
+                    Ok(Ok(sender)) => return Ok((node.clone(), sender)),
+                    Ok(Err(())) => {}
+                    Err(_) => still_connecting.push(node.clone()),
                 }
             }
         }
-        Err(nodes[turn % nodes.len()].last_error().unwrap_or_default())
+
+        let finish = |node: Arc<Node>| async move { node.connect().await.map(|it| (node, it)) };
+        let attempts = still_connecting.into_iter().map(finish).collect();
+        let connected = drystone_net::race(attempts, Duration::ZERO).await.and_then(Result::ok);
+        connected.ok_or_else(|| nodes[turn % nodes.len()].last_error().unwrap_or_default())
     }
 
     async fn send(self, turn: usize, request: Request<Body>) -> Result<Response<Incoming>, Status> {

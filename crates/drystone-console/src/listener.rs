@@ -115,7 +115,7 @@ impl Listener {
         loop {
             tokio::select! {
                 Some(_) = connections.join_next() => {}
-                accepted = self.socket.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                accepted = drystone_net::accept(&self.socket), if connections.len() < CONNECTIONS_MAX => match accepted {
                     Ok((stream, _)) => drop(connections.spawn(connection(stream, self.acceptor.clone(), router.clone()))),
                     Err(_) => sleep(ACCEPT_PAUSE).await,
                 },
@@ -126,7 +126,6 @@ impl Listener {
 
 /// `None` if it fails, which the browser reports.
 async fn connection(stream: TcpStream, acceptor: Option<Acceptor>, router: Router) -> Option<()> {
-    stream.set_nodelay(true).ok()?;
     let mut peer = Peer { address: stream.peer_addr().ok()?, common_name: None };
     let (stream, is_http2): (Box<dyn Stream>, _) = match acceptor {
         Some(acceptor) => {

@@ -1,11 +1,11 @@
 //! Discovers the members of a new cluster and validates the member list.
 
+mod deprecated;
 mod registry;
-mod resolver;
 mod srv;
 mod urls;
 
-pub use resolver::look_up;
+pub use deprecated::look_up;
 pub use urls::{same_text, same_urls};
 
 use anyhow::{Context, anyhow, bail};

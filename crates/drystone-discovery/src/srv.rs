@@ -1,15 +1,11 @@
 //! Discovery by DNS: SRV records name the members of a new cluster.
 
-use crate::resolver::look_up;
 use anyhow::{anyhow, bail};
 use drystone_client::{SrvTarget, lookup_srv};
 use drystone_config::{Config, SrvConfig, check_urls, split_host_port};
+use drystone_net::look_up;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::time::Duration;
-
-/// Timeout for resolving a host.
-const ADDRESS_MAX: Duration = Duration::from_secs(10);
 
 /// One of this member's URLs.
 struct OwnUrl<'a> {
@@ -137,11 +133,11 @@ async fn addresses(host: &str) -> Vec<IpAddr> {
     if let Ok(address) = host.parse() {
         return vec![address];
     }
-    let why = match tokio::time::timeout(ADDRESS_MAX, look_up(host, 0)).await {
-        Ok(Ok(found)) => return found.iter().map(|address| address.ip()).collect(),
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no response within {} s", ADDRESS_MAX.as_secs()),
-    };
-    tracing::warn!(host, error = why, "failed to resolve a host during SRV discovery");
-    Vec::new()
+    match look_up(host, 0).await {
+        Ok(found) => found.iter().map(|address| address.ip()).collect(),
+        Err(error) => {
+            tracing::warn!(host, %error, "failed to resolve a host during SRV discovery");
+            Vec::new()
+        }
+    }
 }

@@ -1,7 +1,7 @@
 //! Compares lists of URLs by their texts and resolved addresses (etcd's `netutil.URLStringsEqual`).
 
-use crate::resolver::look_up;
 use drystone_config::split_host_port;
+use drystone_net::look_up;
 use std::net::IpAddr;
 use std::time::Duration;
 

@@ -1,48 +1,21 @@
-//! Outgoing connections as Go's `net.Dial` and grpc-go make them.
+//! Outgoing gRPC connections, which use a proxy as grpc-go does.
 
-use crate::proxy::{Proxies, Proxy};
+use crate::proxy::{Proxies, Proxy, host, port};
 use drystone_types::address::Address;
 use drystone_types::text::with_sources;
-use futures::StreamExt as _;
 use futures::future::{Either, select};
-use futures::stream::FuturesUnordered;
 use http::Uri;
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::rt::TokioIo;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 use std::{env, io};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tower_service::Service as _;
+use tower::{Service as _, service_fn};
 
-/// How long an address may stay silent before the next one is tried too (RFC 8305).
-const FALLBACK_DELAY: Duration = Duration::from_millis(300);
-/// The same for a proxy. Half of etcdctl's default dial timeout.
+/// How long a proxy may stay silent before a direct connection is tried too. Half of etcdctl's default dial timeout.
 const PROXY_DELAY: Duration = Duration::from_secs(1);
-
-/// Connects to the first address that accepts. A silent one, such as a filtered IPv6 address, does not use
-/// up the caller's deadline.
-///
-/// # Errors
-/// The last error, once all addresses have failed.
-pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
-    let mut untried = addresses.into_iter();
-    let mut attempts = FuturesUnordered::new();
-    let mut error =
-        io::Error::new(io::ErrorKind::NotFound, "the host name did not resolve to any address");
-    loop {
-        attempts.extend(untried.next().map(TcpStream::connect));
-        match timeout(FALLBACK_DELAY, attempts.next()).await {
-            Ok(Some(Ok(stream))) => return Ok(stream),
-            Ok(Some(Err(failure))) => error = failure,
-            Ok(None) => return Err(error),
-            Err(_) => {}
-        }
-    }
-}
 
 /// Connects to a gRPC server at `host:port`. With or without TLS, `HTTPS_PROXY` and `NO_PROXY` apply.
 ///
@@ -57,8 +30,9 @@ pub async fn connect_grpc(address: String) -> io::Result<TcpStream> {
 }
 
 async fn through_proxy(proxy: Proxy, target: Uri, address: &str) -> io::Result<TcpStream> {
-    let mut connector = HttpConnector::new();
-    connector.enforce_http(false);
+    let connector = service_fn(|uri: Uri| async move {
+        drystone_net::connect(host(&uri), port(&uri)).await.map(TokioIo::new)
+    });
     let mut tunnel = Tunnel::new(proxy.uri.clone(), connector);
     if let Some(authorization) = proxy.authorization {
         tunnel = tunnel.with_auth(authorization);
@@ -91,7 +65,7 @@ async fn through_proxy(proxy: Proxy, target: Uri, address: &str) -> io::Result<T
 
 async fn direct(address: &str) -> io::Result<TcpStream> {
     let address = Address::parse(address).map_err(io::Error::other)?;
-    connect_any(lookup_host((address.host(), address.port())).await?.collect()).await
+    drystone_net::connect(address.host(), address.port()).await
 }
 
 fn proxy_for(address: &str) -> Option<(Proxy, Uri)> {
@@ -108,7 +82,6 @@ fn proxy_for(address: &str) -> Option<(Proxy, Uri)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::net::TcpSocket;
 
     #[tokio::test]
     async fn a_silent_proxy_does_not_hide_the_server() {
@@ -118,21 +91,5 @@ mod tests {
         let stream = through_proxy(Proxy::parse(&proxy).unwrap(), target, &server);
         let stream = timeout(Duration::from_secs(30), stream).await.unwrap().unwrap();
         assert_eq!(stream.peer_addr().unwrap().to_string(), server);
-    }
-
-    #[tokio::test]
-    async fn a_silent_or_closed_address_does_not_hide_the_next() {
-        let sockets = [(); 3].map(|()| TcpSocket::new_v4().unwrap());
-        sockets.iter().for_each(|it| it.bind(([127, 0, 0, 1], 0).into()).unwrap());
-        let addresses = sockets.each_ref().map(|it| it.local_addr().unwrap());
-        let [silent, _closed, open] = sockets;
-        let _listeners = [silent.listen(0).unwrap(), open.listen(8).unwrap()];
-        // With its backlog full, a listener ignores further connections.
-        let _waiting = TcpStream::connect(addresses[0]).await.unwrap();
-
-        let stream = timeout(Duration::from_secs(30), connect_any(addresses.to_vec())).await;
-        assert_eq!(stream.unwrap().unwrap().peer_addr().unwrap(), addresses[2]);
-        let refused = connect_any(vec![addresses[1]]).await.unwrap_err();
-        assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
     }
 }

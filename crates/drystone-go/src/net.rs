@@ -3,7 +3,7 @@
 use drystone_types::address::Address;
 use socket2::{Domain, Socket, Type};
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 /// The listen backlog. The system may limit it further.
 const BACKLOG: i32 = 4096;
@@ -17,7 +17,8 @@ pub fn listen_address(address: Address<'_>) -> io::Result<SocketAddr> {
     if address.host().is_empty() {
         return Ok((Ipv4Addr::UNSPECIFIED, address.port()).into());
     }
-    preferred((address.host(), address.port()).to_socket_addrs()?).ok_or_else(|| {
+    let found = drystone_net::look_up_blocking(address.host(), address.port())?;
+    preferred(found.into_iter()).ok_or_else(|| {
         io::Error::new(io::ErrorKind::NotFound, "the host name did not resolve to any address")
     })
 }

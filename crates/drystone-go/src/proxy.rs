@@ -51,7 +51,7 @@ impl Proxies {
         let is_tls = uri.scheme() == Some(&Scheme::HTTPS);
         let proxy = if is_tls { &self.https } else { &self.http }.as_ref()?;
         let host = host(uri).to_ascii_lowercase();
-        let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
+        let port = port(uri);
         let exceptions = self.exceptions.to_ascii_lowercase();
         let mut exceptions = exceptions.split(',').chain(["localhost", "127.0.0.0/8", "::1"]);
         let is_direct = exceptions.any(|exception| matches(exception.trim(), &host, port));
@@ -93,6 +93,12 @@ pub fn is_metadata_service(uri: &Uri) -> bool {
 /// A name, or an address without brackets.
 pub fn host(uri: &Uri) -> &str {
     uri.host().unwrap_or_default().trim_matches(['[', ']'])
+}
+
+/// The port of a URL, or the default of its scheme.
+#[must_use]
+pub fn port(uri: &Uri) -> u16 {
+    uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 })
 }
 
 #[cfg(test)]

@@ -3,12 +3,14 @@
 use crate::io::WriteDeadline;
 use crate::{CallError, Dial, PeerUrl};
 use bytes::{Bytes, BytesMut};
+use drystone_net::Progress;
 use http::header::HOST;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
+use hyper::rt::Timer as _;
 use hyper_util::rt::TokioIo;
 use std::error::Error;
 use std::future::Future;
@@ -44,6 +46,7 @@ pub(crate) struct Connection {
     _driver: AbortOnDropHandle<()>,
     host: HeaderValue,
     limits: Limits,
+    progress: Progress,
 }
 
 impl Connection {
@@ -53,13 +56,14 @@ impl Connection {
         limits: Limits,
         tasks: &TaskTracker,
     ) -> Result<Self, CallError> {
-        let stream = match timeout(limits.dial, dialer.dial(url.clone())).await {
+        let stream = match drystone_net::timeout(limits.dial, dialer.dial(url.clone())).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(source)) => return Err(CallError::Dial { url: url.to_string(), source }),
             Err(_) => {
                 return Err(CallError::DialTimeout { url: url.to_string(), after: limits.dial });
             }
         };
+        let (stream, progress) = Progress::track(stream);
         let io = TokioIo::new(WriteDeadline::new(stream, limits.write));
         let (sender, connection) = http1::handshake(io).await.map_err(CallError::http)?;
         let driver = tasks.spawn(async move {
@@ -69,7 +73,7 @@ impl Connection {
         });
         let host = HeaderValue::from_str(url.authority())
             .map_err(|_| CallError::Malformed("the URL is not a valid HTTP host"))?;
-        Ok(Self { sender, _driver: AbortOnDropHandle::new(driver), host, limits })
+        Ok(Self { sender, _driver: AbortOnDropHandle::new(driver), host, limits, progress })
     }
 
     /// Whether another request may be sent.
@@ -97,7 +101,8 @@ impl Connection {
     }
 
     /// Sends a request and waits for the response head for as long as a read may take, plus the
-    /// same time for each MiB of `body_bytes` that has to be sent first.
+    /// same time for each MiB of `body_bytes` that has to be sent first. The time starts again whenever
+    /// the upload makes progress.
     pub(crate) async fn send(
         &mut self,
         method: Method,
@@ -110,7 +115,11 @@ impl Connection {
         let after = self.limits.read.saturating_mul(mebibytes.saturating_add(1));
         self.sender.ready().await.map_err(CallError::http)?;
         let answer = self.start(method, path, headers, body)?;
-        timeout(after, answer).await.map_err(|_| CallError::ReadTimeout { after })?
+        tokio::select! {
+            biased;
+            answer = answer => answer,
+            () = self.progress.stall_timer().sleep(after) => Err(CallError::ReadTimeout { after }),
+        }
     }
 
     /// Reads the rest of a response so that the connection can be reused.

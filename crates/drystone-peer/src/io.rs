@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream, UnixStream};
+use tokio::net::{TcpListener, UnixStream};
 use tokio::time::{Sleep, sleep};
 
 /// A byte stream to or from a peer.
@@ -70,11 +70,10 @@ impl<L: Listen + ?Sized> Listen for Box<L> {
 impl Listen for TcpListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<PendingStream>> {
         Box::pin(async move {
-            let (stream, _) = TcpListener::accept(self).await?;
-            let opening: PendingStream = Box::pin(async move {
-                stream.set_nodelay(true)?;
-                Ok(AcceptedStream::unauthenticated(stream))
-            });
+            let (stream, _) = drystone_net::accept(self).await?;
+            drystone_net::limit_unsent(&stream);
+            let opening: PendingStream =
+                Box::pin(async move { Ok(AcceptedStream::unauthenticated(stream)) });
             Ok(opening)
         })
     }
@@ -87,25 +86,31 @@ pub struct TcpDialer;
 impl Dial for TcpDialer {
     fn dial(&self, url: PeerUrl) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            let stream: Box<dyn Stream> = match url.scheme() {
-                Scheme::Http => {
-                    let authority = unescape_zone(url.authority());
-                    let address = Address::parse(&authority).map_err(io::Error::other)?;
-                    let stream = TcpStream::connect((address.host(), address.port())).await?;
-                    stream.set_nodelay(true)?;
-                    Box::new(stream)
-                }
-                Scheme::Unix => Box::new(UnixStream::connect(url.authority()).await?),
-                Scheme::Https | Scheme::Unixs => {
-                    return Err(io::Error::new(
-                        io::ErrorKind::Unsupported,
-                        format!("cannot connect to {url}: TLS is not configured"),
-                    ));
-                }
-            };
-            Ok(stream)
+            match url.scheme() {
+                Scheme::Http | Scheme::Unix => connect(&url).await,
+                Scheme::Https | Scheme::Unixs => Err(io::Error::new(
+                    io::ErrorKind::Unsupported,
+                    format!("cannot connect to {url}: TLS is not configured"),
+                )),
+            }
         })
     }
+}
+
+/// Connects to the socket of a URL, without a TLS handshake.
+///
+/// # Errors
+/// Why there is no connection.
+pub async fn connect(url: &PeerUrl) -> io::Result<Box<dyn Stream>> {
+    if matches!(url.scheme(), Scheme::Unix | Scheme::Unixs) {
+        return Ok(Box::new(UnixStream::connect(url.authority()).await?));
+    }
+
+    let authority = unescape_zone(url.authority());
+    let address = Address::parse(&authority).map_err(io::Error::other)?;
+    // A lease can be shorter than the wait for a dead name server.
+    let found = drystone_net::look_up_or_recall(address.host(), address.port()).await?;
+    Ok(Box::new(drystone_net::connect_any(found).await?))
 }
 
 /// Fails a write that the peer delays for too long. Reads are not limited here: a stream for the

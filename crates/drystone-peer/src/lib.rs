@@ -99,6 +99,8 @@ pub use info::{
     ClusterInfo, HashKv, MemberInfo, Replacement, VersionInfo, members_from_json, members_to_json,
     version_to_json,
 };
+#[doc(hidden)]
+pub use io::connect;
 pub use io::{AcceptedStream, Dial, Listen, PendingStream, Stream, TcpDialer};
 pub use renewals::RENEWALS_MAX;
 #[doc(hidden)]

@@ -31,7 +31,7 @@ pub(crate) async fn accept(
 
     let permit = room.clone().acquire_owned().await.expect("the semaphore is never closed");
     loop {
-        match listener.accept().await {
+        match drystone_net::accept(listener).await {
             Ok((stream, _)) => return (stream, permit),
             Err(error) => tracing::warn!(%error, "failed to accept a connection"),
         }

@@ -4,7 +4,7 @@ use crate::bundle::Bundle;
 use crate::certificate::Certificate;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::refusal::{explain, is_refused_remotely};
-use crate::san::{Resolver, SystemResolver};
+use crate::san::{Matcher, Resolver, SystemResolver};
 use crate::verify::ClientVerifier;
 use crate::{Error, Expiry, HANDSHAKE_MAX, Rejected, Settings, san};
 use rustls::ServerConfig;
@@ -31,7 +31,7 @@ pub struct Acceptor {
 
 struct Shared {
     materials: TlsFiles,
-    names: Arc<dyn Resolver>,
+    names: Arc<Matcher>,
     /// Held while files are checked, so that many concurrent handshakes occupy only one thread.
     built: Mutex<Option<(LoadedFiles, Configs)>>,
 }
@@ -88,6 +88,7 @@ impl Acceptor {
         // Build everything except the revocation list now, to detect errors early.
         let pair = materials.load_without_revoked(settings.wants_client_certs())?;
         configs(&materials, &pair)?;
+        let names = Matcher::new(names);
         Ok(Self { shared: Arc::new(Shared { materials, names, built: Mutex::new(None) }) })
     }
 

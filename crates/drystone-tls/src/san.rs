@@ -2,10 +2,21 @@
 
 use crate::Rejected;
 use crate::names::AltNames;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::task::{JoinError, spawn_blocking};
+use tokio::time::timeout;
+
+/// How long a handshake waits for DNS if the same address has matched the same names before.
+const RECALL_DELAY: Duration = Duration::from_millis(250);
+/// How long such a match is remembered, and how many are.
+const MATCH_AGE_MAX: Duration = Duration::from_secs(300);
+const MATCHES_MAX: usize = 256;
 
 /// A resolver. Both methods block.
 pub trait Resolver: fmt::Debug + Send + Sync + 'static {
@@ -32,7 +43,47 @@ impl Resolver for SystemResolver {
     }
 
     fn addresses_of(&self, name: &str) -> io::Result<Vec<IpAddr>> {
-        Ok(dns_lookup::lookup_host(name)?.collect())
+        Ok(drystone_net::look_up_blocking(name, 0)?.iter().map(|address| address.ip()).collect())
+    }
+}
+
+/// Compares addresses with names, and remembers recent matches.
+///
+/// While the first name server is down, a comparison takes longer than a peer waits for its response.
+/// Its result then admits the peer's next attempt. A prompt answer always takes precedence.
+#[derive(Debug)]
+pub(crate) struct Matcher {
+    resolver: Arc<dyn Resolver>,
+    matched_at: Mutex<BTreeMap<(IpAddr, Vec<String>), Instant>>,
+}
+
+impl Matcher {
+    pub(crate) fn new(resolver: Arc<dyn Resolver>) -> Arc<Self> {
+        Arc::new(Self { resolver, matched_at: Mutex::default() })
+    }
+
+    async fn compare(
+        self: Arc<Self>,
+        remote: IpAddr,
+        dns_names: Vec<String>,
+    ) -> Result<Result<(), Vec<String>>, JoinError> {
+        let key = (remote, dns_names);
+        let is_recent = |at: &Instant| at.elapsed() < MATCH_AGE_MAX;
+        let has_matched = self.matched_at.lock().get(&key).is_some_and(is_recent);
+
+        let asking = spawn_blocking(move || {
+            let outcome = is_known(remote, &key.1, &*self.resolver);
+            let mut matched_at = self.matched_at.lock();
+            matched_at.retain(|other, at| *other != key && is_recent(at));
+            if outcome.is_ok() && matched_at.len() < MATCHES_MAX {
+                matched_at.insert(key, Instant::now());
+            }
+            outcome
+        });
+        match has_matched {
+            true => timeout(RECALL_DELAY, asking).await.unwrap_or(Ok(Ok(()))),
+            false => asking.await,
+        }
     }
 }
 
@@ -41,7 +92,7 @@ impl Resolver for SystemResolver {
 pub(crate) async fn check(
     own: &AltNames,
     remote: IpAddr,
-    names: &Arc<dyn Resolver>,
+    names: &Arc<Matcher>,
 ) -> Result<(), Rejected> {
     let remote = remote.to_canonical();
     if own.has_address(remote) || (own.addresses.is_empty() && own.dns.is_empty()) {
@@ -54,10 +105,7 @@ pub(crate) async fn check(
             own.addresses
         )
     } else {
-        let dns_names = own.dns.clone();
-        let names = names.clone();
-        let asked = tokio::task::spawn_blocking(move || is_known(remote, &dns_names, &*names));
-        match asked.await {
+        match names.clone().compare(remote, own.dns.clone()).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(errors)) => {
                 let shown = remote.to_string();
@@ -127,6 +175,37 @@ mod tests {
                 _ => Err(io::Error::other(format!("no {name}"))),
             }
         }
+    }
+
+    /// Blocks until the test supplies the name of the address.
+    #[derive(Debug)]
+    struct Slow(Mutex<std::sync::mpsc::Receiver<&'static str>>);
+
+    impl Resolver for Slow {
+        fn names_of(&self, _: IpAddr) -> io::Result<Vec<String>> {
+            Ok(vec![self.0.lock().recv().unwrap().to_owned()])
+        }
+
+        fn addresses_of(&self, _: &str) -> io::Result<Vec<IpAddr>> {
+            Ok(Vec::new())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_match_outlasts_a_slow_name_server_but_not_a_denial() {
+        let (answer, answers) = std::sync::mpsc::channel();
+        let matcher = Matcher::new(Arc::new(Slow(Mutex::new(answers))));
+        let compare = || matcher.clone().compare([10, 0, 0, 1].into(), vec!["m1".to_owned()]);
+        answer.send("m1").unwrap();
+        assert_eq!(compare().await.unwrap(), Ok(()));
+        assert_eq!(compare().await.unwrap(), Ok(()), "without an answer");
+
+        answer.send("m2").unwrap();
+        while !matcher.matched_at.lock().is_empty() {
+            tokio::task::yield_now().await;
+        }
+        answer.send("m2").unwrap();
+        assert_eq!(compare().await.unwrap(), Err(Vec::new()));
     }
 
     #[test]

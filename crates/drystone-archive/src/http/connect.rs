@@ -1,12 +1,13 @@
 //! Makes connections: direct or through a proxy, with or without TLS.
 
 use super::one_line;
-use drystone_go::proxy::{Proxies, Proxy, host, is_metadata_service};
+use drystone_go::proxy::{Proxies, Proxy, host, is_metadata_service, port};
+use drystone_net::timeout;
 use futures::future::BoxFuture;
 use http::Uri;
 use http::uri::Scheme;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
+use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use std::io;
 use std::pin::Pin;
@@ -14,13 +15,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::timeout;
-use tower::{BoxError, Service, ServiceExt};
+use tower::{BoxError, Service};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A metadata service answers at once, or this is not a machine in a cloud.
 const METADATA_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// For all steps together: name, connection, tunnel and handshakes.
+/// For all steps together: connection, tunnel and handshakes.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone)]
@@ -59,12 +59,10 @@ impl Connector {
 }
 
 async fn dial(tls: drystone_tls::Connector, uri: Uri) -> Result<Box<dyn Io>, BoxError> {
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_nodelay(true);
     let limit = if is_metadata_service(&uri) { METADATA_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT };
-    tcp.set_connect_timeout(Some(limit));
-    let stream = tcp.oneshot(uri.clone()).await?.into_inner();
+    let connecting = timeout(limit, drystone_net::connect(host(&uri), port(&uri)));
+    let stream =
+        connecting.await.flatten().map_err(|error| format!("tcp connect error: {error}"))?;
     if uri.scheme() == Some(&Scheme::HTTPS) {
         Ok(Box::new(tls.connect(stream, host(&uri)).await?))
     } else {

@@ -191,5 +191,5 @@ async fn connect(
             .ok_or("the instance closed the connection")?;
         Ok(channel)
     };
-    tokio::time::timeout(limit, connecting).await?
+    drystone_net::timeout(limit, connecting).await?
 }

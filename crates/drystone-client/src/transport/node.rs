@@ -7,10 +7,11 @@ pub(super) use health::Attempt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use drystone_net::Progress;
 use http::Uri;
 use http::uri::Scheme;
 use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -130,7 +131,7 @@ impl Node {
             self.for_streams.lock().push(new.clone());
             Ok::<_, String>(new)
         };
-        let found = tokio::time::timeout(self.timeouts.connect, find).await;
+        let found = drystone_net::timeout(self.timeouts.connect, find).await;
         found.ok().and_then(Result::ok).or_else(|| {
             self.suspect();
             None
@@ -184,7 +185,7 @@ impl Node {
         if self.is_down() {
             return Err(());
         }
-        let opened = tokio::time::timeout(self.timeouts.connect, self.open(self.windows)).await;
+        let opened = drystone_net::timeout(self.timeouts.connect, self.open(self.windows)).await;
         let mut state = self.state.lock();
         match opened.unwrap_or_else(|_| Err("connecting took too long".to_owned())) {
             Ok(sender) => {
@@ -212,9 +213,10 @@ impl Node {
         let stream = self.dial.dial(&self.endpoint).await.map_err(|e| e.to_string())?;
         let silence = Some(self.silence.clone().drop_guard());
         let stream = ObservedStream { stream, last_error: self.last_error.clone(), silence };
+        let (stream, progress) = Progress::track(stream);
 
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
-            .timer(TokioTimer::new())
+            .timer(progress.stall_timer())
             .initial_stream_window_size(windows.stream_bytes)
             .initial_connection_window_size(windows.connection_bytes)
             .keep_alive_interval(self.timeouts.keepalive_interval_checked())

@@ -5,5 +5,6 @@
 mod calls;
 mod fake;
 mod lease;
+mod slow_link;
 mod srv;
 mod watch;

@@ -8,7 +8,9 @@ use super::content::{bytes, number, occurrences, prefix};
 use super::record::Record;
 use anyhow::Context as _;
 use drystone_config::Tracing;
-use http::HeaderMap;
+use drystone_go::proxy::{host, port};
+use http::{HeaderMap, Uri};
+use hyper_util::rt::TokioIo;
 use opentelemetry::propagation::{Extractor, TextMapPropagator as _};
 use opentelemetry::trace::{
     Span as _, SpanContext, SpanKind, Status, TraceContextExt as _, Tracer as _,
@@ -65,7 +67,11 @@ impl Spans {
         let address = &tracing.address;
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .with_context(|| format!("--distributed-tracing-address={address}"))?;
-        let channel = endpoint.connect_timeout(SEND_MAX).timeout(SEND_MAX).connect_lazy();
+        let connector = tower::service_fn(|uri: Uri| async move {
+            let connecting = drystone_net::connect(host(&uri), port(&uri));
+            drystone_net::timeout(SEND_MAX, connecting).await?.map(TokioIo::new)
+        });
+        let channel = endpoint.timeout(SEND_MAX).connect_with_connector_lazy(connector);
         let once = RetryPolicy::disabled();
         let exporter = opentelemetry_otlp::SpanExporter::builder()
             .with_tonic()

@@ -2,14 +2,16 @@
 
 use super::own::OwnAddress;
 use super::sources::{Source, look_up};
+use drystone_net::{connect_any, race, timeout};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
-/// Timeout for connecting to one endpoint, with the lookup of its name.
+/// Timeout for connecting to one endpoint, after the lookup of its name.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
+/// When the next endpoint is tried beside one whose lookup is slow. A silent host has been deactivated by then.
+const NEXT_ENDPOINT_DELAY: Duration = Duration::from_secs(6);
 
 /// The endpoints, and which of them failed.
 #[derive(Debug)]
@@ -55,50 +57,35 @@ impl Backends {
 
     /// A connection to the first endpoint that can be reached, if there is one.
     pub(crate) async fn connect(&self) -> Option<TcpStream> {
-        for backend in self.order() {
-            match self.dial(&backend.source.address).await {
-                Ok(stream) => {
-                    backend.failed.store(false, Ordering::Relaxed);
-                    return Some(stream);
-                }
-                Err(error) => {
-                    if !backend.failed.swap(true, Ordering::Relaxed) {
-                        tracing::warn!(
-                            address = backend.source.address,
-                            %error,
-                            interval = ?self.retry_delay,
-                            "deactivated endpoint"
-                        );
-                    }
-                }
-            }
+        let attempts = self.order().into_iter().map(|backend| self.try_backend(backend)).collect();
+        race(attempts, NEXT_ENDPOINT_DELAY).await?.ok()
+    }
+
+    async fn try_backend(&self, backend: &Backend) -> io::Result<TcpStream> {
+        let dialed = self.dial(&backend.source.address).await;
+        let had_failed = backend.failed.swap(dialed.is_err(), Ordering::Relaxed);
+        if let Err(error) = &dialed
+            && !had_failed
+        {
+            tracing::warn!(
+                address = backend.source.address,
+                %error,
+                interval = ?self.retry_delay,
+                "deactivated endpoint"
+            );
         }
-        None
+        dialed
     }
 
     async fn dial(&self, address: &str) -> io::Result<TcpStream> {
-        let dialled = timeout(CONNECT_MAX, async {
-            let mut last = io::Error::new(
-                io::ErrorKind::NotFound,
-                "the host name did not resolve to any address",
-            );
-            for to in look_up(address).await? {
-                // Names may have changed since the start.
-                if self.own.is(to) {
-                    last = io::Error::new(
-                        io::ErrorKind::InvalidInput,
-                        format!("{address} resolves to the gateway itself"),
-                    );
-                    continue;
-                }
-                match TcpStream::connect(to).await {
-                    Ok(stream) => return Ok(stream),
-                    Err(error) => last = error,
-                }
-            }
-            Err(last)
-        });
-        dialled.await?
+        let mut found = look_up(address).await?;
+        // Names may have changed since the start.
+        found.retain(|to| !self.own.is(*to));
+        if found.is_empty() {
+            let reason = format!("{address} resolves to the gateway itself");
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+        }
+        timeout(CONNECT_MAX, connect_any(found)).await?
     }
 
     /// Tries failed endpoints again after each delay. Never returns.

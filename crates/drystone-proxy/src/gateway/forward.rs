@@ -41,8 +41,6 @@ pub(crate) async fn serve(
 
 async fn forward(mut client: TcpStream, backends: &Backends) {
     let Some(mut server) = backends.connect().await else { return };
-    // Small messages must not wait for others. Where that cannot be set, they do.
-    let _ = (client.set_nodelay(true), server.set_nodelay(true));
     // An end in one direction is passed on, and the other one continues.
     if let Err(error) = copy_bidirectional(&mut client, &mut server).await {
         tracing::debug!(%error, "a connection failed");

@@ -4,13 +4,12 @@ use crate::usage::items;
 use anyhow::bail;
 use drystone_client::{Endpoint, Resolver, Target, lookup_srv};
 use drystone_go::flags::Values;
+use drystone_net::{connect_any, timeout};
 use drystone_tls::{Connector, Settings};
 use drystone_types::address::Address;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 /// Timeout for the TCP connection on which an endpoint's certificate is checked.
 const CHECK_CONNECT_MAX: Duration = Duration::from_secs(5);
@@ -41,7 +40,7 @@ pub(crate) async fn find(values: &Values) -> anyhow::Result<Vec<Source>> {
 /// The addresses of an endpoint's `host:port`.
 pub(crate) async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
     let address = Address::parse(address).map_err(io::Error::other)?;
-    Ok(tokio::net::lookup_host((address.host(), address.port())).await?.collect())
+    drystone_net::look_up(address.host(), address.port()).await
 }
 
 fn given(endpoints: &[String]) -> anyhow::Result<Vec<Source>> {
@@ -96,7 +95,7 @@ async fn discover(domain: &str, values: &Values) -> anyhow::Result<Vec<Source>> 
 }
 
 async fn check(connector: &Connector, address: &str, domain: &str) -> io::Result<()> {
-    let stream = timeout(CHECK_CONNECT_MAX, TcpStream::connect(address)).await??;
+    let stream = timeout(CHECK_CONNECT_MAX, connect_any(look_up(address).await?)).await??;
     connector.connect(stream, domain).await.map(drop)
 }
 

@@ -5,12 +5,13 @@ use super::router::Router;
 use super::upstream::Share;
 use drystone_go::grpc::respell_status;
 use drystone_go::origin::{self, Origin};
+use drystone_net::Progress;
 use drystone_tls::Acceptor;
 use http::{Method, Request, Response, Version, header};
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use hyper::body::Incoming;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use std::convert::Infallible;
 use std::pin::pin;
@@ -23,7 +24,7 @@ use tokio::task::JoinSet;
 use tonic::body::Body;
 use tower::ServiceExt as _;
 
-/// Timeout for the headers of an HTTP/1 request.
+/// Timeout for the headers of an HTTP/1 request, from its first byte.
 const HEAD_MAX: Duration = Duration::from_secs(30);
 /// How long open calls may go on when the proxy stops. Watches do not end by themselves.
 const STOP_MAX: Duration = Duration::from_secs(2);
@@ -84,7 +85,6 @@ pub(crate) async fn serve(
 
 impl Service {
     async fn open(self, stream: TcpStream, stop: watch::Receiver<bool>) {
-        let _ = stream.set_nodelay(true);
         let client = Origin { address: stream.peer_addr().ok(), ..Origin::default() };
         let Some(tls) = self.tls.clone() else { return self.serve(stream, client, stop).await };
 
@@ -105,13 +105,18 @@ impl Service {
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         let keepalive = self.http2.keepalive_interval;
+        let (stream, progress) = Progress::track(stream);
         let mut builder = Builder::new(TokioExecutor::new());
         // A probe may close its sending half. No request of HTTP/1 runs for long here.
-        builder.http1().half_close(true).timer(TokioTimer::new()).header_read_timeout(HEAD_MAX);
+        builder
+            .http1()
+            .half_close(true)
+            .timer(progress.request_timer())
+            .header_read_timeout(HEAD_MAX);
         builder
             .http2()
             .auto_date_header(false)
-            .timer(TokioTimer::new())
+            .timer(progress.stall_timer())
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_concurrent_streams(self.http2.streams_max)

@@ -14,7 +14,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
@@ -44,8 +43,8 @@ impl Pages {
             "/proxy/health" => health(KvClient::new(self.router.clone()).range(probe())).await,
             "/proxy/metrics" => text(StatusCode::OK, self.own_metrics()),
             "/metrics" => {
-                let read = tokio::time::timeout(METRICS_MAX, self.metrics()).await;
-                read.map_err(io::Error::from).flatten().unwrap_or_else(|error| {
+                let read = drystone_net::timeout(METRICS_MAX, self.metrics()).await;
+                read.flatten().unwrap_or_else(|error| {
                     tracing::warn!(%error, "failed to read a server's metrics");
                     let status = StatusCode::INTERNAL_SERVER_ERROR;
                     text(status, "Internal server error\n".to_owned())
@@ -75,7 +74,7 @@ impl Pages {
             return Err(io::Error::other("metrics can only be read from TCP endpoints"));
         };
         let address = Address::parse(address).map_err(io::Error::other)?;
-        let stream = TcpStream::connect((address.host(), address.port())).await?;
+        let stream = drystone_net::connect(address.host(), address.port()).await?;
         let host = endpoint.authority().as_str();
         if !endpoint.is_secure(config.tls.is_some()) {
             return fetch(stream, host).await;

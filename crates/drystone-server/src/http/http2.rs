@@ -8,8 +8,11 @@ mod body;
 mod buffers;
 mod call;
 mod held_ping;
+mod keepalive;
 mod route;
 mod wake;
+
+pub(super) use keepalive::keepalive;
 
 pub(super) use route::Router;
 
@@ -22,6 +25,7 @@ use drystone_limits::memory::Uploads;
 use drystone_limits::turn;
 use futures::FutureExt as _;
 use held_ping::HeldPing;
+use keepalive::{Keepalive, SlowUpload};
 use route::Route;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
@@ -32,7 +36,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
-use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio::time::{Sleep, sleep, timeout};
 use wake::ReadyCalls;
 
 /// The window of a connection: enough for 44 MB/s with a round trip of 40 ms. With the buffers for
@@ -115,6 +119,7 @@ struct Driver<S> {
     collecting: BTreeSet<StreamId>,
     collect_timer: Option<Pin<Box<Sleep>>>,
     keepalive: Option<Keepalive>,
+    slow_upload: SlowUpload,
     held_ping: HeldPing,
 }
 
@@ -142,6 +147,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             collecting: BTreeSet::new(),
             collect_timer: None,
             keepalive: Keepalive::new(config),
+            slow_upload: SlowUpload::default(),
             held_ping: HeldPing::default(),
         }
     }
@@ -154,8 +160,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             Poll::Ready(ControlFlow::Break(())) => return Poll::Ready(Ok(ControlFlow::Break(()))),
             received => received.is_ready(),
         };
-        if let Some(keepalive) = &mut self.keepalive {
-            keepalive.poll(cx, &mut self.protocol)?;
+        if let Some(keepalive) = &mut self.keepalive
+            && keepalive.poll_dead(cx, || self.protocol.ping()).is_ready()
+        {
+            return Poll::Ready(Err(Error::Keepalive));
         }
         self.held_ping.poll(cx, &mut self.protocol);
         if self.poll_close_signal(cx).is_ready() {
@@ -204,7 +212,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
                 return Poll::Ready(Ok(ControlFlow::Break(())));
             }
             if let Some(keepalive) = &mut self.keepalive {
-                keepalive.last_read = Instant::now();
+                keepalive.received();
             }
         }
     }
@@ -225,6 +233,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             }
             Event::Data { stream, data, end } => {
                 let Some(call) = self.calls.get_mut(&stream) else { return };
+                if !end && self.slow_upload.needs_ping() {
+                    self.protocol.ping();
+                }
                 self.backpressure.receive(stream, call.upload(), data, end);
                 call.receive(data, end);
                 if end && self.collecting.remove(&stream) {
@@ -236,12 +247,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
                 self.remove(stream);
                 self.collecting.remove(&stream);
             }
-            Event::Pong => {
-                if let Some(keepalive) = &mut self.keepalive {
-                    keepalive.answered();
-                }
-            }
-            Event::Handled => {}
+            Event::Pong | Event::Handled => {}
         }
     }
 
@@ -341,6 +347,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.protocol.output_bytes() > 0 {
+            self.slow_upload.answered();
             let socket = Pin::new(&mut self.socket);
             let first = self.protocol.output();
             let written = if first.len() == self.protocol.output_bytes() {
@@ -367,53 +374,5 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         }
         poll_fn(|cx| self.poll_write(cx)).await?;
         close(&mut self.socket).await
-    }
-}
-
-/// The interval and the timeout of pings. As in etcd there are none if either is 0.
-pub(super) fn keepalive(config: &Config) -> Option<(Duration, Duration)> {
-    let interval = config.grpc_keepalive_interval;
-    let timeout = config.grpc_keepalive_timeout;
-    (!interval.is_zero() && !timeout.is_zero()).then_some((interval, timeout))
-}
-
-/// Pings a client that has sent nothing for a while.
-struct Keepalive {
-    interval: Duration,
-    timeout: Duration,
-    last_read: Instant,
-    is_waiting: bool,
-    timer: Pin<Box<Sleep>>,
-}
-
-impl Keepalive {
-    fn new(config: &Config) -> Option<Self> {
-        keepalive(config).map(|(interval, timeout)| Self {
-            interval,
-            timeout,
-            last_read: Instant::now(),
-            is_waiting: false,
-            timer: Box::pin(sleep(interval)),
-        })
-    }
-
-    fn answered(&mut self) {
-        self.is_waiting = false;
-        self.timer.set(sleep(self.interval));
-    }
-
-    fn poll(&mut self, cx: &mut Context<'_>, protocol: &mut Protocol) -> Result<(), Error> {
-        while self.timer.as_mut().poll(cx).is_ready() {
-            if self.is_waiting {
-                return Err(Error::Keepalive);
-            }
-            let left = self.interval.saturating_sub(self.last_read.elapsed());
-            self.is_waiting = left.is_zero();
-            if self.is_waiting {
-                protocol.ping();
-            }
-            self.timer.set(sleep(if self.is_waiting { self.timeout } else { left }));
-        }
-        Ok(())
     }
 }

@@ -11,10 +11,11 @@ use drystone_limits::connection::{
     CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
 };
 use drystone_limits::metered::Metered;
+use drystone_net::Progress;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use hyper::server::conn::http1;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
@@ -28,8 +29,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 const OPENING_MAX: Duration = Duration::from_secs(10);
 /// Buffer size for HTTP/1, and so the maximum size of a request's headers.
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// Timeout for the headers of an HTTP/1 request, and so for idle connections (etcd: 5 min for the
-/// headers).
+/// Timeout for the headers of an HTTP/1 request, from its first byte (etcd: 5 min).
 const HEAD_MAX: Duration = Duration::from_secs(300);
 /// Maximum number of headers of an HTTP/1 request.
 const HEADER_LINES_MAX: usize = 100;
@@ -138,8 +138,9 @@ async fn drive_http1<C: Connection>(
 ) -> Ended {
     let upgraded = service.upgraded.clone();
     let tenants = service.tenants.clone();
-    let io = TokioIo::new(HalfClosable::new(guarded));
-    let mut served = pin!(http1().serve_connection(io, service).with_upgrades());
+    let (stream, progress) = Progress::track(guarded);
+    let io = TokioIo::new(HalfClosable::new(stream));
+    let mut served = pin!(http1(&progress).serve_connection(io, service).with_upgrades());
     let outcome = tokio::select! {
         outcome = &mut served => outcome,
         () = tenants.until(ConnectionTenants::is_draining) => {
@@ -193,10 +194,10 @@ pub(super) async fn open<C: Connection>(
     Ok((stream, first, ConnectionInfo::new(peer)))
 }
 
-fn http1() -> http1::Builder {
+fn http1(progress: &Progress) -> http1::Builder {
     let mut builder = http1::Builder::new();
     builder
-        .timer(TokioTimer::new())
+        .timer(progress.request_timer())
         // As Go writes headers.
         .title_case_headers(true)
         .header_read_timeout(HEAD_MAX)

@@ -11,6 +11,7 @@ use drystone_machine::command::ClusterChange;
 use drystone_machine::{HistoryId, Machine, Membership};
 use drystone_peer::{Fetch, MemberInfo, PeerUrl};
 use drystone_types::MemberId;
+use drystone_types::address::Address;
 use drystone_wal::{Identity, Recovered, Wal};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -178,10 +179,9 @@ pub(crate) async fn listens_at(config: &Config, urls: &[PeerUrl]) -> bool {
 async fn resolve(urls: &[PeerUrl]) -> Vec<SocketAddr> {
     let mut addresses = Vec::new();
     for url in urls {
-        let lookup = tokio::net::lookup_host(url.authority());
-        if let Ok(Ok(found)) = tokio::time::timeout(ASK_TIMEOUT, lookup).await {
-            addresses.extend(found);
-        }
+        let Ok(address) = Address::parse(url.authority()) else { continue };
+        let found = drystone_net::look_up(address.host(), address.port()).await;
+        addresses.extend(found.unwrap_or_default());
     }
     addresses
 }

@@ -25,7 +25,6 @@ impl Connection for Incoming {
     }
 
     async fn open(self) -> io::Result<(Box<dyn Stream>, PeerIdentity)> {
-        self.raw.prepare()?;
         let address = self.raw.address();
         let is_plaintext = match &self.tls {
             None => true,

@@ -5,17 +5,13 @@ use anyhow::{Context, bail};
 use drystone_config::{bind_address, is_secure};
 use drystone_go::net;
 use drystone_peer::Stream;
-use rustix::net::sockopt;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-/// Interval of TCP keep-alive (etcd: 30 s).
-const KEEPALIVE: Duration = Duration::from_secs(30);
 /// The first byte of a TLS handshake. No HTTP request begins with it.
 const HANDSHAKE_RECORD: u8 = 22;
 
@@ -114,7 +110,7 @@ impl BoundSocket {
     pub(super) async fn accept(&self) -> io::Result<RawConnection> {
         match &self.socket {
             Socket::Tcp { listener, .. } => {
-                let (stream, address) = listener.accept().await?;
+                let (stream, address) = drystone_net::accept(listener).await?;
                 Ok(RawConnection::Tcp(stream, net::canonical(address)))
             }
             Socket::Unix { listener, .. } => {
@@ -132,14 +128,6 @@ impl RawConnection {
         }
     }
 
-    /// Sets the socket options.
-    pub(super) fn prepare(&self) -> io::Result<()> {
-        match self {
-            Self::Tcp(stream, _) => prepare(stream),
-            Self::Unix(_) => Ok(()),
-        }
-    }
-
     /// Whether the connection begins with a TLS handshake. The caller sets a timeout.
     pub(super) async fn begins_secure(&self) -> io::Result<bool> {
         let Self::Tcp(stream, _) = self else { return Ok(false) };
@@ -153,15 +141,6 @@ impl RawConnection {
             Self::Unix(stream) => Box::new(stream),
         }
     }
-}
-
-/// Disables Nagle's algorithm, so that small messages are sent at once, and enables keep-alive.
-pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    sockopt::set_socket_keepalive(stream, true)?;
-    sockopt::set_tcp_keepidle(stream, KEEPALIVE)?;
-    sockopt::set_tcp_keepintvl(stream, KEEPALIVE)?;
-    Ok(())
 }
 
 /// Binds a socket for each address in the `urls` of a flag. With `reuse_port` other processes may

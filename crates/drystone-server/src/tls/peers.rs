@@ -1,17 +1,16 @@
 //! Connections from and to other members.
 
-use super::listen::{BoundSocket, prepare};
+use super::listen::{BoundSocket, RawConnection};
 use super::{already_logged, log_rejected};
 use anyhow::Context;
 use drystone_config::Config;
-use drystone_discovery::look_up;
-use drystone_peer::{AcceptedStream, Dial, Listen, PeerUrl, PendingStream, Scheme, Stream};
+use drystone_peer::{
+    AcceptedStream, Dial, Listen, PeerUrl, PendingStream, Scheme, Stream, connect,
+};
 use drystone_tls::{Acceptor, Connector};
-use drystone_types::address::{Address, unescape_zone};
 use futures::future::BoxFuture;
 use std::io;
 use std::sync::Arc;
-use tokio::net::{TcpStream, UnixStream};
 
 /// Listens for other members.
 struct PeerListener {
@@ -32,7 +31,10 @@ impl Listen for PeerListener {
             let acceptor = self.acceptor.clone();
             let or_clear = self.bound.is_clear;
             let opening: PendingStream = Box::pin(async move {
-                raw.prepare()?;
+                if let RawConnection::Tcp(stream, _) = &raw {
+                    // Raft's streams are responses, and their write timeout must see slow progress.
+                    drystone_net::limit_unsent(stream);
+                }
                 let address = raw.address();
                 let is_plaintext = acceptor.is_none() || (or_clear && !raw.begins_secure().await?);
                 let acceptor = if is_plaintext { None } else { acceptor };
@@ -72,27 +74,13 @@ impl Dial for PeerDialer {
     fn dial(&self, url: PeerUrl) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let connector = self.connector.clone();
         Box::pin(async move {
-            let stream: Box<dyn Stream> = match url.scheme() {
-                Scheme::Http => Box::new(connect(&url).await?),
-                Scheme::Unix => Box::new(UnixStream::connect(url.authority()).await?),
-                Scheme::Https => {
-                    Box::new(connector.connect(connect(&url).await?, url.host()).await?)
-                }
-                Scheme::Unixs => {
-                    let stream = UnixStream::connect(url.authority()).await?;
+            let stream = connect(&url).await?;
+            Ok(match url.scheme() {
+                Scheme::Http | Scheme::Unix => stream,
+                Scheme::Https | Scheme::Unixs => {
                     Box::new(connector.connect(stream, url.host()).await?)
                 }
-            };
-            Ok(stream)
+            })
         })
     }
-}
-
-async fn connect(url: &PeerUrl) -> io::Result<TcpStream> {
-    let authority = unescape_zone(url.authority());
-    let address = Address::parse(&authority).map_err(io::Error::other)?;
-    let found = look_up(address.host(), address.port()).await?;
-    let stream = drystone_go::dial::connect_any(found).await?;
-    prepare(&stream)?;
-    Ok(stream)
 }

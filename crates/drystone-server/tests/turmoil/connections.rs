@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use turmoil::net::TcpStream;
 
 /// HTTP/2's preface, and an empty SETTINGS frame.
@@ -21,6 +21,8 @@ const SILENT: usize = 20;
 
 /// Timeout of the server for the preface, as in gRPC's Go library.
 const PREFACE_MAX: Duration = Duration::from_secs(120);
+/// Timeout of the server for the headers of an HTTP/1 request.
+const HEAD_MAX: Duration = Duration::from_secs(300);
 
 /// Opens a connection and closes it during or after the preface.
 async fn break_off(seed: u64) {
@@ -92,6 +94,28 @@ fn failed_connections_are_closed_and_do_not_disturb_others() {
     rig.pass(PREFACE_MAX - rig.sim.elapsed() + Duration::from_secs(2));
     assert!(rig.sim.is_host_running("silent"));
     assert!(rig.traffic.open().is_empty(), "silent connections are closed after a timeout");
+    rig.run(|_, _| {});
+}
+
+#[test]
+fn an_idle_http1_connection_stays_open_but_an_unfinished_request_does_not() {
+    let mut rig = Rig::new(7, KEEPALIVE);
+    for (name, next_request, responses) in [("idle", "", 2), ("stalled", "GET /ver", 1)] {
+        rig.client(name, async move {
+            let mut stream = TcpStream::connect("server:2379").await?;
+            stream.write_all(b"GET /version HTTP/1.1\r\nhost: a\r\n\r\n").await?;
+            let mut received = vec![stream.read_u8().await?];
+            stream.write_all(next_request.as_bytes()).await?;
+
+            if next_request.is_empty() {
+                tokio::time::sleep(HEAD_MAX + Duration::from_secs(5)).await;
+                stream.write_all(b"GET /version HTTP/1.1\r\nconnection: close\r\n\r\n").await?;
+            }
+            let _ = stream.read_to_end(&mut received).await;
+            assert_eq!(String::from_utf8(received)?.matches("200 OK").count(), responses, "{name}");
+            Ok(())
+        });
+    }
     rig.run(|_, _| {});
 }
 

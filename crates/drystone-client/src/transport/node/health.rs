@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use drystone_api::etcdserverpb::MemberListRequest;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
+use drystone_net::timeout;
 use http::HeaderMap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};

@@ -1,0 +1,29 @@
+//! Name lookups, TCP connections and their timeouts, with the defaults that etcd gets from Go.
+//!
+//! # What it is not
+//! This crate knows no URLs, proxies or TLS. It is internal, and all of its items may change.
+//!
+//! # Invariants
+//! * A name server is asked only after all earlier ones have failed or stayed silent.
+//! * A silent address delays the next one by 300 ms at most.
+//! * The time that a lookup takes is not charged to any `timeout` around it.
+
+#[cfg(feature = "dns")]
+#[doc(hidden)]
+pub mod dns;
+mod names;
+mod progress;
+mod race;
+mod tcp;
+mod timeout;
+
+#[doc(hidden)]
+pub use names::{look_up, look_up_blocking, look_up_or_recall};
+#[doc(hidden)]
+pub use progress::{Progress, ProgressTimer, Tracked};
+#[doc(hidden)]
+pub use race::race;
+#[doc(hidden)]
+pub use tcp::{accept, connect, connect_any, limit_unsent};
+#[doc(hidden)]
+pub use timeout::timeout;
