@@ -11,12 +11,14 @@ use crate::info::{
     common_name_to_json, hash_kv_from_json, hash_kv_request_to_json, members_from_json,
     replacement_to_json,
 };
+use crate::peer::NEXT_URL_DELAY;
 use crate::{
     ApiVersion, CallError, ClusterInfo, CommitProof, Dial, ForwardedClient, HashKv, HashKvRefused,
     MemberInfo, PeerUrl, PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers,
 };
 use bytes::Bytes;
 use drystone_go::origin::{self, Origin};
+use drystone_net::{race, timeout};
 use drystone_types::{ClusterId, MemberId};
 use futures::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
@@ -26,11 +28,12 @@ use hyper::body::Incoming;
 use pool::Pools;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
 /// Maximum length of a list of members.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
+/// How long [`Fetch::working_first`] waits for any URL to respond.
+const PROBE_MAX: Duration = Duration::from_secs(2);
 
 /// Calls single members. Lease calls reuse connections, and wait for their turn if there are many;
 /// each other call opens its own. Every call ends within its timeout, except [`Fetch::hash_kv`].
@@ -99,7 +102,7 @@ impl OutgoingRequest {
 }
 
 impl Fetch {
-    /// Calls that end after `timeout`, including the time for connecting.
+    /// Calls that end after `timeout`, including the time for connecting, but not for resolving a name.
     #[must_use]
     pub fn new(dialer: Arc<dyn Dial>, timeout: Duration) -> Self {
         Self {
@@ -120,6 +123,23 @@ impl Fetch {
         sender.insert(headers::SERVER_FROM, headers::value(&member));
         headers::add_history(&mut sender, Some(history));
         Self { sender, ..self.clone() }
+    }
+
+    /// Moves the first URL that responds to the front. Use it before trying a member's URLs in turn, so that
+    /// a silent one does not take the call's whole timeout, and an expensive call is not sent twice.
+    #[doc(hidden)]
+    pub async fn working_first(&self, mut urls: Vec<PeerUrl>) -> Vec<PeerUrl> {
+        if urls.len() < 2 {
+            return urls;
+        }
+
+        let probe = |(at, url)| async move { self.get(&url, "/raft/probing").await.map(|_| at) };
+        let probes = urls.clone().into_iter().enumerate().map(probe).collect();
+        let probing = race(probes, NEXT_URL_DELAY);
+        if let Ok(Some(Ok(at))) = tokio::time::timeout(self.timeout.min(PROBE_MAX), probing).await {
+            urls[..=at].rotate_right(1);
+        }
+        urls
     }
 
     /// `GET /members`: the members of the cluster at `url`.

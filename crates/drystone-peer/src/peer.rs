@@ -11,7 +11,7 @@ use crate::codec::message_bytes;
 use crate::error::chain;
 use crate::outbox::{Bounds, Outbox, Refused, Weigh};
 use crate::status::Health;
-use crate::{CallError, Config, Handler, PeerStatus, PeerUrl, ReverseDialer};
+use crate::{CallError, Config, Dial, Handler, PeerStatus, PeerUrl, ReverseDialer};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
 use http::HeaderMap;
@@ -23,6 +23,10 @@ use tokio::runtime;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+
+/// How long a repeatable call waits for one URL before it tries the next one too. The renewal of a 2 s lease must
+/// survive several silent URLs.
+pub(crate) const NEXT_URL_DELAY: Duration = Duration::from_millis(200);
 
 /// State shared by the tasks of a transport.
 pub(crate) struct Shared {
@@ -289,6 +293,39 @@ impl Peer {
         urls.list.get(urls.at).cloned().ok_or(CallError::NoUrl)
     }
 
+    /// All URLs, beginning with the one in use.
+    pub(crate) fn urls(&self) -> Vec<PeerUrl> {
+        let urls = self.urls.lock();
+        [&urls.list[urls.at..], &urls.list[..urls.at]].concat()
+    }
+
+    /// Dials the peer itself, at the first URL that accepts.
+    pub(crate) async fn connect(&self) -> Result<(PeerUrl, Connection), CallError> {
+        self.connect_with(&*self.shared.dialer.direct, self.shared.limits()).await
+    }
+
+    pub(crate) async fn connect_with(
+        &self,
+        dialer: &dyn Dial,
+        limits: Limits,
+    ) -> Result<(PeerUrl, Connection), CallError> {
+        let mut failure = CallError::NoUrl;
+        for url in self.urls() {
+            match Connection::open(dialer, &url, limits, &self.shared.tasks).await {
+                Ok(connection) => return Ok((url, connection)),
+                Err(error) => failure = error,
+            }
+            self.avoid(&url);
+        }
+        Err(failure)
+    }
+
+    /// Switches to a URL that has just worked.
+    pub(crate) fn prefer(&self, url: &PeerUrl) {
+        let mut urls = self.urls.lock();
+        urls.at = urls.list.iter().position(|it| it == url).unwrap_or(urls.at);
+    }
+
     /// Switches to the next URL if `url` is the one in use.
     pub(crate) fn avoid(&self, url: &PeerUrl) {
         let mut urls = self.urls.lock();
@@ -297,11 +334,14 @@ impl Peer {
         }
     }
 
+    /// Stays with the URL in use if it is still listed: every change of the membership ends up here.
     pub(crate) fn update(&self, list: Vec<PeerUrl>) {
-        *self.urls.lock() = Urls { list, at: 0 };
+        let mut urls = self.urls.lock();
+        let at = list.iter().position(|url| Some(url) == urls.list.get(urls.at)).unwrap_or(0);
+        *urls = Urls { list, at };
     }
 
-    /// A call failed: the peer counts as inactive, and the next call takes the next URL.
+    /// A call failed: the peer counts as inactive, and the next call avoids the URL that failed.
     pub(crate) fn failed(&self, action: &'static str, url: Option<&PeerUrl>, error: &CallError) {
         if let Some(url) = url {
             self.avoid(url);

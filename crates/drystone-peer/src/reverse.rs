@@ -7,14 +7,15 @@
 
 use crate::{Dial, PeerUrl, Stream};
 use drystone_types::MemberId;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either, select};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) const PATH: &str = "/drystone/reverse";
 /// The value of the `Upgrade` header.
@@ -23,10 +24,15 @@ pub(crate) const PROTOCOL: &str = "drystone-reverse";
 pub(crate) const RENEWAL: Duration = Duration::from_secs(1);
 /// The age at which an offer is no longer trusted.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(3);
+/// How long a dial may stay silent before an offered connection is used instead.
+const DIAL_HEAD_START: Duration = Duration::from_millis(200);
 
 struct Offer {
     urls: Vec<PeerUrl>,
     received: Instant,
+    /// Whether this member's streams to the sender were open. They may be dead without having timed out yet,
+    /// so the offer is kept. But a member that can be dialed is called at its own address.
+    seemed_dialable: bool,
     /// `None` once it is in use. The peer then offers another.
     stream: Option<Box<dyn Stream>>,
 }
@@ -53,8 +59,14 @@ impl ReverseDialer {
         Self { direct, offers: Arc::default(), offered: Arc::default() }
     }
 
-    pub(crate) fn add(&self, peer: MemberId, urls: Vec<PeerUrl>, stream: Box<dyn Stream>) {
-        let offer = Offer { urls, received: Instant::now(), stream: Some(stream) };
+    pub(crate) fn add(
+        &self,
+        peer: MemberId,
+        urls: Vec<PeerUrl>,
+        stream: Box<dyn Stream>,
+        seemed_dialable: bool,
+    ) {
+        let offer = Offer { urls, received: Instant::now(), seemed_dialable, stream: Some(stream) };
         self.offers.lock().insert(peer, offer);
         self.offered.notify_waiters();
     }
@@ -80,16 +92,38 @@ impl ReverseDialer {
             timeout(RENEWAL, next).await.ok()?;
         }
     }
+
+    async fn wait_for_offer(&self, url: &PeerUrl) -> Box<dyn Stream> {
+        loop {
+            let next = self.offered.notified();
+            if let Some(stream) = self.take(url).await {
+                return stream;
+            }
+            next.await;
+        }
+    }
+
+    async fn connect(self, url: PeerUrl) -> io::Result<Box<dyn Stream>> {
+        let is_cut_off = |it: &Offer| it.urls.contains(&url) && !it.seemed_dialable;
+        if self.offers.lock().values().any(is_cut_off)
+            && let Some(stream) = self.take(&url).await
+        {
+            return Ok(stream);
+        }
+
+        let offered = pin!(async {
+            sleep(DIAL_HEAD_START).await;
+            self.wait_for_offer(&url).await
+        });
+        match select(self.direct.dial(url.clone()), offered).await {
+            Either::Left((Ok(stream), _)) | Either::Right((stream, _)) => Ok(stream),
+            Either::Left((Err(error), _)) => self.take(&url).await.ok_or(error),
+        }
+    }
 }
 
 impl Dial for ReverseDialer {
     fn dial(&self, url: PeerUrl) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
-        let this = self.clone();
-        Box::pin(async move {
-            match this.take(&url).await {
-                Some(stream) => Ok(stream),
-                None => this.direct.dial(url).await,
-            }
-        })
+        Box::pin(self.clone().connect(url))
     }
 }

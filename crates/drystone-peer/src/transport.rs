@@ -5,12 +5,13 @@ mod offers;
 
 pub(crate) use inner::Inner;
 
-use crate::peer::{LogPace, Peer, Shared};
+use crate::peer::{LogPace, NEXT_URL_DELAY, Peer, Shared};
 use crate::{
     Config, ConfigError, Dial, Handler, Listen, PeerStatus, PeerUrl, ReverseDialer, headers, server,
 };
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
+use futures::TryFutureExt as _;
 use inner::KnownPeers;
 use parking_lot::RwLock;
 use std::sync::Arc;
@@ -174,11 +175,24 @@ impl Transport {
         self.inner.reachable()
     }
 
-    /// The URL currently used for a peer. The transport moves on to the next one when a call fails.
+    /// Makes a call that may be repeated, at the URL in use for a peer. If that URL fails or stays silent
+    /// for a moment, the others are tried too, and the one that succeeds is used from then on.
+    ///
+    /// Returns the first success, or else the last failure. `None` if the peer is unknown or has no URL.
     #[doc(hidden)]
-    #[must_use]
-    pub fn current_url(&self, id: MemberId) -> Option<PeerUrl> {
-        self.inner.peer_or_remote(id)?.url().ok()
+    pub async fn call<T, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        id: MemberId,
+        call: impl Fn(PeerUrl) -> F,
+    ) -> Option<Result<T, E>> {
+        let peer = self.inner.peer_or_remote(id)?;
+        let attempt = |url: PeerUrl| call(url.clone()).map_ok(|response| (url, response));
+        let attempts = peer.urls().into_iter().map(attempt).collect();
+        let outcome = drystone_net::race(attempts, NEXT_URL_DELAY).await?;
+        Some(outcome.map(|(url, response)| {
+            peer.prefer(&url);
+            response
+        }))
     }
 
     /// Serves the connections of a listener until the transport stops or the future is dropped;

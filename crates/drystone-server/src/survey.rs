@@ -105,10 +105,9 @@ impl Surveyor {
         }
 
         let urls = parse_urls(&member.peer_urls);
-        let responses = join_all(urls.iter().map(|url| self.ask_at(member, url))).await;
-        responses
-            .into_iter()
-            .reduce(Result::or)
+        let requests = urls.iter().map(|url| self.ask_at(member, url)).collect();
+        drystone_net::race(requests, Duration::ZERO)
+            .await
             .unwrap_or_else(|| Err("the member has no valid peer URL".to_owned().into()))
     }
 

@@ -34,7 +34,8 @@ pub(crate) async fn run(peer: Arc<Peer>, lane: usize, ticket: Ticket) {
                     if matches!(error, CallError::Removed) {
                         peer.shared.removed(peer.id);
                     }
-                    let url = open.take().map(|(url, _)| url).or_else(|| peer.url().ok());
+                    // Without a connection, the dial has blamed its URLs already.
+                    let url = open.take().map(|(url, _)| url);
                     peer.failed("post message", url.as_ref(), &error);
                     peer.lost(1);
                 }
@@ -62,7 +63,7 @@ async fn post(
         }
     }
     *open = None;
-    *open = Some((url.clone(), peer.shared.connect(&url).await?));
+    *open = Some(peer.connect().await?);
     post_over(peer, open, &body).await
 }
 

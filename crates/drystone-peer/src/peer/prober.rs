@@ -48,10 +48,7 @@ async fn probe(peer: &Peer, open: &mut Option<(PeerUrl, Connection)>) -> Result<
     let url = peer.url()?;
     let connection = match open {
         Some((to, connection)) if *to == url && connection.is_open() => connection,
-        _ => {
-            let connection = peer.shared.connect(&url).await?;
-            &mut open.insert((url, connection)).1
-        }
+        _ => &mut open.insert(peer.connect().await?).1,
     };
     let sent = Instant::now();
     let answer =

@@ -12,6 +12,7 @@ use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Opens the stream, reads until it ends, and repeats this as long as the peer exists.
@@ -58,7 +59,9 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
     peer.streams_in.lock().iter_mut().for_each(|open| *open -= 1);
     drop(connection);
     if let Err(error) = &outcome {
-        peer.failed("read stream", None, error);
+        // After a reset, the next dial shows at once whether the URL works. Silence would cost another timeout.
+        let silent_url = matches!(error, CallError::ReadTimeout { .. }).then_some(&url);
+        peer.failed("read stream", silent_url, error);
     }
     outcome
 }
@@ -140,9 +143,17 @@ impl Decoder {
     }
 }
 
+/// With another URL to try, one overdue heartbeat is reason enough to move: the full timeout is as long as
+/// five elections.
+fn silence_max(peer: &Peer) -> Duration {
+    let config = &peer.shared.config;
+    let overdue = (config.read_timeout / 2).max(config.heartbeat_pause.saturating_mul(3) / 2);
+    if peer.urls().len() > 1 { overdue.min(config.read_timeout) } else { config.read_timeout }
+}
+
 /// Reads until the peer closes the stream, or is found to have another history.
 async fn receive(peer: &Peer, kind: StreamKind, mut body: Incoming) -> Result<(), CallError> {
-    let after = peer.shared.config.read_timeout;
+    let after = silence_max(peer);
     let mut decoder = Decoder::new(peer, kind);
     let mut buf = BytesMut::new();
     // Moving a timer to a later time is much cheaper than a new one.

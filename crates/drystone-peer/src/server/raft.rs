@@ -193,11 +193,9 @@ pub(crate) fn reverse(transport: &Inner, request: Request<Incoming>) -> Outcome 
 
     let sender = Arc::clone(&peer);
     peer.spawn(async move {
-        // A member that can be dialed is always called at its own address.
-        if let Ok(upgraded) = hyper::upgrade::on(request).await
-            && !sender.is_dialed()
-        {
-            sender.shared.dialer.add(from, sender.status().urls, Box::new(TokioIo::new(upgraded)));
+        if let Ok(upgraded) = hyper::upgrade::on(request).await {
+            let stream = Box::new(TokioIo::new(upgraded));
+            sender.shared.dialer.add(from, sender.urls(), stream, sender.is_dialed());
         }
     });
 

@@ -86,8 +86,11 @@ fn report(peer: &Peer, delivered: bool) {
 }
 
 async fn send(peer: &Arc<Peer>, message: Message, is_etcd: &mut bool) -> Result<u64, CallError> {
-    let url = peer.url()?;
-    let mut sent = send_to(peer, &url, &message).await;
+    let connected = peer.connect_with(&peer.shared.dialer, limits(peer)).await;
+    let (url, connection) =
+        connected.inspect_err(|error| peer.failed("post snapshot", None, error))?;
+
+    let mut sent = send_to(peer, connection, &message).await;
     if let Err(CallError::NoNativeSnapshot) = sent
         && let Some(converter) = peer.shared.handler.for_etcd()
     {
@@ -104,11 +107,9 @@ async fn send(peer: &Arc<Peer>, message: Message, is_etcd: &mut bool) -> Result<
     sent
 }
 
-async fn connect(peer: &Peer, url: &PeerUrl) -> Result<Connection, CallError> {
-    let shared = &peer.shared;
-    // The receiver may accept nothing as long as its disk hangs.
-    let limits = Limits { write: shared.config.snapshot_write_timeout, ..shared.limits() };
-    Connection::open(&shared.dialer, url, limits, &shared.tasks).await
+/// The receiver may accept nothing as long as its disk hangs.
+fn limits(peer: &Peer) -> Limits {
+    Limits { write: peer.shared.config.snapshot_write_timeout, ..peer.shared.limits() }
 }
 
 async fn send_to_etcd(
@@ -134,13 +135,16 @@ async fn send_to_etcd(
         converter.write(&mut out).and_then(|bytes| out.flush().map(|()| bytes))
     };
     // Only now, since etcd closes a connection that is silent.
-    post(peer, connect(peer, url).await?, shared.request_headers(), &message, write).await
+    let connection = Connection::open(&shared.dialer, url, limits(peer), &shared.tasks).await?;
+    post(peer, connection, shared.request_headers(), &message, write).await
 }
 
-async fn send_to(peer: &Peer, url: &PeerUrl, message: &Message) -> Result<u64, CallError> {
+async fn send_to(
+    peer: &Peer,
+    mut connection: Connection,
+    message: &Message,
+) -> Result<u64, CallError> {
     let shared = &peer.shared;
-    let mut connection = connect(peer, url).await?;
-
     let source_for = message.clone();
     let opening = Arc::clone(&shared.handler);
     let open = move || opening.open_snapshot(&source_for);

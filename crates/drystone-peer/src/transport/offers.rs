@@ -57,8 +57,9 @@ async fn offer(peer: &Peer) -> Result<Box<dyn Stream>, CallError> {
     request.insert(CONNECTION, HeaderValue::from_static("upgrade"));
     request.insert(UPGRADE, HeaderValue::from_static(PROTOCOL));
 
-    let mut connection = peer.shared.connect(&peer.url()?).await?;
-    let response = connection.send(Method::POST, PATH, request, empty(), 0).await?;
+    let (url, mut connection) = peer.connect().await?;
+    let response = connection.send(Method::POST, PATH, request, empty(), 0).await;
+    let response = response.inspect_err(|_| peer.avoid(&url))?;
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
         return Err(refusal(&connection, response).await);
     }

@@ -10,3 +10,4 @@ mod refusals;
 mod requests;
 mod snapshots;
 mod streams;
+mod urls;

@@ -89,7 +89,7 @@ pub(crate) fn other_urls(config: &Config) -> Vec<PeerUrl> {
 /// yet, so all are asked before it is an error. etcd uses the first response.
 async fn matching_cluster(fetch: &Fetch, config: &Config) -> anyhow::Result<ClusterInfo> {
     let mut mismatch = None;
-    for url in other_urls(config) {
+    for url in fetch.working_first(other_urls(config)).await {
         match fetch.members(&url).await {
             Ok(cluster_info) => match check_members(config, &cluster_info).await {
                 Ok(()) => return Ok(cluster_info),

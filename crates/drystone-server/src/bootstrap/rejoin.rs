@@ -396,7 +396,7 @@ pub(crate) async fn regain_vote(cluster: Arc<Cluster>, mut stop: watch::Receiver
 }
 
 async fn request_vote(cluster: &Cluster) {
-    for url in cluster.leader_urls() {
+    for url in cluster.leader_urls().await {
         match cluster.fetch.promote_replacement(&url, cluster.id, cluster.member).await {
             Ok(_) => return,
             Err(error) => {

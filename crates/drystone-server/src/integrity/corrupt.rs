@@ -58,7 +58,7 @@ pub(super) async fn ask_some(
     let others: Vec<_> = others.filter(|member| is_asked(member.member_id())).collect();
     join_all(others.into_iter().map(|member| async move {
         let mut answer = Err(NoHash::Other("the member has no peer URL".to_owned()));
-        for url in parse_urls(&member.peer_urls) {
+        for url in fetch.working_first(parse_urls(&member.peer_urls)).await {
             match fetch.hash_kv(&url, cluster.id, revision).await {
                 Ok(hash) => return (member.member_id(), Ok(hash)),
                 Err(FetchError::Refused(HashKvRefused::Compacted)) => {

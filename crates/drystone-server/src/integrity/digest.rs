@@ -112,7 +112,7 @@ pub(crate) fn marks_at(cluster: &Cluster, revisions: &[i64]) -> Vec<DigestMark> 
 async fn ask(cluster: &Cluster, member: MemberId, revisions: &[i64]) -> Digests {
     let urls = cluster.membership().member(member).map(|member| parse_urls(&member.peer_urls));
     let fetch = cluster.fetch_in_history();
-    for url in urls.unwrap_or_default() {
+    for url in fetch.working_first(urls.unwrap_or_default()).await {
         let Ok(answer) = fetch.digests_and_position(&url, cluster.id, revisions).await else {
             continue;
         };

@@ -245,11 +245,13 @@ impl Cluster {
         self.applied.has_migrated() && self.view.read().membership.is_open_to_etcd()
     }
 
-    pub(crate) fn leader_urls(&self) -> Vec<PeerUrl> {
+    /// The URLs of the leader if it is another member, beginning with one that works.
+    pub(crate) async fn leader_urls(&self) -> Vec<PeerUrl> {
         let membership = self.membership();
         let leader = self.raft.leader().and_then(|leader| membership.member(leader));
         let urls = leader.filter(|leader| leader.id != self.member.0).map(|l| &l.peer_urls);
-        urls.into_iter().flatten().filter_map(|url| url.parse().ok()).collect()
+        let urls = urls.into_iter().flatten().filter_map(|url| url.parse().ok()).collect();
+        self.fetch.working_first(urls).await
     }
 
     /// Since when this member has been connected to another one.

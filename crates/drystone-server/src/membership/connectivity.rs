@@ -6,7 +6,7 @@
 //! delays are bounded, and the member serves clients throughout.
 
 use crate::member::cluster::Cluster;
-use drystone_peer::CallError;
+use drystone_peer::{CallError, PeerUrl};
 use drystone_types::MemberId;
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -31,11 +31,12 @@ struct Survey(BTreeMap<MemberId, Option<Vec<MemberId>>>);
 impl Survey {
     async fn take(cluster: &Cluster, voters: &[MemberId]) -> Self {
         let ask = |id| async move {
-            let url = cluster.transport.get()?.current_url(id)?;
+            let transport = cluster.transport.get()?;
+            let call = |url| async move { cluster.fetch.reachable_from(id, &url).await };
             // A member that has just restarted needs a moment to offer a reverse connection.
             let request = async {
                 loop {
-                    match cluster.fetch.reachable_from(id, &url).await {
+                    match transport.call(id, call).await? {
                         Ok(reachable) => return Some((id, reachable)),
                         Err(_) if cluster.reachable().contains(&id) => sleep(RETRY_PAUSE).await,
                         Err(_) => return None,
@@ -103,11 +104,16 @@ pub(crate) async fn awaited_voter(cluster: &Cluster) -> Option<MemberId> {
 /// etcd and Drystone 0.2 do not report their connections. Without a report, a stale DNS record is ruled out if the
 /// voter has no DNS name, or if its host refuses the connection.
 async fn seems_down(cluster: &Cluster, id: MemberId) -> bool {
-    let Some(url) = cluster.transport.get().and_then(|it| it.current_url(id)) else { return true };
+    let Some(peer) = cluster.transport.get().and_then(|it| it.peer(id)) else { return true };
+    let at_each_url = peer.urls.iter().map(|url| seems_down_at(cluster, id, url));
+    join_all(at_each_url).await.contains(&true)
+}
+
+async fn seems_down_at(cluster: &Cluster, id: MemberId, url: &PeerUrl) -> bool {
     if url.authority().parse::<SocketAddr>().is_ok() {
         return true;
     }
-    let dialed = timeout(SURVEY_PAUSE, cluster.fetch.reachable_from(id, &url)).await;
+    let dialed = timeout(SURVEY_PAUSE, cluster.fetch.reachable_from(id, url)).await;
     matches!(dialed, Ok(Err(CallError::Dial { source, .. })) if source.kind() == ErrorKind::ConnectionRefused)
 }
 

@@ -82,7 +82,7 @@ async fn supported(cluster: &Cluster, fetch: &Fetch, member: &Member) -> Option<
     if member.member_id() == cluster.member {
         return Some(FeatureLevel::SUPPORTED);
     }
-    for url in parse_urls(&member.peer_urls) {
+    for url in fetch.working_first(parse_urls(&member.peer_urls)).await {
         if let Ok(level) = fetch.feature_level(&url).await {
             return Some(FeatureLevel(level));
         }

@@ -181,7 +181,7 @@ impl Reconfigurer {
         let origin = caller.record().map(|record| &record.origin);
         let caller = caller.to_pass_on();
         loop {
-            for url in self.cluster.leader_urls() {
+            for url in self.cluster.leader_urls().await {
                 match self.cluster.fetch.promote_member_for(&url, id, &caller, origin).await {
                     Ok(members) => {
                         return Ok(members.into_iter().map(member_of).collect());

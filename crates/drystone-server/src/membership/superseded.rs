@@ -34,7 +34,7 @@ pub(crate) async fn stop_if_superseded(cluster: &Cluster) -> bool {
             continue;
         }
 
-        for url in parse_urls(&peer.peer_urls) {
+        for url in cluster.fetch.working_first(parse_urls(&peer.peer_urls)).await {
             // A copy from before a forced recovery has another ID too, but never knew this member.
             if cluster.fetch.with_timeout(ASK_TIMEOUT).has_removed(&url, cluster.member).await {
                 let recorded = cluster.layout.set_superseded(&url.to_string());

@@ -5,13 +5,14 @@
 
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
+use crate::member::transport::parse_urls;
 use crate::periodic::sleep_unless_stopped;
 use drystone_access::Authority;
 use drystone_api::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use drystone_datadir::version::{OWN, cluster, downgrade, for_peers, may_lower, release};
 use drystone_machine::Membership;
 use drystone_machine::command::Command;
-use drystone_peer::{ApiVersion, Fetch, PeerUrl};
+use drystone_peer::{ApiVersion, Fetch};
 use drystone_types::MemberId;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -77,8 +78,7 @@ async fn members(cluster: &Cluster, fetch: &Fetch) -> Vec<Option<ApiVersion>> {
         if member.member_id() == cluster.member {
             return Some(reported(&membership, cluster.member));
         }
-        for url in &member.peer_urls {
-            let Ok(url) = url.parse::<PeerUrl>() else { continue };
+        for url in fetch.working_first(parse_urls(&member.peer_urls)).await {
             if let Ok(version) = fetch.version(&url).await {
                 return version.server.parse().ok();
             }

@@ -359,7 +359,7 @@ impl Comparer {
     }
 
     async fn compare(&self, member: &Member, scope: Scope) -> Option<Compared> {
-        for url in parse_urls(&member.peer_urls) {
+        for url in self.reader.cluster.fetch.working_first(parse_urls(&member.peer_urls)).await {
             match self.compare_at(member, &url, scope).await {
                 Ok(compared) => return Some(compared),
                 Err(error) => tracing::debug!(%url, %error, "cannot compare data with a member"),

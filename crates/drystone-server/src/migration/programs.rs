@@ -37,7 +37,7 @@ pub(crate) fn refusal(membership: &Membership, version: ApiVersion) -> Option<St
 
 /// What runs at a member's peer URLs; `None` if it does not respond.
 pub(crate) async fn program(fetch: &Fetch, urls: &[String]) -> Option<Program> {
-    for url in parse_urls(urls) {
+    for url in fetch.working_first(parse_urls(urls)).await {
         if let Ok(program) = fetch.program(&url).await {
             return Some(program);
         }

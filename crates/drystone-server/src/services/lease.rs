@@ -23,6 +23,7 @@ use drystone_machine::command::Command;
 use drystone_machine::{Answer, convert};
 use drystone_peer::{FetchError, LeaseRefused, PeerUrl};
 use drystone_types::LeaseId;
+use futures::FutureExt as _;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -145,15 +146,22 @@ async fn pause(cluster: &Cluster, deadline: Instant) -> Result<(), EtcdError> {
 }
 
 /// `None` without a leader, and as soon as it has changed: a silent one would take the call's whole timeout.
-async fn ask_leader<F: Future>(
+/// `call` may run at several of the leader's URLs at once.
+async fn ask_leader<T, F: Future<Output = Result<T, FetchError<LeaseRefused>>>>(
     cluster: &Cluster,
-    call: impl FnOnce(PeerUrl) -> F,
+    call: impl Fn(PeerUrl) -> F,
 ) -> Option<F::Output> {
     let leader = cluster.raft.leader()?;
-    let url = cluster.transport.get()?.current_url(leader)?;
+    // An unknown lease is an answer, and no reason to try another URL.
+    let call = |url| {
+        call(url).map(|outcome| match outcome {
+            Ok(_) | Err(FetchError::Refused(LeaseRefused::NotFound)) => Ok(outcome),
+            Err(error) => Err(error),
+        })
+    };
     tokio::select! {
         biased;
-        answer = call(url) => Some(answer),
+        answer = cluster.transport.get()?.call(leader, call) => answer.map(Result::flatten),
         true = cluster.raft.leader_becomes(Duration::MAX, |now| now != Some(leader)) => None,
     }
 }

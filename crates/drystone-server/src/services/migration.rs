@@ -92,7 +92,7 @@ impl MigrationService {
         'members: for member in
             membership.members().filter(|it| it.member_id() != self.cluster.member)
         {
-            for url in parse_urls(&member.peer_urls) {
+            for url in self.cluster.fetch.working_first(parse_urls(&member.peer_urls)).await {
                 // A member answers this after a linearizable read.
                 if self.cluster.fetch.downgrade_enabled(&url).await.is_ok() {
                     continue 'members;

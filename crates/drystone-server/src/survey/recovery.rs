@@ -64,7 +64,7 @@ impl Surveyor {
 
         let fetch = cluster.fetch.with_timeout(RESPONSE_MAX);
         let mut cause = String::new();
-        for url in parse_urls(&member.peer_urls) {
+        for url in fetch.working_first(parse_urls(&member.peer_urls)).await {
             match fetch.promise_recovery(&url, cluster.id, cluster.member).await {
                 Ok(holder) => return Ok(holder),
                 Err(error) => cause = with_sources(&error),
