@@ -67,7 +67,7 @@ const GATES: &[Gate] = &[
         "FastLeaseKeepAlive",
         Stage::Beta,
         true,
-        "lease keepalives never wait for entries to be applied",
+        "a lease keepalive never waits for entries that do not concern its lease",
     ),
     gate(INITIAL_CORRUPT_CHECK, Stage::Alpha, true),
     idle(

@@ -75,6 +75,7 @@ mod corrupt;
 mod decode;
 mod extension;
 mod history;
+mod leases;
 mod level;
 mod machine;
 mod membership;
@@ -103,8 +104,11 @@ pub use drystone_lease::{Renewed, TimeToLive};
 #[doc(hidden)]
 pub use extension::SetPriority;
 pub use history::HistoryId;
+pub use leases::NotPrimary;
+#[doc(hidden)]
+pub use leases::{LeaseEffect, LeaseTable, SharedLeases};
 pub use level::FeatureLevel;
-pub use machine::{Machine, MachineConfig, MachineError, NotPrimary, change_refusal};
+pub use machine::{Machine, MachineConfig, MachineError, change_refusal};
 pub use membership::{
     Change, ChangeContext, ChangeError, Downgrade, MEMBERS_MAX, Member, Membership, cluster_id,
     member_id,

@@ -18,6 +18,7 @@ use crate::auth_reader::AuthReader;
 use crate::command::{ClusterChange, Command, Proposal};
 use crate::convert;
 use crate::decode::first_key;
+use crate::leases::{LeaseTable, NotPrimary, SharedLeases};
 use crate::level::FeatureLevel;
 use crate::membership::{ChangeError, Membership};
 use crate::outcome::{Answer, Output};
@@ -120,11 +121,6 @@ impl MachineError {
     }
 }
 
-/// This member is not the primary lessor: it does not lead, or its first entry is not applied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a primary lessor")]
-pub struct NotPrimary;
-
 /// The replicated state machine of one member.
 #[derive(Debug)]
 pub struct Machine {
@@ -132,8 +128,7 @@ pub struct Machine {
     fallback: EntrySettings,
     backend: Arc<dyn Backend>,
     store: Store,
-    lessor: Lessor,
-    lease_owners: LeaseOwners,
+    leases: SharedLeases,
     membership: Membership,
     alarms: Alarms,
     auth: Auth,
@@ -188,15 +183,15 @@ impl Machine {
             true => Auth::default(),
             false => Auth::open(backend.as_ref())?,
         };
-        let mut lease_owners = LeaseOwners::load(backend.as_ref())?;
-        lease_owners.follow_all(&auth, &mut lessor);
+        let mut leases = LeaseTable { lessor, owners: LeaseOwners::load(backend.as_ref())? };
+        leases.follow_all(&auth);
 
         Ok(Self {
             membership,
             alarms: Alarms::load(backend.as_ref())?,
             standby: restore::Standby::load(backend.as_ref(), &mut store)?,
             former_members: load_message(backend.as_ref(), OwnRecord::FormerMembers)?,
-            lease_owners,
+            leases: SharedLeases::new(leases),
             auth_reader: AuthReader::new(auth.clone()),
             auth,
             applied: backend.applied(),
@@ -206,7 +201,6 @@ impl Machine {
             fallback: fallback.unwrap_or_default(),
             backend,
             store,
-            lessor,
         })
     }
 
@@ -260,7 +254,8 @@ impl Machine {
     /// limit of their own, and do not count.
     #[must_use]
     pub fn live_bytes(&self) -> u64 {
-        let leases = self.lessor.len().saturating_sub(self.lease_owners.len());
+        let table = self.leases.lock();
+        let leases = table.lessor.len().saturating_sub(table.owners.len());
         self.store.counted_bytes() + leases as u64 * QUOTA_LEASE_BYTES
     }
 
@@ -445,22 +440,22 @@ impl Machine {
 
     /// Makes this member the primary lessor: see [`Lessor::promote`].
     pub fn promote(&mut self, now: Duration, extend: Duration) {
-        self.lessor.promote(now, extend);
+        self.leases.lock().lessor.promote(now, extend);
     }
 
     /// Stops being the primary lessor.
     pub fn demote(&mut self) {
-        self.lessor.demote();
+        self.leases.lock().lessor.demote();
     }
 
     /// Expired leases, at most `max`: see [`Lessor::expired`].
     pub fn expired_leases(&mut self, now: Duration, max: usize) -> Vec<LeaseId> {
-        self.lessor.expired(now, max)
+        self.leases.lock().lessor.expired(now, max)
     }
 
     /// Leases whose remaining time is due for a checkpoint: see [`Lessor::due_checkpoints`].
     pub fn due_checkpoints(&mut self, now: Duration, max: usize) -> Vec<(LeaseId, i64)> {
-        self.lessor.due_checkpoints(now, max)
+        self.leases.lock().lessor.due_checkpoints(now, max)
     }
 
     /// Renews a lease, on the leader; `None` when it does not exist, has expired and waits to be
@@ -469,32 +464,38 @@ impl Machine {
     /// # Errors
     /// [`NotPrimary`] when this member is not the primary lessor.
     pub fn renew(&mut self, id: LeaseId, now: Duration) -> Result<Option<Renewed>, NotPrimary> {
-        if self.lessor.is_primary() && self.lease_owners.is_fenced(id) {
-            return Ok(None);
-        }
-        match self.lessor.renew(id, now) {
-            Ok(renewed) => Ok(Some(renewed)),
-            Err(drystone_lease::Error::NotFound(_) | drystone_lease::Error::Expired(_)) => Ok(None),
-            Err(_) => Err(NotPrimary),
-        }
+        self.leases.lock().renew(id, now)
+    }
+
+    /// See [`Lessor::extend`].
+    #[doc(hidden)]
+    pub fn extend_lease(&mut self, id: LeaseId, now: Duration) {
+        self.leases.lock().lessor.extend(id, now);
+    }
+
+    /// A handle for renewing leases, for any thread.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shared_leases(&self) -> &SharedLeases {
+        &self.leases
     }
 
     /// The remaining time of a lease; `None` when it does not exist.
     #[must_use]
     pub fn time_to_live(&self, id: LeaseId, now: Duration, keys: bool) -> Option<TimeToLive> {
-        self.lessor.time_to_live(id, now, keys)
+        self.leases.lock().lessor.time_to_live(id, now, keys)
     }
 
     /// Whether there is a lease.
     #[must_use]
     pub fn has_leases(&self) -> bool {
-        !self.lessor.is_empty()
+        !self.leases.lock().lessor.is_empty()
     }
 
     /// All leases.
     #[must_use]
     pub fn leases(&self) -> Vec<LeaseId> {
-        self.lessor.list()
+        self.leases.lock().lessor.list()
     }
 }
 
@@ -507,9 +508,10 @@ fn attachments(store: &Store) -> Vec<(LeaseId, Bytes)> {
 
 /// Passes changes of attachments to the lessor. Whether the lease exists was checked before the
 /// change.
-fn update_attachments(lessor: &mut Lessor, changes: &[LeaseChange]) {
+fn update_attachments(leases: &SharedLeases, changes: &[LeaseChange]) {
     for change in changes {
-        if let Err(error) = lessor.attach(&change.key, change.before, change.after) {
+        // Locked for each key, so that renewals get their turn during a large delete.
+        if let Err(error) = leases.lock().lessor.attach(&change.key, change.before, change.after) {
             tracing::warn!(%error, "a key was attached to a lease that does not exist");
         }
     }

@@ -1,10 +1,11 @@
 //! The apply side of a member: committed entries in; answers, events and finished reads out.
 
 use crate::lead::{Decision, LeaderCommand};
+use crate::lease_clock::LeaseClock;
 use crate::node::Leadership;
 use drystone_backend::{Backend, MemBackend};
 use drystone_machine::{
-    Auditor, EntrySettings, FeatureLevel, Machine, MachineConfig, MachineError, Migration,
+    Answer, Auditor, EntrySettings, FeatureLevel, Machine, MachineConfig, MachineError, Migration,
     NotPrimary, Outcome, Renewed, TokenChange,
 };
 use drystone_probe::{mark, mutant};
@@ -71,6 +72,8 @@ pub struct Applier<R> {
     unflushed_bytes: u64,
     /// Leases whose revocation was requested, and when; only while this member leads.
     ending: BTreeMap<LeaseId, Duration>,
+    /// Without one, leases are timed by the callers' clock.
+    lease_clock: Option<LeaseClock>,
     auditor: Option<Arc<dyn Auditor>>,
 }
 
@@ -95,6 +98,7 @@ impl<R> Applier<R> {
             flush_asked,
             unflushed_bytes: 0,
             ending: BTreeMap::new(),
+            lease_clock: None,
             auditor: None,
         })
     }
@@ -104,6 +108,16 @@ impl<R> Applier<R> {
     pub fn audit_with(&mut self, auditor: Arc<dyn Auditor>) {
         self.machine.audit_with(auditor.clone());
         self.auditor = Some(auditor);
+    }
+
+    /// Times leases by `clock`. Call it before the first entry is applied.
+    #[doc(hidden)]
+    pub fn time_leases_by(&mut self, clock: LeaseClock) {
+        self.lease_clock = Some(clock);
+    }
+
+    pub(crate) fn lease_time(&self, now: Duration) -> Duration {
+        self.lease_clock.as_ref().map_or(now, |clock| clock.read(now))
     }
 
     /// The machine, for reading.
@@ -117,10 +131,18 @@ impl<R> Applier<R> {
     /// # Errors
     /// [`MachineError`] ends the member: what the store holds may not be what the others hold.
     pub fn apply(&mut self, entries: &[Entry], now: Duration) -> Result<Done<R>, MachineError> {
-        let output = self.machine.apply(entries, now)?;
+        let output = self.machine.apply(entries, self.lease_time(now))?;
         if let Some(term) = output.leader_entry {
             self.first_entry_of(term, now);
         }
+
+        // A batch can take longer than a TTL, and no client can renew a lease before it has heard of it.
+        for outcome in output.outcomes.iter().filter(|_| self.is_promoted) {
+            if let Ok(Answer::LeaseGrant(grant)) = &outcome.answer {
+                self.machine.extend_lease(LeaseId(grant.id), self.lease_time(now));
+            }
+        }
+
         let applied = self.machine.applied();
         self.unflushed_bytes += entries.iter().map(|entry| entry.data.len() as u64).sum::<u64>();
         let unflushed = applied.index.0.saturating_sub(self.flush_asked.0);
@@ -208,6 +230,7 @@ impl<R> Applier<R> {
         if !self.leadership.is_leader {
             return Vec::new();
         }
+        let now = self.lease_time(now);
         let term = self.leadership.term;
         let decided_at = self.machine.applied().index;
         // A request may get lost, so it is repeated after the lessor's own pause.
@@ -235,7 +258,7 @@ impl<R> Applier<R> {
     /// # Errors
     /// [`NotPrimary`] when this member does not time leases (yet).
     pub fn renew(&mut self, id: LeaseId, now: Duration) -> Result<Option<Renewed>, NotPrimary> {
-        self.machine.renew(id, now)
+        self.machine.renew(id, self.lease_time(now))
     }
 
     /// The machine, for what a leader decides.
@@ -249,7 +272,7 @@ impl<R> Applier<R> {
         if self.leadership.is_leader && self.leadership.term == term && !self.is_promoted {
             self.is_promoted = true;
             mark!("member.lease_timing_began");
-            self.machine.promote(now, self.config.lease_extend);
+            self.machine.promote(self.lease_time(now), self.config.lease_extend);
         }
     }
 

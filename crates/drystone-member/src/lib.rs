@@ -39,8 +39,9 @@
 //!
 //! An expired lease's revocation is proposed only after a quorum has confirmed the leader since the
 //! lease was found to be expired, and ahead of any client proposal. A renewal gets its response
-//! once a read index that was requested after the renewal is confirmed. A renewal is logged only if
-//! a stored remaining time must be cleared. In that case, the renewal is repeated after the entry
+//! once a read index that was requested after the renewal is confirmed, and the entries up to there
+//! that grant or end its lease are applied. It waits for no other entry. A renewal is logged only if a
+//! stored remaining time must be cleared. In that case, the renewal is repeated after the entry
 //! is applied, because the leader may have changed.
 //!
 //! # Snapshots
@@ -72,6 +73,7 @@ mod force;
 pub mod health;
 mod lead;
 mod learner;
+mod lease_clock;
 mod log;
 mod node;
 mod quarantine;
@@ -100,6 +102,8 @@ pub use divergence::{Digests, Position};
 pub use force::{ForceError, Forced, ForcedFrom, force_alone};
 pub use lead::{Decision, LeaderCommand};
 pub use learner::NotReady;
+#[doc(hidden)]
+pub use lease_clock::LeaseClock;
 #[doc(hidden)]
 pub use log::LogHold;
 #[doc(hidden)]

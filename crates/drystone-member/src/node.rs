@@ -9,8 +9,10 @@ mod peers;
 mod priority;
 mod progress;
 mod quarantine;
+mod renewals;
 mod snapshots;
 mod stall;
+mod watchdog;
 
 pub use effects::{Append, Effects, Leadership, Work};
 
@@ -32,10 +34,12 @@ use hand_over::HandOver;
 use peers::{Connected, Report};
 use priority::Preference;
 use quarantine::QuarantineTicks;
+use renewals::PendingEffects;
 use snapshots::Transfer;
 use stall::Stall;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use watchdog::{Notice, Watchdog};
 
 /// Of the entries that no peer is known to need, this share of [`NodeConfig::log_bytes_max`] stays in
 /// memory. After a change of leader, it spares peers that are a little behind a read from disk.
@@ -94,12 +98,14 @@ pub struct Node<R> {
     snapshots_failed: u64,
     /// Revokes of leases that are in the log and not applied yet; only while this member leads.
     revokes: PendingRevokes,
+    lease_effects: PendingEffects,
     /// Decisions that wait for a quorum.
     unconfirmed: usize,
     /// Decisions that a quorum has confirmed and that are not in the log yet, oldest first.
     decided: Vec<LeaderCommand>,
     /// Whether the log and the apply side make progress.
     stall: Stall,
+    watchdog: Watchdog,
     /// Work for the apply side that waits for a durable commit index.
     held: HeldWork,
     /// `None` while this member is not quarantined.
@@ -147,9 +153,11 @@ impl<R> Node<R> {
             snapshots_under_way: BTreeMap::new(),
             snapshots_failed: 0,
             revokes: PendingRevokes::default(),
+            lease_effects: PendingEffects::default(),
             unconfirmed: 0,
             decided: Vec::new(),
             stall: Stall::new(applied),
+            watchdog: Watchdog::default(),
             quarantine: None,
             connected: Connected::default(),
             hand_over: None,
@@ -185,6 +193,7 @@ impl<R> Node<R> {
     /// A leader whose log or apply side has work and has finished none of it for an election
     /// timeout transfers leadership, provided that its followers are much faster and can elect one of
     /// themselves. While either side is stalled, this member neither campaigns nor takes over leadership.
+    /// If a leader stays without making progress, its followers try to elect another one.
     pub fn tick(&mut self) {
         self.tick_quarantine();
         self.tick_hand_over();
@@ -211,6 +220,8 @@ impl<R> Node<R> {
         }
         let Message { from, kind, .. } = message;
         let report = Report::of(&message);
+        let notice = (kind == Heartbeat && message.term >= self.replica.term())
+            .then(|| Notice::of(&message));
         if kind == VoteResponse {
             self.accept_vote();
         }
@@ -228,6 +239,9 @@ impl<R> Node<R> {
         // asks for votes, and that must not count as a sign of a leader.
         if matches!(kind, Append | Heartbeat) && self.replica.leader() == Some(from) {
             self.saw_leader();
+            if let Some(notice) = notice {
+                self.heard_notice(notice);
+            }
         }
         Ok(())
     }
@@ -551,6 +565,7 @@ impl<R> Node<R> {
     fn take_ready(&mut self, mut ready: Ready) {
         self.mark_responses(&mut ready.messages);
         self.mark_responses(&mut ready.messages_after_persist);
+        self.mark_heartbeats(&mut ready.messages);
         self.track_snapshots(&ready);
         let needs_log = ready.writes() || !ready.messages_after_persist.is_empty();
 
@@ -633,6 +648,7 @@ impl<R> Node<R> {
         }
         // Another leader may overrule the entries that were looked at.
         self.revokes = PendingRevokes::default();
+        self.lease_effects = PendingEffects::default();
         self.decided.clear();
         if elected && let Some(context) = self.reads.restart() {
             mark!("member.read_round_found_a_leader");

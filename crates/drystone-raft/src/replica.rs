@@ -1,6 +1,7 @@
 //! The replica: takes inputs and returns [`Ready`].
 
 mod admit;
+mod challenge;
 mod cold_start;
 mod failover;
 mod inputs;
@@ -20,6 +21,7 @@ use crate::error::RecoverError;
 use crate::log::Log;
 use crate::logger::logger;
 use crate::reads::Reads;
+use challenge::Challenge;
 use cold_start::ColdStart;
 use drystone_probe::mark;
 use drystone_types::{Applied, ConfState, Entry, HardState, LogIndex, MemberId, Term};
@@ -94,6 +96,7 @@ pub struct Replica {
     has_fast_failover: bool,
     priorities: drystone_types::LeaderPriorities,
     ranked: Option<RankedElection>,
+    challenge: Option<Challenge>,
     /// The term and the index of the last acknowledgement of entries.
     last_ack: (u64, u64),
     vote_timing: VoteTiming,
@@ -143,6 +146,7 @@ impl Replica {
             has_fast_failover: false,
             priorities: drystone_types::LeaderPriorities::default(),
             ranked: None,
+            challenge: None,
             last_ack: (0, 0),
             vote_timing: VoteTiming::default(),
             cold_start: None,
@@ -287,6 +291,7 @@ impl Replica {
     fn settle(&mut self) {
         let raft = &mut self.raw.raft;
         self.ranked.take_if(|election| election.term != raft.term || raft.leader_id != 0);
+        self.challenge.take_if(|challenge| challenge.term != raft.term || raft.leader_id == 0);
         if raft.leader_id != 0 {
             self.has_seen_leader = true;
             self.cold_start = None;

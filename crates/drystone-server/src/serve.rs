@@ -499,7 +499,7 @@ impl Server {
 
     /// Transfers leadership, so that the other members need not wait for an election timeout.
     pub(crate) async fn hand_over(&self) {
-        let alone = self.services.cluster.view().membership.members().count() < 2;
+        let alone = self.services.cluster.is_only_voter();
         let raft = &self.services.cluster.raft;
         if alone || !raft.is_leader() {
             milestones::keeps_leadership(self.services.cluster.member, raft.leader(), alone);

@@ -408,6 +408,11 @@ pub const MUTANTS: &[Mutant] = &[
         "Members take equal ids for one history, also after a restore of some of them.",
     ),
     mutant(
+        "member.outage_counts_against_leases",
+        "liveness",
+        "Leases keep running out while the cluster cannot renew them.",
+    ),
+    mutant(
         "member.outvoted_by_one",
         "quarantine",
         "A member of an open cluster quarantines itself if any voter differs from it.",
@@ -486,6 +491,16 @@ pub const MUTANTS: &[Mutant] = &[
         "A removed voter exits before any other member has recorded the removal.",
     ),
     mutant(
+        "member.renewal_overtakes_revocation",
+        "witness",
+        "A renewal does not wait for a committed revocation of its lease.",
+    ),
+    mutant(
+        "member.renewal_waits_for_apply",
+        "liveness",
+        "A renewal waits until the leader has applied all earlier entries.",
+    ),
+    mutant(
         "member.repaired_from_other_history",
         "raft",
         "A damaged member counts on members that were restored without it.",
@@ -506,14 +521,29 @@ pub const MUTANTS: &[Mutant] = &[
         "Messages that promise what is on disk leave before the sync.",
     ),
     mutant(
+        "member.slow_follower_challenges",
+        "liveness",
+        "A follower challenges a slow leader although its own disk is as slow.",
+    ),
+    mutant(
         "member.slow_leader_steps_down",
         "liveness",
         "A stalled leader steps down even if its followers are just as slow.",
     ),
     mutant(
+        "member.slow_link_deposes_leader",
+        "liveness",
+        "A follower challenges its leader while the missing entry is arriving.",
+    ),
+    mutant(
         "member.snapshot_sent_once",
         "liveness",
         "The second snapshot for the same member is never made (etcd #18055).",
+    ),
+    mutant(
+        "member.stall_not_announced",
+        "liveness",
+        "A leader that makes no progress keeps its followers from electing another.",
     ),
     mutant(
         "member.stalled_leader_stays",

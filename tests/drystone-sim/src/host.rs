@@ -13,7 +13,9 @@ use drystone_member::drive::{
 };
 use drystone_member::health::{CommittedTerms, History};
 use drystone_member::tenants::{Grace, Holds};
-use drystone_member::{Feed, Leadership, LogReader, Quarantine, QuarantineRecord, start};
+use drystone_member::{
+    Feed, Leadership, LeaseClock, LogReader, Quarantine, QuarantineRecord, start,
+};
 use drystone_mvcc::Snapshot;
 use drystone_types::{HardState, LogIndex, MemberId, Term};
 use drystone_wal::testing::SimDisk;
@@ -278,6 +280,7 @@ pub(crate) struct Process {
     // The member's thread.
     pub(crate) consensus: ConsensusLoop<ByNumber>,
     pub(crate) inbox: Inbox<ByNumber>,
+    pub(crate) lease_clock: LeaseClock,
     /// The proposal that publishes its name.
     pub(crate) announcement: Option<u64>,
     /// Clients are served: since the start one read was confirmed.

@@ -5,6 +5,7 @@
 //! kind of fault happens at all.
 
 use crate::random::{Draw, Purpose, stream};
+use crate::world::gray::GrayFailure;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
@@ -117,6 +118,10 @@ pub struct Knobs {
     pub incidents: u32,
     /// Whether the run ends with a quiet time, a power failure, and a bare majority.
     pub quiet_end: bool,
+    /// The drill at the end of the run, if it is one with a gray failure.
+    pub gray_failure: Option<GrayFailure>,
+    /// Whether a member asks for pre-votes as soon as it starts.
+    pub hastens_first_election: bool,
     /// Whether operators set leader priorities.
     pub priorities: bool,
     /// Whether members are defragmented all the time, which erases their old log entries.
@@ -324,6 +329,8 @@ impl Knobs {
             are_sweeps_held: seed % 50 == 1,
             wal_prepare_bytes: if seed % 50 == 2 { 64 } else { 16 << 10 },
             priorities: seed % 4 == 3,
+            gray_failure: rng.percent(60).then(|| rng.pick(&GrayFailure::CHOICES)),
+            hastens_first_election: rng.percent(70),
             erases_logs: seed % 10 == 6,
             holds_logs: scenario == Scenario::Backup && seed % 2 == 1,
             collects_deltas: scenario != Scenario::Clients && scenario != Scenario::Backup,
@@ -422,6 +429,8 @@ impl Default for Knobs {
             auto_join: false,
             incidents: 0,
             quiet_end: false,
+            gray_failure: None,
+            hastens_first_election: false,
             priorities: false,
             erases_logs: false,
             holds_logs: false,

@@ -45,6 +45,7 @@ pub use report::{Counts, Report};
 pub use saved_plan::SavedPlan;
 pub use shrink::{Shrunk, shrink};
 pub use tally::{Passed, Tally};
+pub use world::gray::GrayFailure;
 pub use world::{LiveCall, LiveCluster};
 
 /// Runs a plan and checks it.

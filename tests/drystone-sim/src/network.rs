@@ -5,6 +5,7 @@ use crate::knobs::Knobs;
 use crate::random::{Draw, Purpose, stream};
 use rand::Rng;
 use rand::rngs::StdRng;
+use std::collections::BTreeMap;
 
 /// Machines that a run has at most, also those that are gone.
 pub(crate) const HOSTS_MAX: usize = 24;
@@ -18,6 +19,14 @@ pub(crate) enum Fate {
     Lost,
 }
 
+/// What a link does to messages that carry data, while small ones pass.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum LargeMessages {
+    Dropped,
+    /// They arrive bit by bit, for this long.
+    Delayed(Micros),
+}
+
 /// Faults of the network, each until a time.
 #[derive(Debug)]
 pub(crate) struct Network {
@@ -28,6 +37,9 @@ pub(crate) struct Network {
     cut_until: Vec<Micros>,
     /// Until when what passes is held back.
     held_until: Vec<Micros>,
+    limits: BTreeMap<usize, (LargeMessages, Micros)>,
+    /// Until when a delayed message is arriving at each host.
+    arriving_until: Vec<Micros>,
     clients_cut_until: Vec<Micros>,
     base_loss: u32,
     base_duplicate: u32,
@@ -44,6 +56,8 @@ impl Network {
             client_us: knobs.client_us,
             cut_until: vec![0; HOSTS_MAX * HOSTS_MAX],
             held_until: vec![0; HOSTS_MAX * HOSTS_MAX],
+            limits: BTreeMap::new(),
+            arriving_until: vec![0; HOSTS_MAX],
             clients_cut_until: vec![0; HOSTS_MAX],
             base_loss: knobs.loss_percent,
             base_duplicate: knobs.duplicate_percent,
@@ -57,6 +71,7 @@ impl Network {
     pub(crate) fn heal(&mut self) {
         self.cut_until.fill(0);
         self.held_until.fill(0);
+        self.limits.clear();
         self.clients_cut_until.fill(0);
         (self.base_loss, self.base_duplicate) = (0, 0);
         (self.loss, self.duplicate, self.delay) = ((0, 0), (0, 0), (0, 0));
@@ -83,6 +98,33 @@ impl Network {
     pub(crate) fn hold(&mut self, from: usize, to: usize, until: Micros) {
         let link = self.link(from, to);
         self.held_until[link] = self.held_until[link].max(until);
+    }
+
+    pub(crate) fn limit(&mut self, from: usize, to: usize, large: LargeMessages, until: Micros) {
+        self.limits.insert(self.link(from, to), (large, until));
+    }
+
+    /// Changes the fate of a large message by the limit of its link.
+    pub(crate) fn fate_if_large(
+        &mut self,
+        from: usize,
+        to: usize,
+        now: Micros,
+        fate: Fate,
+    ) -> Fate {
+        match self.limits.get(&self.link(from, to)).filter(|(_, until)| now < *until) {
+            None => fate,
+            Some((LargeMessages::Dropped, _)) => Fate::Lost,
+            Some((LargeMessages::Delayed(span), _)) => {
+                self.arriving_until[to] = now + span;
+                Fate::Arrives(vec![now + span])
+            }
+        }
+    }
+
+    /// A count that grows while a large message is arriving at a host.
+    pub(crate) fn bytes_arrived(&self, host: usize, now: Micros) -> u64 {
+        now.min(self.arriving_until[host])
     }
 
     pub(crate) fn cut_clients(&mut self, member: usize, until: Micros) {

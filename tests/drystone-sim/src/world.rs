@@ -6,6 +6,7 @@ mod client;
 mod drill;
 mod fault;
 mod fork;
+pub(crate) mod gray;
 mod life;
 mod live;
 mod load;
@@ -442,7 +443,12 @@ impl World {
         self.counts.messages += 1;
         let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.index);
         let store = snapshot.and_then(|index| self.offered.get(&(m, index)).cloned());
-        let fate = self.network.fate(m, to, self.now, message.kind == MessageKind::Propose);
+        let mut fate = self.network.fate(m, to, self.now, message.kind == MessageKind::Propose);
+        let has_data = message.kind == MessageKind::Append
+            && message.entries.iter().any(|it| !it.data.is_empty());
+        if has_data || snapshot.is_some() {
+            fate = self.network.fate_if_large(m, to, self.now, fate);
+        }
         self.trace.record(
             self.now,
             format_args!(

@@ -244,7 +244,8 @@ impl Lessor {
         let now = nanos(now);
         lease.outlast_pause(now);
         let timing = &mut lease.timing;
-        if timing.expires_at <= now {
+        // Another thread may have reported it by a later reading of the clock.
+        if timing.expires_at <= now || timing.is_reported {
             mark!("lease.renewal_came_too_late");
             return Err(Error::Expired(id));
         }
@@ -271,9 +272,9 @@ impl Lessor {
         }
     }
 
-    /// Gives a lease its full TTL from `now`, on this primary and on later ones. Every member applies it.
+    /// Gives a lease at least its full TTL from `now` on this primary, unless [`Lessor::expired`] has returned it.
     #[doc(hidden)]
-    pub fn restart(&mut self, out: &mut Batch, id: LeaseId, now: Duration) {
+    pub fn extend(&mut self, id: LeaseId, now: Duration) {
         let Some(lease) = self.leases.get_mut(&id) else { return };
         if let Some(primary) = &mut self.primary
             && !lease.timing.is_reported
@@ -282,7 +283,13 @@ impl Lessor {
             lease.timing.expires_at = lease.timing.expires_at.max(full);
             primary.schedule_checkpoint(&self.config, id, &mut lease.timing, nanos(now));
         }
-        if lease.remaining_seconds != 0 {
+    }
+
+    /// [`Lessor::extend`] that also holds on later primaries. Every member applies it.
+    #[doc(hidden)]
+    pub fn restart(&mut self, out: &mut Batch, id: LeaseId, now: Duration) {
+        self.extend(id, now);
+        if self.leases.get(&id).is_some_and(|lease| lease.remaining_seconds != 0) {
             self.checkpoint(out, &[(id, 0)]).expect("the lease exists");
         }
     }

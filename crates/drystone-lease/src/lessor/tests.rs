@@ -27,6 +27,15 @@ fn write(store: &mut BTreeMap<Bytes, Bytes>, batch: &Batch) {
 }
 
 #[test]
+fn a_lease_that_was_reported_as_expired_is_not_renewed_by_an_earlier_clock_reading() {
+    let mut lessor = Lessor::new(Config::default());
+    lessor.promote(Duration::ZERO, Duration::ZERO);
+    lessor.grant(&mut Batch::new(), LeaseId(7), 10, Duration::ZERO).unwrap();
+    assert_eq!(lessor.expired(Duration::from_secs(10), 1), [LeaseId(7)]);
+    assert_eq!(lessor.renew(LeaseId(7), Duration::from_secs(9)), Err(Error::Expired(LeaseId(7))));
+}
+
+#[test]
 fn grants_are_checked_in_etcds_order() {
     let mut lessor = lessor();
     let mut out = Batch::new();

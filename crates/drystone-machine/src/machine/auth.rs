@@ -5,7 +5,7 @@ use crate::call::{Attachments as _, Call, NoAttachments, needs};
 use crate::command::{AuthCommand, Command, Permission};
 use crate::convert;
 use crate::outcome::{Answer, AuthReply, Output, TokenChange};
-use crate::tenancy::{OwnLeases, needs_of, tenant_of};
+use crate::tenancy::tenant_of;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_auth::{Error, Identity, Need, ROOT, decode_hash};
@@ -19,17 +19,7 @@ impl Machine {
     /// # Errors
     /// The error to answer when it may not. Nothing was changed.
     pub fn permit(&self, caller: Option<&Identity>, call: &Call<'_>) -> Result<(), EtcdError> {
-        // A lease can have many keys: they are not listed for users that may do everything.
-        if self.auth.is_open_to(caller) {
-            return Ok(());
-        }
-        let tenant = tenant_of(&self.auth, caller).map(|tenant| &**tenant);
-        let leases = OwnLeases {
-            lessor: &self.lessor,
-            owners: &self.lease_owners,
-            tenant: tenant.map(|tenant| tenant.id),
-        };
-        self.auth.decide(caller, &needs_of(tenant, call, &leases)?).map_err(convert::denial)
+        self.leases.lock().permit(&self.auth, caller, call)
     }
 
     pub(super) fn permit_command(
@@ -78,7 +68,7 @@ impl Machine {
             (Call::Alarm(_) | Call::Compact(_) | Call::LeaseGrant(_), true) => Ok(()),
             (Call::LeaseRevoke(revoke), true)
                 if user.flatten().is_some_and(|user| user.has_role(ROOT))
-                    || self.lessor.attached(LeaseId(revoke.id)).is_empty() =>
+                    || self.leases.lock().lessor.attached(LeaseId(revoke.id)).is_empty() =>
             {
                 Ok(())
             }

@@ -82,7 +82,9 @@ impl Machine {
             Command::Range(range) => return self.range(take(range)),
             Command::Compact(compaction) => return self.compact(compaction.revision),
             Command::LeaseGrant(grant, ttl_min) => {
-                if tenant.is_some_and(|id| Some(self.lease_owners.count_of(id)) >= leases_max) {
+                if tenant
+                    .is_some_and(|id| Some(self.leases.lock().owners.count_of(id)) >= leases_max)
+                {
                     return Ok(Err(EtcdError::TenantLeaseLimit));
                 }
                 grant.ttl = grant.ttl.max(ttl_min.unwrap_or(self.fallback.ttl_seconds_min));
@@ -202,9 +204,9 @@ impl Machine {
 
     /// Always false, except in the simulator's mutant that judges a lease by the leader's clock.
     fn has_expired(&self, lease: i64, now: Duration) -> bool {
-        let left = || self.lessor.time_to_live(LeaseId(lease), now, false);
+        let left = || self.leases.lock().lessor.time_to_live(LeaseId(lease), now, false);
         mutant!("machine.lease_judged_by_clock")
-            && self.lessor.is_primary()
+            && self.leases.lock().lessor.is_primary()
             && left().is_some_and(|left| left.remaining_seconds == 0)
     }
 }

@@ -5,7 +5,7 @@ use crate::alarm::{Alarm, RaisedBy};
 use crate::convert;
 use crate::membership::Change;
 use crate::outcome::Answer;
-use crate::tenancy::OwnLeases;
+use crate::tenancy::UsableLeases;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     self as pb, AlarmMember, AlarmResponse, LeaseCheckpointResponse, LeaseGrantResponse,
@@ -32,10 +32,10 @@ impl Machine {
 
     pub(super) fn put(&mut self, request: pb::PutRequest, tenant: Option<i64>) -> ApplyResult {
         let put = convert::put(request);
-        let leases = OwnLeases { lessor: &self.lessor, owners: &self.lease_owners, tenant };
+        let leases = UsableLeases { leases: &self.leases, tenant };
         let outcome = self.store.put(&mut self.batch, &put, &leases);
         answer(outcome, |outcome| {
-            update_attachments(&mut self.lessor, &outcome.lease_changes);
+            update_attachments(&self.leases, &outcome.lease_changes);
             Answer::Put(raw::PutResponse {
                 header: convert::header(outcome.revision),
                 prev_kv: outcome.prev,
@@ -47,7 +47,7 @@ impl Machine {
         let delete = convert::delete_range(request);
         let outcome = self.store.delete_range(&mut self.batch, &delete);
         answer(outcome, |outcome| {
-            update_attachments(&mut self.lessor, &outcome.lease_changes);
+            update_attachments(&self.leases, &outcome.lease_changes);
             Answer::DeleteRange(raw::DeleteRangeResponse {
                 header: convert::header(outcome.revision),
                 deleted: outcome.deleted,
@@ -63,10 +63,10 @@ impl Machine {
             (true, None) => Store::txn_as_etcd,
             (false, _) => Store::txn,
         };
-        let leases = OwnLeases { lessor: &self.lessor, owners: &self.lease_owners, tenant };
+        let leases = UsableLeases { leases: &self.leases, tenant };
         let outcome = run(&mut self.store, &mut self.batch, &txn, &leases);
         answer(outcome, |outcome| {
-            update_attachments(&mut self.lessor, &outcome.lease_changes);
+            update_attachments(&self.leases, &outcome.lease_changes);
             Answer::Txn(convert::txn_response(outcome))
         })
     }
@@ -78,13 +78,8 @@ impl Machine {
         now: Duration,
     ) -> Result<Answer, EtcdError> {
         let id = LeaseId(request.id);
-        let granted = self
-            .lessor
-            .grant(&mut self.batch, id, request.ttl, now)
-            .map_err(|e| lease_refusal(&e))?;
-        if let Some(tenant) = tenant {
-            self.lease_owners.add(&mut self.batch, id, tenant);
-        }
+        let granted = self.leases.lock().grant(&mut self.batch, (id, tenant), request.ttl, now);
+        let granted = granted.map_err(|e| lease_refusal(&e))?;
         Ok(Answer::LeaseGrant(LeaseGrantResponse {
             header: convert::header(self.store.revision()),
             id: granted.id.0,
@@ -94,14 +89,13 @@ impl Machine {
     }
 
     pub(super) fn revoke(&mut self, id: LeaseId, tenant: Option<i64>) -> ApplyResult {
-        if tenant.is_some_and(|tenant| !self.lease_owners.owns(tenant, id)) {
+        if tenant.is_some_and(|tenant| !self.leases.lock().owners.owns(tenant, id)) {
             return Ok(Err(EtcdError::LeaseNotFound));
         }
-        let keys = match self.lessor.revoke(&mut self.batch, id) {
+        let keys = match self.leases.lock().revoke(&mut self.batch, id) {
             Ok(keys) => keys,
             Err(error) => return Ok(Err(lease_refusal(&error))),
         };
-        self.lease_owners.remove(&mut self.batch, id);
 
         if mutant!("machine.revoke_in_many_revisions") {
             for key in keys.iter().skip(1) {
@@ -125,10 +119,14 @@ impl Machine {
             .checkpoints
             .iter()
             .map(|checkpoint| (LeaseId(checkpoint.id), checkpoint.remaining_ttl))
-            .filter(|(id, _)| !self.has_etcd_rules() || self.lessor.exists(*id))
+            .filter(|(id, _)| !self.has_etcd_rules() || self.leases.lock().lessor.exists(*id))
             .filter(|(_, remaining_seconds)| !is_late || *remaining_seconds == 0)
             .collect();
-        self.lessor.checkpoint(&mut self.batch, &checkpoints).map_err(|e| lease_refusal(&e))?;
+        self.leases
+            .lock()
+            .lessor
+            .checkpoint(&mut self.batch, &checkpoints)
+            .map_err(|e| lease_refusal(&e))?;
         Ok(Answer::LeaseCheckpoint(LeaseCheckpointResponse {
             header: convert::header(self.store.revision()),
         }))

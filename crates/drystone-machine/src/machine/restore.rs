@@ -213,7 +213,7 @@ impl Machine {
         // The replacement itself may have deleted any key.
         self.store.forget_deletes(&mut self.batch);
         next.set_elastic_quotas(true);
-        self.lease_owners.follow_all(&self.auth, &mut self.lessor);
+        self.leases.lock().follow_all(&self.auth);
 
         self.standby.replaced_at = Some(next.revision());
         self.standby.retired.retain(|(users, _)| users.strong_count() > 0);

@@ -151,9 +151,10 @@ impl Machine {
         if mutant!("machine.checkpoints_kept_for_etcd") {
             return Ok(());
         }
-        let mut whole_ttls: Vec<_> = self.lessor.list().into_iter().map(|id| (id, 0)).collect();
+        let mut whole_ttls: Vec<_> =
+            self.leases.lock().lessor.list().into_iter().map(|id| (id, 0)).collect();
         whole_ttls.sort_unstable();
-        self.lessor.checkpoint(out, &whole_ttls).map_err(MachineError::Lease)
+        self.leases.lock().lessor.checkpoint(out, &whole_ttls).map_err(MachineError::Lease)
     }
 
     fn remove_fallback(&mut self) {

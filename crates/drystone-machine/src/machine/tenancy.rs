@@ -38,29 +38,31 @@ impl Machine {
     /// The leases of a tenant by the ids that it sees, with their granted TTLs.
     #[must_use]
     pub fn leases_of(&self, tenant: &Tenant) -> BTreeMap<i64, i64> {
+        let leases = self.leases.lock();
         let with_ttl = |id: LeaseId| {
-            let lease = self.lessor.time_to_live(id, Duration::ZERO, false)?;
+            let lease = leases.lessor.time_to_live(id, Duration::ZERO, false)?;
             Some((tenant.translate_lease(id.0), lease.granted_seconds))
         };
-        self.lease_owners.of(tenant.id).filter_map(with_ttl).collect()
+        leases.owners.of(tenant.id).filter_map(with_ttl).collect()
     }
 
     /// Whether a lease exists for this tenant.
     #[must_use]
     pub fn is_lease_of(&self, tenant: &Tenant, id: LeaseId) -> bool {
-        self.lease_owners.owns(tenant.id, id)
+        self.leases.lock().owners.owns(tenant.id, id)
     }
 
     /// How many keys a lease of the tenant with this ID has; 0 for any other lease.
     #[must_use]
     pub fn leased_key_count(&self, tenant: i64, id: LeaseId) -> usize {
-        if self.lease_owners.owns(tenant, id) { self.lessor.key_count(id).unwrap_or(0) } else { 0 }
+        let leases = self.leases.lock();
+        if leases.owners.owns(tenant, id) { leases.lessor.key_count(id).unwrap_or(0) } else { 0 }
     }
 
     /// Whether a lease exists, but not for this tenant.
     #[must_use]
     pub fn is_lease_of_another(&self, tenant: &Tenant, id: LeaseId) -> bool {
-        self.lessor.exists(id) && !self.lease_owners.owns(tenant.id, id)
+        self.leases.lock().is_of_another(tenant, id)
     }
 }
 
@@ -144,7 +146,7 @@ impl Machine {
     }
 
     pub(super) fn set_tenant(&mut self, tenant: Tenant) {
-        self.lease_owners.follow(&tenant, &mut self.lessor);
+        self.leases.lock().follow(&tenant);
         let tenant = self.at_feature_level(tenant);
         self.auth.set_tenant(&mut self.batch, tenant);
     }
@@ -230,7 +232,7 @@ impl Machine {
             self.drop_history(tenant);
         }
         let outcome = self.store.delete_keys(&mut self.batch, &keys);
-        update_attachments(&mut self.lessor, &outcome.lease_changes);
+        update_attachments(&self.leases, &outcome.lease_changes);
         Answer::DeleteRange(DeleteRangeResponse {
             header: convert::header(outcome.revision),
             deleted: outcome.deleted,
@@ -243,12 +245,14 @@ impl Machine {
         mark!("machine.tenant_purged");
         self.remember_departure(tenant, output);
 
-        for id in Vec::from_iter(self.lease_owners.of(tenant.id)) {
+        let mut leases = self.leases.lock();
+        for id in Vec::from_iter(leases.owners.of(tenant.id)) {
             // An operator may have attached other keys. They stay until it expires.
-            if self.lessor.key_count(id) == Some(0) {
-                self.lessor.revoke(&mut self.batch, id).expect("the lease exists");
+            if leases.lessor.key_count(id) == Some(0) {
+                leases.lessor.revoke(&mut self.batch, id).expect("the lease exists");
             }
         }
+        drop(leases);
 
         self.drop_history(tenant);
         self.store.sweep_prefixes(&mut self.batch);
@@ -264,9 +268,10 @@ impl Machine {
 
     fn forget_tenant(&mut self, tenant: &Tenant) {
         // Its remaining leases become ordinary ones.
-        self.lease_owners.follow(&Tenant { id: tenant.id, ..Tenant::default() }, &mut self.lessor);
-        for id in Vec::from_iter(self.lease_owners.of(tenant.id)) {
-            self.lease_owners.remove(&mut self.batch, id);
+        let mut leases = self.leases.lock();
+        leases.follow(&Tenant { id: tenant.id, ..Tenant::default() });
+        for id in Vec::from_iter(leases.owners.of(tenant.id)) {
+            leases.owners.remove(&mut self.batch, id);
         }
         self.auth.delete_tenant(&mut self.batch, &tenant.name);
     }
@@ -295,12 +300,14 @@ impl Machine {
 
         answer(self.store.txn(&mut self.batch, &txn, &AnyLease), |outcome| {
             for (id, ttl) in ttls {
-                if !self.lessor.exists(id) {
-                    self.lessor.grant(&mut self.batch, id, ttl, now).expect("it was checked");
-                    self.lease_owners.add(&mut self.batch, id, tenant.id);
+                let mut leases = self.leases.lock();
+                if !leases.lessor.exists(id) {
+                    leases
+                        .grant(&mut self.batch, (id, Some(tenant.id)), ttl, now)
+                        .expect("it was checked");
                 }
             }
-            update_attachments(&mut self.lessor, &outcome.lease_changes);
+            update_attachments(&self.leases, &outcome.lease_changes);
             Answer::Empty
         })
     }

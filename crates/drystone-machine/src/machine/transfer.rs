@@ -69,9 +69,9 @@ impl Machine {
             Action::Release(_) => (tenant.state, Phase::Done),
             Action::BeginRestore(_) => {
                 // Otherwise the keys that an earlier restore brought back would outlast this one, and then expire.
-                let stand_ins =
-                    self.lease_owners.of(tenant.id).filter(|id| self.lease_owners.is_stand_in(*id));
-                self.revoke_leases(&tenant, stand_ins.collect());
+                let mut stand_ins = self.lease_ids_of(&tenant);
+                stand_ins.retain(|id| self.leases.lock().owners.is_stand_in(*id));
+                self.revoke_leases(&tenant, stand_ins);
                 (offline, Phase::Restoring)
             }
             Action::BeginImport(_) => (offline, Phase::Importing),
@@ -157,21 +157,25 @@ impl Machine {
         }
 
         let changes = self.store.copy_in(&mut self.batch, pairs)?;
-        update_attachments(&mut self.lessor, &changes);
+        update_attachments(&self.leases, &changes);
         Ok(Ok(Answer::Empty))
     }
 
     /// A lease that exists keeps its keys, and gets the new TTL.
     fn grant_paused(&mut self, tenant: &Tenant, id: LeaseId, ttl: i64, now: Duration) {
-        if self.lessor.time_to_live(id, now, false).is_some_and(|it| it.granted_seconds == ttl) {
+        let mut leases = self.leases.lock();
+        if leases.lessor.time_to_live(id, now, false).is_some_and(|it| it.granted_seconds == ttl) {
             return;
         }
 
-        let keys = self.lessor.revoke(&mut self.batch, id).unwrap_or_default();
-        self.lessor.grant(&mut self.batch, id, ttl, now).expect("it was checked");
-        self.lessor.attach_all(keys.into_iter().map(|key| (id, key)));
-        self.lessor.set_paused(id, true);
-        self.lease_owners.add(&mut self.batch, id, tenant.id);
+        let keys = leases.lessor.revoke(&mut self.batch, id).unwrap_or_default();
+        leases.grant(&mut self.batch, (id, Some(tenant.id)), ttl, now).expect("it was checked");
+        leases.lessor.attach_all(keys.into_iter().map(|key| (id, key)));
+        leases.lessor.set_paused(id, true);
+    }
+
+    fn lease_ids_of(&self, tenant: &Tenant) -> Vec<LeaseId> {
+        self.leases.lock().owners.of(tenant.id).collect()
     }
 
     /// Deletes the keys of all these leases in one revision.
@@ -179,8 +183,7 @@ impl Machine {
         let mut keys = Vec::new();
         for id in ids {
             if self.is_lease_of(tenant, id) {
-                keys.extend(self.lessor.revoke(&mut self.batch, id).unwrap_or_default());
-                self.lease_owners.remove(&mut self.batch, id);
+                keys.extend(self.leases.lock().revoke(&mut self.batch, id).unwrap_or_default());
             }
         }
         self.store.delete_keys(&mut self.batch, &keys);
@@ -201,8 +204,8 @@ impl Machine {
 
         self.drop_history_above(tenant, seen);
         if !mutant!("machine.arrived_lease_keeps_its_clock") {
-            for id in self.lease_owners.of(tenant.id) {
-                self.lessor.restart(&mut self.batch, id, now);
+            for id in self.lease_ids_of(tenant) {
+                self.leases.lock().lessor.restart(&mut self.batch, id, now);
             }
         }
         TenantState::Active.frozen(tenant.phase() == Phase::Ready && tenant.state.is_frozen())
@@ -213,7 +216,7 @@ impl Machine {
         if tenant.is_elsewhere() {
             self.drop_history_above(tenant, seen);
             // Their holders may have had other keys there.
-            self.revoke_leases(tenant, self.lease_owners.of(tenant.id).collect());
+            self.revoke_leases(tenant, self.lease_ids_of(tenant));
         } else {
             // The export may have been only a backup. So the history stays, and clients that never left notice nothing.
             let before = self.store.revision();

@@ -1,14 +1,16 @@
 //! Which tenant has granted a lease. To all other tenants it does not exist.
 
 use crate::call::Attachments;
+use crate::leases::{LeaseTable, SharedLeases};
 use bytes::Bytes;
 use drystone_auth::{Tenant, lease_owners, store_lease_owner};
 use drystone_backend::{BackendError, Batch, Read};
-use drystone_lease::Lessor;
+use drystone_lease::Granted;
 use drystone_mvcc::Leases;
 use drystone_probe::mutant;
 use drystone_types::LeaseId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The leases of tenants, who are named by their ids.
 #[derive(Debug, Default)]
@@ -57,24 +59,6 @@ impl LeaseOwners {
             && !mutant!("machine.restore_spares_unheld_keys")
     }
 
-    /// Pauses or fences a tenant's leases as its state requires.
-    pub(crate) fn follow(&mut self, tenant: &Tenant, lessor: &mut Lessor) {
-        self.of(tenant.id).for_each(|id| lessor.set_paused(id, tenant.pauses_leases()));
-        match tenant.confirms_leases() || mutant!("machine.stale_copy_renews_leases") {
-            true => self.fenced.remove(&tenant.id),
-            false => self.fenced.insert(tenant.id),
-        };
-    }
-
-    /// [`Self::follow`] for a new set of tenants. The leases of tenants that are gone run out.
-    pub(crate) fn follow_all(&mut self, auth: &crate::Auth, lessor: &mut Lessor) {
-        let present = BTreeSet::from_iter(auth.tenants().map(|tenant| tenant.id));
-        for (lease, _) in self.owners.iter().filter(|(_, owner)| !present.contains(owner)) {
-            lessor.set_paused(*lease, false);
-        }
-        auth.tenants().for_each(|tenant| self.follow(tenant, lessor));
-    }
-
     pub(crate) fn is_fenced(&self, lease: LeaseId) -> bool {
         self.owners.get(&lease).is_some_and(|owner| self.fenced.contains(owner))
     }
@@ -100,25 +84,84 @@ impl LeaseOwners {
     }
 }
 
+impl LeaseTable {
+    /// Pauses or fences a tenant's leases as its state requires.
+    pub(crate) fn follow(&mut self, tenant: &Tenant) {
+        let Self { lessor, owners } = self;
+        owners.of(tenant.id).for_each(|id| lessor.set_paused(id, tenant.pauses_leases()));
+        match tenant.confirms_leases() || mutant!("machine.stale_copy_renews_leases") {
+            true => owners.fenced.remove(&tenant.id),
+            false => owners.fenced.insert(tenant.id),
+        };
+    }
+
+    /// [`Self::follow`] for a new set of tenants. The leases of tenants that are gone run out.
+    pub(crate) fn follow_all(&mut self, auth: &crate::Auth) {
+        let present = BTreeSet::from_iter(auth.tenants().map(|tenant| tenant.id));
+        for (lease, _) in self.owners.owners.iter().filter(|(_, owner)| !present.contains(owner)) {
+            self.lessor.set_paused(*lease, false);
+        }
+        auth.tenants().for_each(|tenant| self.follow(tenant));
+    }
+
+    /// Grants a lease together with its owner, so that no renewal sees one without the other.
+    pub(crate) fn grant(
+        &mut self,
+        out: &mut Batch,
+        (id, owner): (LeaseId, Option<i64>),
+        ttl_seconds: i64,
+        now: Duration,
+    ) -> Result<Granted, drystone_lease::Error> {
+        let granted = self.lessor.grant(out, id, ttl_seconds, now)?;
+        if let Some(tenant) = owner {
+            self.owners.add(out, id, tenant);
+        }
+        Ok(granted)
+    }
+
+    /// Returns the keys of the lease.
+    pub(crate) fn revoke(
+        &mut self,
+        out: &mut Batch,
+        id: LeaseId,
+    ) -> Result<Vec<Bytes>, drystone_lease::Error> {
+        let keys = self.lessor.revoke(out, id)?;
+        self.owners.remove(out, id);
+        Ok(keys)
+    }
+}
+
 /// The leases that exist for a caller: those of its tenant, or else all.
 pub(crate) struct OwnLeases<'a> {
-    pub(crate) lessor: &'a Lessor,
-    pub(crate) owners: &'a LeaseOwners,
+    pub(crate) leases: &'a LeaseTable,
     pub(crate) tenant: Option<i64>,
 }
 
-impl Leases for OwnLeases<'_> {
+impl OwnLeases<'_> {
     fn exists(&self, id: LeaseId) -> bool {
-        self.lessor.exists(id) && self.tenant.is_none_or(|tenant| self.owners.owns(tenant, id))
+        let LeaseTable { lessor, owners } = self.leases;
+        lessor.exists(id) && self.tenant.is_none_or(|tenant| owners.owns(tenant, id))
+    }
+}
+
+/// [`OwnLeases`] for the store, which must not hold the lock while it works.
+pub(crate) struct UsableLeases<'a> {
+    pub(crate) leases: &'a SharedLeases,
+    pub(crate) tenant: Option<i64>,
+}
+
+impl Leases for UsableLeases<'_> {
+    fn exists(&self, id: LeaseId) -> bool {
+        OwnLeases { leases: &self.leases.lock(), tenant: self.tenant }.exists(id)
     }
 }
 
 impl Attachments for OwnLeases<'_> {
     fn attached(&self, id: LeaseId) -> Vec<Bytes> {
-        if self.exists(id) { self.lessor.attached(id) } else { Vec::new() }
+        if self.exists(id) { self.leases.lessor.attached(id) } else { Vec::new() }
     }
 
     fn all_attached(&self) -> Vec<Bytes> {
-        self.lessor.list().into_iter().flat_map(|id| self.attached(id)).collect()
+        self.leases.lessor.list().into_iter().flat_map(|id| self.attached(id)).collect()
     }
 }

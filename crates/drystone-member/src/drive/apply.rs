@@ -266,7 +266,7 @@ impl<C: Replies> ApplyLoop<C> {
                 return Some(ApplyAnswer::Renewed(reply, renewed));
             }
             ApplyInput::TimeToLive(id, keys, reply) => {
-                let found = self.machine().time_to_live(id, now, keys);
+                let found = self.machine().time_to_live(id, self.applier.lease_time(now), keys);
                 return Some(ApplyAnswer::TimeToLive(reply, found));
             }
             ApplyInput::MayRenew(request, user, reply) => {

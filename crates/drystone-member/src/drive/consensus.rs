@@ -7,6 +7,7 @@ mod unanswered;
 use super::{ApplyInput, LogInput, Read, Replies};
 use crate::lead::LeaderCommand;
 use crate::learner::NotReady;
+use crate::lease_clock::LeaseClock;
 use crate::node::{Append, Effects, Leadership, Node};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
@@ -16,7 +17,7 @@ use drystone_raft::{
     ApplyConfChangeError, ConfChange, ConfChangeKind, LeadError, Message, MessageKind,
     ProposeError, SnapshotMeta, StepError,
 };
-use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId};
+use drystone_types::{ConfState, Entry, EntryKind, LeaseId, LogIndex, MemberId};
 use failover::Failover;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -26,6 +27,11 @@ use unanswered::Proposal;
 const PARKED_MAX: usize = 4_096;
 /// Changes of membership that wait for a leader, or for an earlier change.
 const CHANGES_MAX: usize = 64;
+/// How long the lease clock runs after a tick. A tick that is a little late must not stop it.
+const LEASE_CLOCK_TICKS: u32 = 3;
+/// How long the lease clock waits at most for a starting member to serve clients, in election timeouts. Other
+/// members may be serving them, and their leases must expire.
+const START_TIMEOUTS_MAX: usize = 60;
 
 /// What the consensus loop takes in.
 #[derive(Debug)]
@@ -247,6 +253,11 @@ pub struct ConsensusLoop<C: Replies> {
     deferred: Option<Append>,
     next_tick: Duration,
     has_campaigned: bool,
+    /// See [`ConsensusLoop::hasten_first_election`].
+    should_hasten_election: bool,
+    lease_clock: Option<LeaseClock>,
+    /// Ticks for which the lease clock still waits for [`ConsensusLoop::serves_clients`].
+    starting_ticks: usize,
     has_lost_entries: bool,
     failover: Failover<C>,
 }
@@ -268,6 +279,9 @@ impl<C: Replies> ConsensusLoop<C> {
             reported: Progress::default(),
             deferred: None,
             next_tick,
+            should_hasten_election: false,
+            lease_clock: None,
+            starting_ticks: 0,
             has_lost_entries: false,
             failover: Failover::default(),
         }
@@ -313,6 +327,40 @@ impl<C: Replies> ConsensusLoop<C> {
     #[doc(hidden)]
     pub fn set_unreachable_voters(&mut self, count: usize) {
         self.node.set_unreachable_voters(count);
+    }
+
+    /// See [`Node::set_bytes_arrived`]. Call it before each round with a tick.
+    #[doc(hidden)]
+    pub fn set_bytes_arrived(&mut self, bytes: u64) {
+        self.node.set_bytes_arrived(bytes);
+    }
+
+    /// Lets this member ask for pre-votes as soon as it has applied its log, unless it has heard a leader by then.
+    #[doc(hidden)]
+    pub fn hasten_first_election(&mut self) {
+        self.should_hasten_election = true;
+    }
+
+    /// Keeps `clock` running while this member leads and can renew leases.
+    #[doc(hidden)]
+    pub fn wind_lease_clock(&mut self, clock: LeaseClock) {
+        self.lease_clock = Some(clock);
+        self.starting_ticks = START_TIMEOUTS_MAX * self.node.replica().election_ticks();
+    }
+
+    /// This member has finished starting, so clients can reach it with their renewals.
+    #[doc(hidden)]
+    pub fn serves_clients(&mut self) {
+        self.starting_ticks = 0;
+    }
+
+    /// Takes a renewal into the round; see [`Node::confirm_renewal`]. It is answered like [`Input::Read`].
+    #[doc(hidden)]
+    pub fn confirm_renewal(&mut self, leases: Vec<LeaseId>, renewal: Read<C>) {
+        if let Err(renewal) = self.node.confirm_renewal(leases, renewal) {
+            self.answers
+                .push(ConsensusAnswer::ReadRefused(renewal, EtcdError::RequestTooManyRequests));
+        }
     }
 
     /// See [`Node::campaign`].
@@ -483,6 +531,7 @@ impl<C: Replies> ConsensusLoop<C> {
             let leads = self.node.leadership().is_leader;
             is_heartbeat_late = leads && now > self.next_tick + self.config.tick;
             self.node.tick();
+            self.tick_lease_clock(now);
             self.tick_failover(&is_waiting);
             // After a failed transfer this member leads again, without a change of leadership that
             // would trigger this below.
@@ -493,6 +542,10 @@ impl<C: Replies> ConsensusLoop<C> {
             self.next_tick = (self.next_tick + self.config.tick).max(now);
         }
         self.has_campaigned = self.has_campaigned || self.node.campaign_alone();
+        if self.should_hasten_election && has_ticked && self.node.replica().could_lead() {
+            self.should_hasten_election = false;
+            self.node.replica().hasten_first_election();
+        }
         let mut effects = self.node.effects();
         self.failover.after_effects(&mut effects);
         self.defer_appends(&mut effects.append, has_ticked);
@@ -508,6 +561,17 @@ impl<C: Replies> ConsensusLoop<C> {
             committed: self.node.committed(),
             is_quarantined: progress.is_quarantined,
             answers: std::mem::take(&mut self.answers),
+        }
+    }
+
+    fn tick_lease_clock(&mut self, now: Duration) {
+        let Some(clock) = &self.lease_clock else { return };
+        if !self.node.can_confirm_renewals() {
+            return;
+        }
+        match self.starting_ticks {
+            0 => clock.wind(now, self.config.tick * LEASE_CLOCK_TICKS),
+            _ => self.starting_ticks -= 1,
         }
     }
 

@@ -4,7 +4,7 @@ use super::Node;
 use crate::lead::{Decision, LeaderCommand};
 use drystone_probe::{mark, mutant};
 use drystone_raft::{ProposeError, Role};
-use drystone_types::LogIndex;
+use drystone_types::{LeaseId, LogIndex};
 
 /// Decisions that may wait for a quorum or for room in the log. What is refused is decided again.
 const DECISIONS_MAX: usize = 4_096;
@@ -14,6 +14,8 @@ const DECISIONS_MAX: usize = 4_096;
 pub(super) enum Waiter<R> {
     /// A linearizable read.
     Read(R),
+    /// A renewal of these leases.
+    Renewal(Vec<LeaseId>, R),
     /// The end of a lease.
     Decision(LeaderCommand),
 }
@@ -21,7 +23,7 @@ pub(super) enum Waiter<R> {
 impl<R> Waiter<R> {
     pub(super) fn read(self) -> Option<R> {
         match self {
-            Self::Read(read) => Some(read),
+            Self::Read(read) | Self::Renewal(_, read) => Some(read),
             Self::Decision(_) => None,
         }
     }
@@ -68,6 +70,10 @@ impl<R> Node<R> {
         for waiter in waiters {
             match waiter {
                 Waiter::Read(read) => reads.push(read),
+                Waiter::Renewal(leases, renewal) => {
+                    let awaited = self.renewal_index(&leases, index);
+                    self.served.push_back((awaited, vec![renewal]));
+                }
                 Waiter::Decision(command) => {
                     self.unconfirmed -= 1;
                     self.decided.push(command);

@@ -41,7 +41,7 @@ impl Progress {
     }
 }
 
-/// How fast one side of a follower has recently been, as its leader sees it.
+/// How fast one side of a follower has recently been.
 #[derive(Debug, Default)]
 pub(super) struct Pace {
     progress: Progress,
@@ -60,6 +60,11 @@ impl Pace {
         // The work may have arrived just before the first tick.
         let waited = self.progress.waiting_ticks.saturating_sub(1);
         self.threshold_ticks = remembered.max(SPEEDUP_MIN * waited);
+    }
+
+    /// [`Self::tick`] for a side of this member itself.
+    pub(super) fn follow(&mut self, work: &Progress, election_ticks: usize) {
+        self.tick(work.given, work.done, election_ticks);
     }
 
     /// Whether the follower is much faster than a leader that has been stalled for `stalled_ticks`.

@@ -4,7 +4,7 @@
 //! electing a new one (etcd issue 15247). But a stall alone is no reason to step down: on overloaded
 //! shared storage every member stalls, and a slow leader is better than none. So the leader needs
 //! evidence. A follower must have completed the stalled work several times faster, and enough voters must
-//! be responsive to elect it.
+//! be responsive to elect it. Without that evidence, the followers decide (`watchdog.rs`).
 //!
 //! Time is counted in ticks, so a suspended process does not mistake the pause for a hung disk.
 
@@ -78,7 +78,9 @@ impl<R> Node<R> {
         let stalled = is_stalled && !mutant!("member.campaigns_while_stalled");
         let is_arbiter = || self.replica.priorities().of(self.replica.id()).get() == 0;
         let never_leads = mutant!("member.arbiter_never_leads") && is_arbiter();
-        self.replica.hold_back(stalled || never_leads || self.is_held_back_by_quarantine());
+        let was_deposed = self.watchdog.stays_out_of_elections();
+        self.replica
+            .hold_back(stalled || was_deposed || never_leads || self.is_held_back_by_quarantine());
     }
 
     /// Counts one tick for both sides, and acts on a stall or a quarantine.
@@ -87,6 +89,7 @@ impl<R> Node<R> {
         self.stall.apply.tick();
         let stalled = [Side::Log, Side::Apply].into_iter().find(|side| self.is_stalled(*side));
         self.log_stall(stalled);
+        self.tick_watchdog();
         self.hold_back();
 
         let leads = self.replica.role() == Role::Leader;

@@ -1,11 +1,11 @@
 //! Leases end after a quorum has confirmed the leader, a bounded number at a time, and before
 //! anything else.
 
-use crate::bench::{Bench, ME, THREE, TWO, applier_config};
+use crate::bench::{Bench, ME, THREE, TWO, Works, applier_config};
 use crate::cluster::Cluster;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{
-    InternalRaftRequest, LeaseGrantRequest, LeaseRevokeRequest, RequestHeader,
+    InternalRaftRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RequestHeader,
 };
 use drystone_backend::MemBackend;
 use drystone_machine::MachineConfig;
@@ -49,6 +49,36 @@ fn a_lease_ends_only_after_a_quorum_answered_a_round_that_began_after_the_decisi
     bench.catch_up();
     bench.settle();
     assert_eq!(ended(&bench), [7]);
+}
+
+#[test]
+fn a_renewal_waits_only_for_the_entries_that_concern_its_lease() {
+    let mut bench = Bench::leader(&[ME, TWO, THREE]);
+    bench.works = Works::NoApply;
+    let put = Some(PutRequest { key: "k".into(), lease: 9, ..Default::default() });
+    let requests = [
+        InternalRaftRequest {
+            lease_grant: Some(LeaseGrantRequest { id: 7, ttl: 5 }),
+            ..Default::default()
+        },
+        InternalRaftRequest {
+            lease_revoke: Some(LeaseRevokeRequest { id: 8 }),
+            ..Default::default()
+        },
+        InternalRaftRequest { put, ..Default::default() },
+    ];
+    for request in requests {
+        bench.node.propose(request.encode_to_vec().into()).unwrap();
+    }
+    bench.settle();
+
+    let awaited = [&[7][..], &[8], &[9], &[7, 8, 9]].map(|ids| {
+        bench.node.confirm_renewal(ids.iter().copied().map(LeaseId).collect(), 1).unwrap();
+        let heartbeats = bench.node.effects().send;
+        heartbeats.into_iter().for_each(|heartbeat| bench.answer(heartbeat));
+        bench.node.effects().reads[0].0.0
+    });
+    assert_eq!(awaited, [2, 3, 0, 3]);
 }
 
 #[test]

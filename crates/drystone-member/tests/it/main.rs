@@ -17,6 +17,7 @@ mod slow_disks;
 mod snapshots;
 mod stall;
 mod tokens;
+mod watchdog;
 
 use cluster::Cluster;
 use drystone_wal::testing::CrashMode;

@@ -111,9 +111,7 @@ impl Replica {
             // its own term. Memory stays bounded, because leaders with that much unapplied log
             // accept no proposals.
             MessageKind::Append => {
-                let log = &self.raw.raft.raft_log;
-                let full = self.unapplied_bytes() >= self.config.follower_unapplied_bytes_max()
-                    && log.applied < log.committed;
+                let full = self.has_apply_backlog();
                 if full {
                     mark!("raft.append_refused_unapplied");
                 }

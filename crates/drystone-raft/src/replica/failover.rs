@@ -8,7 +8,7 @@
 //! be unable to win, so after one election timeout raft's random timeouts take over. Only pre-votes are
 //! affected, on which no safety depends.
 
-use super::Replica;
+use super::{Replica, Role};
 use crate::message::{Message, MessageKind};
 use drystone_probe::mark;
 use drystone_types::{LeaderPriorities, LeaderPriority, MemberId};
@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 /// The term and the index of the last entry, then the priority, then the id. The greatest is best. A member
 /// with newer entries comes first whatever its priority, since it would not vote for the others.
-type Rank = (u64, u64, LeaderPriority, Reverse<u64>);
+pub(super) type Rank = (u64, u64, LeaderPriority, Reverse<u64>);
 
 /// A pre-vote by ranks. It ends with its term, or when a leader is heard.
 #[derive(Clone, Copy, Debug)]
@@ -119,22 +119,44 @@ impl Replica {
         begins
     }
 
-    /// Looks at a request for a vote or a pre-vote. False if the core must not see it.
-    pub(super) fn rank_candidate(&mut self, request: &Message) -> bool {
-        // The more recent log ranks higher, then the higher priority, then the lower ID.
-        let raft = &mut self.raw.raft;
-        let own = (
-            raft.raft_log.last_term(),
-            raft.raft_log.last_index(),
-            self.priorities.of(MemberId(raft.id)),
-            Reverse(raft.id),
-        );
-        let rank = (
+    /// Asks for pre-votes without waiting for the first election timeout. That cannot disturb a running leader.
+    #[doc(hidden)]
+    pub fn hasten_first_election(&mut self) {
+        if self.has_seen_leader || self.role() != Role::Follower {
+            return;
+        }
+        if self.has_fast_failover {
+            self.begin_ranked_election();
+        } else {
+            // As in etcd. The random part of the timeout remains, and keeps the candidates apart.
+            let raft = &mut self.raw.raft;
+            raft.election_elapsed = raft.election_elapsed.max(self.config.election_ticks - 2);
+        }
+        self.settle();
+    }
+
+    pub(super) fn own_rank(&self) -> Rank {
+        (
+            self.last_term().0,
+            self.last_index().0,
+            self.priorities.of(self.id()),
+            Reverse(self.id().0),
+        )
+    }
+
+    pub(super) fn rank_of(&self, request: &Message) -> Rank {
+        (
             request.log_term.0,
             request.index.0,
             self.priorities.of(request.from),
             Reverse(request.from.0),
-        );
+        )
+    }
+
+    /// Looks at a request for a vote or a pre-vote. False if the core must not see it.
+    pub(super) fn rank_candidate(&mut self, request: &Message) -> bool {
+        let (own, rank) = (self.own_rank(), self.rank_of(request));
+        let raft = &mut self.raw.raft;
         let term = raft.term;
 
         // Ranks only filter pre-votes. Real votes always reach the core, so Raft's safety does not

@@ -18,6 +18,7 @@ impl Replica {
     /// Advances the clock by one tick.
     pub fn tick(&mut self) {
         self.tick_cold_start();
+        self.tick_challenge();
         if self.tick_vote_timing() || self.tick_failover() {
             return self.settle();
         }
@@ -59,6 +60,14 @@ impl Replica {
             }
             MessageKind::Propose => self.step_propose(message).map_err(StepError::from),
             MessageKind::Append => self.step_append(message),
+            MessageKind::Vote | MessageKind::PreVote if self.challenge.is_some() => {
+                self.step_during_challenge(message);
+                Ok(())
+            }
+            MessageKind::PreVoteResponse if self.challenge.is_some() && !message.reject => {
+                self.count_challenger(message);
+                Ok(())
+            }
             MessageKind::PreVoteResponse => {
                 self.learn_commit(&message);
                 self.step_pre_vote_response(message);

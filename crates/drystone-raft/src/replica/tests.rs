@@ -1,6 +1,7 @@
 //! One replica, message by message: each known flaw of the core by its name, and the replica's own
 //! guarantees.
 
+mod challenge;
 mod cold_start;
 mod flaws;
 mod fuzz;

@@ -1,7 +1,7 @@
 //! Health checks: `/health`, `/livez` and `/readyz`.
 
 use super::answers::{self, method_not_allowed, text};
-use crate::member::cluster::FORKED;
+use crate::member::cluster::{Cluster, FORKED};
 use crate::member::reader::Reader;
 use crate::membership::connectivity::awaited_voter;
 use crate::range::read_error;
@@ -30,6 +30,9 @@ enum Check {
     /// This member has connected to every running voter since it started. etcd has no such check, so it is
     /// listed only when it fails.
     PeerConnections,
+    /// Writes through this member can complete. Reads need no disk, so they do not show that. Also listed only when
+    /// it fails.
+    WriteProgress,
 }
 
 /// The checks under one path.
@@ -50,6 +53,7 @@ pub(crate) const READYZ: Checks = Checks {
         Check::LinearizableRead,
         Check::NonLearner,
         Check::PeerConnections,
+        Check::WriteProgress,
     ],
 };
 
@@ -61,6 +65,7 @@ impl Check {
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
             Self::PeerConnections => "peer_connections",
+            Self::WriteProgress => "write_progress",
         }
     }
 
@@ -89,8 +94,22 @@ impl Check {
                 Some(voter) => Err(format!("not connected to member {voter} yet")),
                 None => Ok(()),
             },
+            Self::WriteProgress => check_progress(&reader.cluster),
         }
     }
+}
+
+/// A slow member is still ready, until it is so slow that writes time out.
+fn check_progress(cluster: &Cluster) -> Result<(), String> {
+    let ticks = u32::try_from(cluster.raft.blocked_ticks()).unwrap_or(u32::MAX);
+    let blocked = cluster.config.heartbeat_interval.saturating_mul(ticks);
+    if blocked <= cluster.config.request_timeout() {
+        return Ok(());
+    }
+    Err(format!(
+        "no write has completed for {}s; check the members' disks, and whether large packets pass between them",
+        blocked.as_secs()
+    ))
 }
 
 /// A member that joins does not know its role until it has applied its own addition. The checks of one
@@ -196,7 +215,11 @@ async fn report(path: &str, reader: &Reader, checks: &[Check], verbose: bool) ->
     }
 
     let mut lines = String::new();
+    let is_alone = checks.len() == 1;
     for (check, outcome) in checks.iter().zip(&outcomes) {
+        if *check == Check::WriteProgress && outcome.is_ok() && !is_alone {
+            continue;
+        }
         let kind = path.trim_start_matches('/');
         reader.cluster.metrics.probes.checked(kind, check.name(), outcome.is_ok());
         // Writing to a string does not fail.
@@ -251,6 +274,9 @@ async fn unhealthy_reason(
     }
     if !serializable && reader.cluster.raft.leader().is_none() {
         return Some("RAFT NO LEADER".to_owned());
+    }
+    if !serializable && let Err(reason) = check_progress(&reader.cluster) {
+        return Some(format!("RAFT NO PROGRESS:{reason}"));
     }
     let error = read(reader, serializable).await.err()?;
     Some(format!("RANGE ERROR:{error}"))

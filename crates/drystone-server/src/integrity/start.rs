@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Pause before a member compares its data again that differs from others, but not from a majority.
 const RECHECK_PAUSE: Duration = Duration::from_secs(5);
-/// How long a start waits for a hash that only serves to log a member that differs.
+/// How long a start waits for a hash that it can do without.
 const LATE_HASH_MAX: Duration = Duration::from_millis(500);
 
 /// Compares `found`, the member's data at start, with the other members. Returns a [`Recheck`] if that
@@ -51,8 +51,11 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
     };
 
     // A peer without a hash counts for neither side, so a member that is down never blocks this start.
+    let answers = ask_until_agreed(&reader.cluster, own).await;
+    let voters = reader.cluster.membership().conf_state().voters;
+    let voters_heard = answers.iter().filter(|(member, _)| voters.contains(member)).count();
     let mut others = Vec::new();
-    for (member, answer) in ask_until_agreed(&reader.cluster, own).await {
+    for (member, answer) in answers {
         match answer {
             Ok(hash) => others.push((member, as_kv(&hash))),
             Err(error) => {
@@ -93,6 +96,8 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
     let agree = verdict.agree.len();
     tracing::info!(agree, "initial corruption checking passed; no corruption");
     is_incomplete |= agree + verdict.differ.len() < others.len();
+    // The voters that were not waited for may only have been slow to connect.
+    is_incomplete |= agree < voters.len() / 2 && voters_heard + 1 < voters.len();
     Ok(is_incomplete.then_some(recheck))
 }
 
@@ -106,22 +111,36 @@ fn quarantine_if_damaged(cluster: &Cluster, store: LogIndex) -> bool {
     true
 }
 
-/// The hashes of the other members. Once a majority has `own`, no answer can change the verdict, so
-/// clients do not wait for the timeout of a silent member.
+/// The hashes of the other members, as far as the start waits for them. It waits long only for connected voters, and
+/// only until a majority has `own`. But it hears everyone before a differing hash can keep it from starting.
 async fn ask_until_agreed(cluster: &Cluster, own: HashKv) -> Vec<(MemberId, PeerHash)> {
     let members = Vec::from_iter(cluster.membership().members().map(|it| it.member_id()));
     let ask = |member| ask_some(cluster, own.revision, move |it| it == member);
     let mut asked = FuturesUnordered::from_iter(members.iter().copied().map(ask));
-    let mut answers = Vec::new();
-    let mut patience = Duration::MAX;
-    while let Ok(Some(answer)) = tokio::time::timeout(patience, asked.next()).await {
-        answers.extend(answer);
-        let agree = answers.iter().filter(|(_, it)| it.as_ref().is_ok_and(|it| as_kv(it) == own));
-        if agree.count() >= members.len() / 2 {
-            patience = LATE_HASH_MAX;
+
+    let mut answers: Vec<(MemberId, PeerHash)> = Vec::new();
+    loop {
+        match tokio::time::timeout(LATE_HASH_MAX, asked.next()).await {
+            Ok(Some(answer)) => answers.extend(answer),
+            Ok(None) => return answers,
+            Err(_) => {
+                let hashes = answers
+                    .iter()
+                    .filter_map(|(member, it)| Some((*member, as_kv(it.as_ref().ok()?))));
+                let verdict = StartVerdict::of(own, &Vec::from_iter(hashes));
+                let is_awaited = |voter: &MemberId| {
+                    *voter != cluster.member
+                        && answers.iter().all(|(member, _)| member != voter)
+                        && contact(cluster, *voter) != Contact::None
+                };
+                let voters = cluster.membership().conf_state().voters;
+                let can_do_without = !verdict.refuses() && !voters.iter().any(is_awaited);
+                if verdict.agree.len() >= members.len() / 2 || can_do_without {
+                    return answers;
+                }
+            }
         }
     }
-    answers
 }
 
 /// A second comparison, once the member has caught up.
@@ -170,11 +189,9 @@ impl Recheck {
 /// The verdict, and the revision that was compared.
 async fn compare(reader: &Reader) -> anyhow::Result<(StartVerdict, i64)> {
     let own = own_hash(reader, frozen(&reader.cluster)).await?;
-    // Clients must not wait for the timeout of a member that is down.
-    let is_connected = |member| contact(&reader.cluster, member) != Contact::None;
     let mut answers = Vec::new();
     let mut compacted_by = Vec::new();
-    for (member, answer) in ask_some(&reader.cluster, own.revision, is_connected).await {
+    for (member, answer) in ask_until_agreed(&reader.cluster, own).await {
         match answer {
             Ok(hash) => {
                 answers.push(PeriodicAnswer {

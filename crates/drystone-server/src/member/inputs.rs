@@ -1,7 +1,7 @@
 //! Messages to the member's thread and to the apply thread.
 
 use drystone_api::errors::EtcdError;
-use drystone_machine::{Answer, Identity, Machine, Renewed};
+use drystone_machine::{Answer, Machine};
 use drystone_member::drive::{self, Replies};
 use std::fmt::{self, Debug};
 use tokio::sync::oneshot;
@@ -23,17 +23,6 @@ pub(crate) type Input = drive::Input<Oneshot>;
 pub(crate) type Inbox = drive::Inbox<Oneshot>;
 /// Inputs of the apply thread.
 pub(crate) type ApplyInput = drive::ApplyInput<Oneshot>;
-
-/// Work on many leases, by their ids, that the apply thread does in one step.
-#[derive(Debug)]
-pub(crate) enum LeaseBatch {
-    /// Resets their clocks; `None` for an unknown lease.
-    Renew(Vec<i64>, oneshot::Sender<Result<Vec<Option<Renewed>>, EtcdError>>),
-    /// Finds the position of the first lease that this user may not renew, and why.
-    MayRenew(Vec<i64>, Identity, oneshot::Sender<Option<(usize, EtcdError)>>),
-    /// Reads whose they are.
-    Inspect(Inspect),
-}
 
 /// A short read of the state machine, which sends its own reply.
 pub(crate) struct Inspect(pub(crate) Box<dyn FnOnce(&Machine) + Send>);

@@ -8,7 +8,7 @@ use crate::member::authors::PendingAuthors;
 use crate::member::cluster::Cluster;
 use crate::member::ids::Ids;
 use crate::member::inbox::{self, Class};
-use crate::member::inputs::{ApplyInput, Input, Inspect, LeaseBatch};
+use crate::member::inputs::{ApplyInput, Input, Inspect};
 use crate::member::reader::Reader;
 use crate::member::threads::Consensus;
 use crate::member::timeout::timeout_error;
@@ -63,7 +63,7 @@ pub(crate) struct Proposer {
     pub(crate) ids: Ids,
     pub(crate) authors: Arc<PendingAuthors>,
     /// Taken by the apply thread after each of its inputs.
-    pub(crate) lease_batches: Mutex<Vec<LeaseBatch>>,
+    pub(crate) inspections: Mutex<Vec<Inspect>>,
     /// Raises the NOSPACE alarm.
     pub(super) no_space: AlarmGuard,
     /// Where writes of clients wait for their turn.
@@ -80,7 +80,7 @@ impl Proposer {
             consensus,
             ids: Ids::new(cluster.member, SystemTime::now()),
             authors: Arc::default(),
-            lease_batches: Mutex::default(),
+            inspections: Mutex::default(),
             no_space: AlarmGuard::default(),
             writes: WriteQueues::new(),
             reclaiming: tokio::sync::Mutex::default(),
@@ -312,29 +312,18 @@ impl Proposer {
         }
     }
 
-    /// [`Self::ask`] for work that the apply thread does together with that of other callers.
-    pub(crate) async fn ask_in_batch<T>(
-        &self,
-        authority: &Authority,
-        batch: impl FnOnce(oneshot::Sender<T>) -> LeaseBatch,
-    ) -> Result<T, EtcdError> {
-        let wake = |reply| {
-            self.lease_batches.lock().push(batch(reply));
-            ApplyInput::Work(Vec::new())
-        };
-        self.ask(authority, wake).await
-    }
-
     /// Reads the state machine on the apply thread. `read` must be short.
     pub(crate) async fn inspect<T: Send + 'static>(
         &self,
         authority: &Authority,
         read: impl FnOnce(&Machine) -> T + Send + 'static,
     ) -> Result<T, EtcdError> {
-        let inspect = |reply: oneshot::Sender<T>| {
-            LeaseBatch::Inspect(Inspect(Box::new(|machine| drop(reply.send(read(machine))))))
+        let wake = |reply: oneshot::Sender<T>| {
+            let inspect = Inspect(Box::new(|machine| drop(reply.send(read(machine)))));
+            self.inspections.lock().push(inspect);
+            ApplyInput::Work(Vec::new())
         };
-        self.ask_in_batch(authority, inspect).await
+        self.ask(authority, wake).await
     }
 
     /// Sends a client's input to the member's thread.

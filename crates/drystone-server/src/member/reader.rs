@@ -2,13 +2,14 @@
 
 use crate::member::cluster::Cluster;
 use crate::member::inbox::{self, Class};
-use crate::member::inputs::Input;
+use crate::member::inputs::{Input, ReadToken};
 use crate::member::threads::Consensus;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_limits::pool::Pool;
 use drystone_limits::read_batch::ReadBatch;
 use drystone_mvcc::Snapshot;
+use drystone_types::LeaseId;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::Instant;
@@ -44,13 +45,17 @@ impl Reader {
 
     /// Waits until everything that any member acknowledged before this call is applied here.
     pub(crate) async fn confirm_read(&self) -> Result<(), EtcdError> {
-        self.confirm_read_as(Class::Client).await
+        let began = std::time::Instant::now();
+        let outcome = self.confirm(|token| self.submit_read(token)).await;
+        self.cluster.metrics.requests.read_confirmed(outcome, began);
+        outcome
     }
 
-    /// [`Self::confirm_read`] with the priority of a class.
-    pub(crate) async fn confirm_read_as(&self, class: Class) -> Result<(), EtcdError> {
+    /// [`Self::confirm_read`] on the leader that waits only for the entries that concern these leases.
+    pub(crate) async fn confirm_renewal(&self, leases: &[LeaseId]) -> Result<(), EtcdError> {
         let began = std::time::Instant::now();
-        let outcome = self.confirm(class).await;
+        let outcome =
+            self.confirm(|token| self.consensus.submit_renewal(leases.to_vec(), token)).await;
         self.cluster.metrics.requests.read_confirmed(outcome, began);
         outcome
     }
@@ -59,24 +64,35 @@ impl Reader {
     pub(crate) async fn confirm_read_in(&self, batch: &ReadBatch) -> Result<(), EtcdError> {
         let began = std::time::Instant::now();
         // Boxed, so that only the first read of a batch needs the memory.
-        let outcome = batch.confirm(|| Box::pin(self.confirm(Class::Client))).await;
+        let outcome =
+            batch.confirm(|| Box::pin(self.confirm(|token| self.submit_read(token)))).await;
         self.cluster.metrics.requests.read_confirmed(outcome, began);
         outcome
     }
 
-    async fn confirm(&self, class: Class) -> Result<(), EtcdError> {
+    fn submit_read(&self, token: ReadToken) -> Result<(), EtcdError> {
+        self.consensus.submit(Input::Read(token), Class::Client.waiting_max())
+    }
+
+    async fn confirm(
+        &self,
+        submit: impl Fn(ReadToken) -> Result<(), EtcdError>,
+    ) -> Result<(), EtcdError> {
         let deadline = Instant::now() + self.cluster.config.request_timeout();
         loop {
-            match self.confirm_once(class, deadline).await {
+            match Self::confirm_once(&submit, deadline).await {
                 Err(EtcdError::RequestTooManyRequests) => inbox::wait_for_room(deadline).await?,
                 outcome => return outcome,
             }
         }
     }
 
-    async fn confirm_once(&self, class: Class, deadline: Instant) -> Result<(), EtcdError> {
+    async fn confirm_once(
+        submit: &impl Fn(ReadToken) -> Result<(), EtcdError>,
+        deadline: Instant,
+    ) -> Result<(), EtcdError> {
         let (token, confirmed) = oneshot::channel();
-        self.consensus.submit(Input::Read(token), class.waiting_max())?;
+        submit(token)?;
         match tokio::time::timeout_at(deadline, confirmed).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(EtcdError::Stopped),

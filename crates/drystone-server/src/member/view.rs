@@ -5,7 +5,7 @@ use drystone_api::adminpb;
 use drystone_api::errors::EtcdError;
 use drystone_auth::Auth;
 use drystone_backend::Backend;
-use drystone_machine::{Alarms, AuthReader, Machine, Membership};
+use drystone_machine::{Alarms, AuthReader, Machine, Membership, SharedLeases};
 use drystone_mvcc::Reader;
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ pub(crate) struct View {
     reader: Reader,
     backend: Option<Arc<dyn Backend>>,
     auth: AuthReader,
+    pub(crate) leases: SharedLeases,
     pub(crate) membership: Arc<Membership>,
     pub(crate) alarms: Arc<Alarms>,
     pub(crate) restores: adminpb::Restores,
@@ -29,6 +30,7 @@ impl View {
             reader: machine.reader(),
             backend: Some(machine.backend().clone()),
             auth: machine.auth_reader(),
+            leases: machine.shared_leases().clone(),
             membership: Arc::new(machine.membership().clone()),
             alarms: Arc::new(machine.alarms().clone()),
             restores: machine.restores().clone(),

@@ -91,7 +91,7 @@ pub(super) fn launch(
     }
 
     let node = node.with_authors(proposer.authors.clone());
-    let mut rounds = Rounds::new(&proposer.cluster, node, to_log);
+    let mut rounds = Rounds::new(&proposer.consensus, node, to_log);
     if let Some(backup) = &backup {
         rounds.on_append = Some(Arc::<Backup>::downgrade(backup));
     }

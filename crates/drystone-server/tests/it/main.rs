@@ -16,6 +16,7 @@ mod members;
 mod metrics;
 mod quota;
 mod refusals;
+mod renewals;
 mod rounds;
 mod secure;
 mod space;

@@ -151,7 +151,7 @@ impl World {
     fn reply(&mut self, m: usize, answer: ApplyAnswer<ByNumber>) {
         match answer {
             ApplyAnswer::Released(reads) => self.release(m, reads),
-            ApplyAnswer::Renewed(id, renewed) => self.renewed(m, id, renewed),
+            ApplyAnswer::Renewed(..) => unreachable!("renewals do not go through the apply loop"),
             ApplyAnswer::TimeToLive(id, found) => self.time_to_live_found(m, id, found),
             ApplyAnswer::Leases(id, Ok(leases)) => self.leases_listed(m, id, leases),
             ApplyAnswer::Leases(id, Err(error)) | ApplyAnswer::MayRenew(id, Err(error)) => {

@@ -67,6 +67,10 @@ impl World {
         self.knobs.request_timeout_ms =
             self.knobs.request_timeout_ms.max(30 * self.knobs.election_ms());
 
+        if let Some(failure) = self.knobs.gray_failure {
+            self.settle.gray = Some(self.plan_gray_drill(failure, voters));
+            return Vec::new();
+        }
         match self.timing.random_range(0..4) {
             0 => vec![Step::SlowAllDisks, Step::ExpectTerm(term), Step::KillLeader],
             1 => vec![Step::SlowSomeDisks, Step::KillLeader],
@@ -99,7 +103,7 @@ impl World {
         None
     }
 
-    fn leader_term(&self) -> Option<Term> {
+    pub(super) fn leader_term(&self) -> Option<Term> {
         Some(self.hosts[self.leader()?].process.as_ref()?.leadership.term)
     }
 

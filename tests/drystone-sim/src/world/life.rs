@@ -275,10 +275,18 @@ impl World {
         if self.knobs.holds_logs {
             log.hold_for(released.clone());
         }
+        let lease_clock = drystone_member::LeaseClock::default();
+        applier.time_leases_by(lease_clock.clone());
+        let mut consensus = ConsensusLoop::new(self.consensus_config(), node, first_tick);
+        consensus.wind_lease_clock(lease_clock.clone());
+        if self.knobs.hastens_first_election {
+            consensus.hasten_first_election();
+        }
         Ok(Process {
             awake: [false; 4],
             timers: [Timer::default(); 4],
-            consensus: ConsensusLoop::new(self.consensus_config(), node, first_tick),
+            consensus,
+            lease_clock,
             inbox: Default::default(),
             announcement: None,
             serving: false,

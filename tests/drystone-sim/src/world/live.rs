@@ -26,7 +26,7 @@ pub struct LiveCluster(World);
 #[derive(Clone, Copy, Debug)]
 pub struct LiveCall {
     id: u64,
-    operation: usize,
+    pub(super) operation: usize,
 }
 
 impl World {

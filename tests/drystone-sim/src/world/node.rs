@@ -162,6 +162,10 @@ impl World {
             .set_priorities(process.apply.machine().membership().priorities().current());
         if clock >= process.consensus.next_tick() {
             process.consensus.erase_log(&process.log_erasure);
+            process.consensus.set_bytes_arrived(self.network.bytes_arrived(m, self.now));
+            if process.serving {
+                process.consensus.serves_clients();
+            }
         }
         let Process { consensus, requests, waiters, announcement, own_change, proofs, .. } =
             process;

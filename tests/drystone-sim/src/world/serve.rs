@@ -13,7 +13,7 @@ use drystone_api::etcdserverpb::{
 use drystone_api::limits::{TXN_DEPTH_MAX, TXN_OPS_MAX, txn_depth};
 use drystone_judge::{Outcome, Request, Response};
 use drystone_lease::{Renewed, TimeToLive};
-use drystone_machine::{Answer, Identity, convert, header};
+use drystone_machine::{Answer, Identity, NotPrimary, convert, header};
 use drystone_mvcc::{OpError, Snapshot, validate};
 use drystone_types::LeaseId;
 use prost::Message as _;
@@ -103,7 +103,7 @@ impl World {
             match &pending.request {
                 Request::LeaseKeepAlive(request) => {
                     let lease = LeaseId(request.id);
-                    self.apply_input(m, ApplyInput::Renew(lease, id));
+                    self.renew(m, id, lease);
                 }
                 Request::LeaseTimeToLive(request) => {
                     let lease = LeaseId(request.id);
@@ -177,7 +177,7 @@ impl World {
         }
         if let Stage::Checkpoint(lease) = pending.stage {
             return match answer {
-                Ok(_) => self.apply_input(m, ApplyInput::Renew(lease, id)),
+                Ok(_) => self.renew(m, id, lease),
                 Err(_) => self.renewal_done(m, id, None),
             };
         }
@@ -215,6 +215,9 @@ impl World {
         if process.leadership.is_leader {
             return match pending.request {
                 Request::Members(_) => self.check_learner(m, id),
+                Request::LeaseKeepAlive(request) => {
+                    self.confirm_renewal(m, id, LeaseId(request.id))
+                }
                 _ => self.confirm(m, id),
             };
         }
@@ -275,12 +278,24 @@ impl World {
         // Anything else is tried again when the next try is due.
     }
 
-    pub(super) fn renewed(
-        &mut self,
-        m: usize,
-        id: u64,
-        renewed: Result<Option<Renewed>, EtcdError>,
-    ) {
+    /// The lease is kept alive at once, but the answer waits for the confirmation.
+    fn confirm_renewal(&mut self, m: usize, id: u64, lease: LeaseId) {
+        let _ = self.reset_clock(m, lease);
+        if let Some(process) = &mut self.hosts[m].process {
+            process.consensus.confirm_renewal(vec![lease], id);
+            self.input(m, Input::Wake);
+        }
+    }
+
+    fn reset_clock(&self, m: usize, lease: LeaseId) -> Result<Option<Renewed>, NotPrimary> {
+        let process = self.hosts[m].process.as_ref().ok_or(NotPrimary)?;
+        let now = process.lease_clock.read(self.hosts[m].clock.duration(self.now));
+        let leases = process.apply.machine().shared_leases();
+        leases.try_lock().expect("there is one thread").renew(lease, now)
+    }
+
+    fn renew(&mut self, m: usize, id: u64, lease: LeaseId) {
+        let renewed = self.reset_clock(m, lease);
         let Some(process) = &mut self.hosts[m].process else { return };
         let Some(pending) = process.requests.get_mut(&id) else { return };
         match renewed {

@@ -2,6 +2,7 @@
 
 use super::World;
 use super::drill::{STEP_TIMEOUTS_MAX, Step};
+use super::gray::GrayDrill;
 use super::priority::SETTLED_TIMEOUTS_MAX;
 use crate::clock::{Micros, SECOND};
 use crate::plan::{Ask, Op, Put, Range};
@@ -59,6 +60,8 @@ pub(super) struct Settle {
     absent: Vec<usize>,
     /// The remaining steps of the drill, once it has been planned.
     drill: Option<std::vec::IntoIter<Step>>,
+    /// While there is one, it runs instead of the phase.
+    pub(super) gray: Option<GrayDrill>,
 }
 
 /// Numbers of the values of these writes; the plan's are far below.
@@ -76,6 +79,12 @@ impl Settle {
 
 impl World {
     pub(super) fn settle(&mut self) {
+        if let Some(mut drill) = self.settle.gray.take() {
+            self.settle.gray = self.continue_gray_drill(&mut drill).then_some(drill);
+            self.settle.since = self.now;
+            return self.settle_in(self.knobs.election_ms() / 2);
+        }
+
         let waited = self.now - self.settle.since;
         match self.settle.phase {
             Phase::Faults => {

@@ -48,7 +48,8 @@ impl Machine {
 
     /// Ends all leases, and returns the new lease of each of their keys.
     fn replace_leases(&mut self, salt: u64, now: Duration) -> BTreeMap<Bytes, LeaseId> {
-        let mut earlier = self.lessor.list();
+        let mut leases = self.leases.lock();
+        let mut earlier = leases.lessor.list();
         earlier.retain(|_| !mutant!("machine.recovery_keeps_leases"));
         earlier.sort_unstable();
 
@@ -56,10 +57,9 @@ impl Machine {
         let mut numbers = 0_usize..;
         for &old in &earlier {
             let ttl =
-                self.lessor.time_to_live(old, now, false).expect("it was listed").granted_seconds;
-            let keys = self.lessor.revoke(&mut self.batch, old).expect("it was listed");
-            let owner = self.lease_owners.owner_of(old);
-            self.lease_owners.remove(&mut self.batch, old);
+                leases.lessor.time_to_live(old, now, false).expect("it was listed").granted_seconds;
+            let owner = leases.owners.owner_of(old);
+            let keys = leases.revoke(&mut self.batch, old).expect("it was listed");
 
             let tenant = Tenant { id: owner.unwrap_or(0), ..Tenant::default() };
             let is_lock = |key: &Bytes| queue_of(key, tenant.translate_lease(old.0)).is_some();
@@ -78,17 +78,14 @@ impl Machine {
                     .map(|id| LeaseId(tenant.translate_lease(id)))
                     .find(|id| {
                         !id.is_none()
-                            && !self.lessor.exists(*id)
+                            && !leases.lessor.exists(*id)
                             && earlier.binary_search(id).is_err()
                     })
                     .expect("there are more IDs than leases");
 
                 let ttl = ttl.min(drystone_lease::TTL_SECONDS_MAX);
-                self.lessor.grant(&mut self.batch, new, ttl, now).expect("the ID is unused");
-                if let Some(owner) = owner {
-                    self.lease_owners.add(&mut self.batch, new, owner);
-                }
-                self.lessor.attach_all(keys.iter().map(|key| (new, key.clone())));
+                leases.grant(&mut self.batch, (new, owner), ttl, now).expect("the ID is unused");
+                leases.lessor.attach_all(keys.iter().map(|key| (new, key.clone())));
                 new_leases.extend(keys.into_iter().map(|key| (key, new)));
             }
         }

@@ -253,7 +253,7 @@ impl Machine {
             let old = LeaseId(pair.lease);
             let queue = incoming.queue_of(&pair);
             let facts = LeasedKey {
-                has_live_lease: self.lessor.exists(old),
+                has_live_lease: self.leases.lock().lessor.exists(old),
                 is_lock: queue.is_some(),
                 may_still_be_held: is_foreign && queue.is_some_and(|it| !self.store.has_keys(it)),
                 includes_owned: switch.includes_owned && self.has_safe_switch(),
@@ -283,7 +283,7 @@ impl Machine {
 
             let pair = match lease {
                 Some(lease) => {
-                    self.lessor.attach_all([(lease, key)]);
+                    self.leases.lock().lessor.attach_all([(lease, key)]);
                     KeyValue { lease: lease.0, ..pair }
                 }
                 None => {
@@ -313,12 +313,12 @@ impl Machine {
     /// Returns their keys, which stay in the state that is being replaced.
     fn revoke_stand_ins(&mut self, spared_tenants: &BTreeSet<i64>) -> BTreeSet<Bytes> {
         let mut keys = BTreeSet::new();
-        for id in self.lessor.list() {
+        let mut leases = self.leases.lock();
+        for id in leases.lessor.list() {
             let is_spared =
-                self.lease_owners.owner_of(id).is_some_and(|it| spared_tenants.contains(&it));
-            if self.lease_owners.is_stand_in(id) && !is_spared {
-                keys.extend(self.lessor.revoke(&mut self.batch, id).expect("it was listed"));
-                self.lease_owners.remove(&mut self.batch, id);
+                leases.owners.owner_of(id).is_some_and(|it| spared_tenants.contains(&it));
+            if leases.owners.is_stand_in(id) && !is_spared {
+                keys.extend(leases.revoke(&mut self.batch, id).expect("it was listed"));
             }
         }
         keys
@@ -334,11 +334,8 @@ impl Machine {
     ) -> Option<LeaseId> {
         let ttl = incoming.leases.time_to_live(old, now, false)?.granted_seconds;
         let lease = Some(new).filter(|lease| !lease.is_none() && *lease != old)?;
-        self.lessor.grant(&mut self.batch, lease, ttl, now).ok()?;
-
-        if let Some(tenant) = incoming.owners.get(&old) {
-            self.lease_owners.add(&mut self.batch, lease, *tenant);
-        }
+        let owner = incoming.owners.get(&old).copied();
+        self.leases.lock().grant(&mut self.batch, (lease, owner), ttl, now).ok()?;
         Some(lease)
     }
 

@@ -48,6 +48,21 @@ fn the_first_election_waits_a_bounded_time_for_all_voters() {
 }
 
 #[test]
+fn the_first_election_need_not_wait_for_an_election_timeout() {
+    for (has_fast_failover, expected) in [(true, 0..1), (false, 2..12)] {
+        let mut replica = group(&[1, 2, 3], &[]);
+        replica.set_fast_failover(has_fast_failover);
+        replica.hasten_first_election();
+        let ticks = (0..30).find(|_| {
+            let has_asked = settle(&mut replica).kinds().contains(&MessageKind::PreVote);
+            replica.tick();
+            has_asked
+        });
+        assert!(expected.contains(&ticks.unwrap()), "{ticks:?}");
+    }
+}
+
+#[test]
 fn a_voter_that_kept_running_ends_the_wait() {
     let response = Message { reject_hint: HAS_SEEN_LEADER, ..grant(TWO) };
     assert_eq!(ticks_until_candidate(&[response]), Some(0));

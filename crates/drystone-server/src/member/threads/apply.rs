@@ -9,7 +9,7 @@ use crate::member::cluster::Cluster;
 use crate::member::hub::HubHandle;
 use crate::member::idle::IdleSlot;
 use crate::member::inbox::INBOX_MAX;
-use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Oneshot, ReadToken};
+use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
 use crate::member::proposer::Proposer;
 use crate::member::snapshots::Received;
 use crate::member::times::Times;
@@ -18,18 +18,17 @@ use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use drystone_access::tokens::Tokens;
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_backend::Backend;
 use drystone_machine::quota::QuotaMonitor;
-use drystone_machine::{Alarm, Answer, Call, Machine, MachineError, TokenChange};
+use drystone_machine::{Alarm, Answer, Machine, MachineError, TokenChange};
 use drystone_member::drive::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
 use drystone_member::{Applier, Work};
 use drystone_observability::metrics::Batch;
 use drystone_raft::{ConfChange, SnapshotMeta};
-use drystone_types::{Applied, Entry, LeaseId, LogIndex, RevisionEvents};
+use drystone_types::{Applied, Entry, LogIndex, RevisionEvents};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -84,7 +83,7 @@ pub(crate) type OnApplied = Box<dyn Fn(&[Entry], &Machine) + Send>;
 impl ApplyThread {
     pub(crate) fn new(
         proposer: Arc<Proposer>,
-        applier: Applier<ReadToken>,
+        mut applier: Applier<ReadToken>,
         inputs: Receiver<ApplyInput>,
         links: ApplyLinks,
     ) -> Self {
@@ -96,7 +95,8 @@ impl ApplyThread {
             sweep_pause: cluster.config.compaction_sleep.div_f64(steps as f64),
             ..ApplyLoopConfig::default()
         };
-        let now = cluster.now();
+        let now = proposer.consensus.now();
+        applier.time_leases_by(proposer.consensus.lease_clock.clone());
         let mut apply = ApplyLoop::new(config, applier, now);
         // An operator who has lengthened the pause wants slow compactions.
         if cluster.config.compaction_sleep > ApplyLoopConfig::default().sweep_pause {
@@ -123,7 +123,7 @@ impl ApplyThread {
         let mut state = Box::new(self);
         let mut next = None;
         loop {
-            let now = state.cluster.now();
+            let now = state.now();
             state.run_timers(now);
 
             let input;
@@ -141,14 +141,14 @@ impl ApplyThread {
                 Ok(ApplyInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(ApplyInput::Work(work)) => next = state.take_work(work),
                 Ok(input) => {
-                    if let Some(answer) = state.apply.take(input, state.cluster.now()) {
+                    if let Some(answer) = state.apply.take(input, state.now()) {
                         state.reply(answer);
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {}
             }
             state.apply_or_exit();
-            state.answer_lease_batches();
+            state.run_inspections();
         }
     }
 
@@ -194,7 +194,7 @@ impl ApplyThread {
         let mut bytes = 0;
         loop {
             bytes += work.iter().map(size).sum::<usize>();
-            self.apply.take(ApplyInput::Work(work), self.cluster.now());
+            self.apply.take(ApplyInput::Work(work), self.now());
             match self.inputs.try_recv().ok()? {
                 ApplyInput::Work(more) if bytes < JOINED_BYTES_MAX => work = more,
                 next => return Some(next),
@@ -202,30 +202,19 @@ impl ApplyThread {
         }
     }
 
-    fn answer_lease_batches(&mut self) {
-        let batches = std::mem::take(&mut *self.proposer.lease_batches.lock());
-        for batch in batches {
-            match batch {
-                LeaseBatch::Renew(ids, reply) => {
-                    let now = self.cluster.now();
-                    let renew = |id| self.apply.renew(LeaseId(id), now);
-                    send(reply, ids.into_iter().map(renew).collect());
-                }
-                LeaseBatch::MayRenew(ids, who, reply) => {
-                    let denial = |(at, id)| {
-                        let call = Call::LeaseKeepAlive(&LeaseKeepAliveRequest { id });
-                        Some((at, self.apply.machine().permit(Some(&who), &call).err()?))
-                    };
-                    send(reply, ids.into_iter().enumerate().find_map(denial));
-                }
-                LeaseBatch::Inspect(inspect) => inspect.0(self.apply.machine()),
-            }
-        }
+    fn run_inspections(&self) {
+        let inspections = std::mem::take(&mut *self.proposer.inspections.lock());
+        inspections.into_iter().for_each(|inspect| inspect.0(self.apply.machine()));
+    }
+
+    /// The time of the consensus loop, which winds the lease clock.
+    fn now(&self) -> Duration {
+        self.proposer.consensus.now()
     }
 
     fn apply_all(&mut self) -> Result<(), MachineError> {
         while self.apply.has_work() {
-            let now = self.cluster.now();
+            let now = self.now();
             let began = Instant::now();
             let persisted = self.cluster.durable.persisted();
             match self.apply.advance(now, persisted)? {
@@ -337,7 +326,7 @@ impl ApplyThread {
         let began = *self.compaction_began.get_or_insert(step);
         // A caller may begin to wait after the compaction has finished, which is not a second one.
         let has_work = self.apply.machine().is_sweeping();
-        let finished = self.apply.sweep(|| self.cluster.now())?;
+        let finished = self.apply.sweep(|| self.proposer.consensus.now())?;
         self.note_live_bytes();
         if has_work {
             self.cluster.metrics.apply.swept(step.elapsed(), began, finished.is_some());
@@ -399,7 +388,7 @@ impl ApplyThread {
         }
         self.drop_keys(&dir)?;
         let store = (self.links.open_store)(&dir).unwrap_or_else(|error| fail(error));
-        let batch = self.apply.install(store, self.cluster.now())?;
+        let batch = self.apply.install(store, self.now())?;
         let index = batch.done.applied.index;
         tracing::info!(%index, "installed a snapshot");
         self.cluster.durable.raise_flushed(index);

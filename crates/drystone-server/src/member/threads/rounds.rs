@@ -2,6 +2,7 @@
 
 use super::{Handover, fatal, release, send, shortcut};
 use crate::member::cluster::Cluster;
+use crate::member::inbox::Class;
 use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
 use crate::member::waiters::Waiters;
 use crossbeam_channel::Sender;
@@ -10,9 +11,10 @@ use drystone_machine::Answer;
 use drystone_member::drive::{
     ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput, Progress,
 };
-use drystone_member::{Append, Leadership, Node};
+use drystone_member::{Append, Leadership, LeaseClock, Node};
 use drystone_raft::{Message, StepError};
-use drystone_types::{Entry, LogIndex, Term};
+use drystone_types::{Entry, LeaseId, LogIndex, Term};
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
@@ -33,13 +35,19 @@ pub(crate) trait OnAppend: Send + Sync {
 }
 
 impl Rounds {
-    pub(crate) fn new(cluster: &Cluster, node: Node<ReadToken>, log: Sender<LogInput>) -> Self {
+    pub(crate) fn new(consensus: &Consensus, node: Node<ReadToken>, log: Sender<LogInput>) -> Self {
+        let cluster = &consensus.cluster;
         let tick = cluster.config.heartbeat_interval;
         let config = ConsensusLoopConfig {
             campaign_alone: cluster.config.initial_election_tick_advance,
             ..ConsensusLoopConfig::new(tick)
         };
-        let core = ConsensusLoop::new(config, node, tick);
+
+        let mut core = ConsensusLoop::new(config, node, tick);
+        core.wind_lease_clock(consensus.lease_clock.clone());
+        if cluster.config.initial_election_tick_advance {
+            core.hasten_first_election();
+        }
         Self { core, log, on_append: None }
     }
 
@@ -74,6 +82,10 @@ impl Rounds {
         if consensus.should_campaign.swap(false, Ordering::AcqRel) {
             self.core.campaign();
         }
+        let renewals = std::mem::take(&mut *consensus.renewals.lock());
+        for (leases, token) in renewals {
+            self.core.confirm_renewal(leases, token);
+        }
         if cluster.applied.has_migrated() {
             self.core.withhold_first_entry();
         }
@@ -95,7 +107,11 @@ impl Rounds {
             self.core.set_priorities(cluster.applied.priorities());
             self.core.set_unreachable_voters(cluster.unreachable_voters().len());
             cluster.raft.set_needs_arbiter(self.core.node().needs_arbiter());
+            cluster.raft.set_blocked_ticks(self.core.node().blocked_ticks());
             *cluster.raft.log_end.lock() = self.core.node().log_end();
+            if cluster.lifecycle.is_ready() {
+                self.core.serves_clients();
+            }
         }
         let is_waiting = |id| consensus.waiters.contains_key(&id);
         let round = self.core.finish_round(now, progress, is_waiting);
@@ -133,6 +149,9 @@ pub(crate) struct Consensus {
     /// Requests that wait for the result of their proposal, by its id.
     pub(crate) waiters: Waiters,
     pub(super) handover: Handover<Rounds>,
+    pub(crate) lease_clock: LeaseClock,
+    /// Taken at the end of each round.
+    renewals: Mutex<Vec<(Vec<LeaseId>, ReadToken)>>,
     should_campaign: AtomicBool,
     origin: Instant,
 }
@@ -150,6 +169,8 @@ impl Consensus {
             apply,
             waiters: Waiters::default(),
             handover: Handover::default(),
+            lease_clock: LeaseClock::default(),
+            renewals: Mutex::default(),
             should_campaign: AtomicBool::new(false),
             origin: Instant::now(),
         }
@@ -157,7 +178,7 @@ impl Consensus {
 
     /// Real time, not the runtime's clock, which tests may pause: the other members' election timeouts go
     /// on meanwhile.
-    pub(super) fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.origin.elapsed()
     }
 
@@ -172,6 +193,22 @@ impl Consensus {
         waiting_max: usize,
     ) -> Result<(), EtcdError> {
         self.queue(input, waiting_max).map(|()| crate::wakeups::wake(Waker::from(self.clone())))
+    }
+
+    /// [`Self::submit`] for the confirmation of a renewal.
+    pub(crate) fn submit_renewal(
+        self: &Arc<Self>,
+        leases: Vec<LeaseId>,
+        token: ReadToken,
+    ) -> Result<(), EtcdError> {
+        let mut renewals = self.renewals.lock();
+        if renewals.len() >= Class::Lease.waiting_max() {
+            return Err(EtcdError::RequestTooManyRequests);
+        }
+        renewals.push((leases, token));
+        drop(renewals);
+
+        self.submit(Input::Wake, usize::MAX)
     }
 
     /// [`Self::submit`] that leaves the round to the member's thread.

@@ -1,9 +1,10 @@
 //! Renewals of leases. Those that have arrived on a stream form a batch, which takes one check of
 //! permissions, one forward to the leader and one confirmation of its leadership.
+//!
+//! Nothing here runs on the apply thread, which other clients can keep busy for longer than a TTL.
 
 use super::{LeaseService, ask_leader, may_pass, pause};
-use crate::member::inbox::Class;
-use crate::member::inputs::LeaseBatch;
+use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::services::authorizer::Authorizer;
 use drystone_access::{Authority, Caller};
@@ -12,16 +13,21 @@ use drystone_api::etcdserverpb::{
     LeaseCheckpoint, LeaseCheckpointRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
 };
 use drystone_machine::command::Command;
-use drystone_machine::{Machine, Renewed};
+use drystone_machine::{Call, LeaseTable, Renewed};
 use drystone_peer::RENEWALS_MAX;
 use drystone_types::LeaseId;
 use futures::stream::{Stream, StreamExt as _};
 use std::future::ready;
+use std::pin::pin;
+use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Code, Status, Streaming};
 
-/// Batches of one stream that are in progress at the same time.
-const BATCHES_MAX: usize = 4;
+/// Batches of one stream that are in progress at the same time. If one waits, the later ones still keep their
+/// leases alive.
+const BATCHES_MAX: usize = 16;
+/// Pause before the leases are tried again while another thread has them locked.
+const LOCK_PAUSE: Duration = Duration::from_millis(1);
 /// The most bytes of a log entry that the checkpoint of one lease takes, with a margin.
 const CHECKPOINT_BYTES: usize = 32;
 
@@ -77,7 +83,7 @@ async fn renew_permitted(
         // This check does not depend on the lease.
         let request = LeaseKeepAliveRequest::default();
         let (_, authority) = authorizer.authorize_current(caller, request).await?.into_parts();
-        let (in_store, denied) = permitted(proposer, &authority, ids).await?;
+        let (in_store, denied) = permitted(&proposer.cluster, &authority, ids).await;
         let ttls = renew_all(proposer, &in_store).await?;
 
         if ttls.contains(&0) && authorizer.has_tenant_changed(&authority).await? {
@@ -93,24 +99,41 @@ async fn renew_permitted(
 /// The ids that leases have in the store, up to the first that the caller may not renew, and why not. It must be
 /// allowed to write all keys that are attached to a lease. For a tenant, the lease of another is 0, which no lease is.
 async fn permitted(
-    proposer: &Proposer,
+    cluster: &Cluster,
     authority: &Authority,
     ids: &[i64],
-) -> Result<(Vec<i64>, Option<EtcdError>), EtcdError> {
-    let mut ids = ids.to_vec();
-    if let Some(tenant) = authority.tenant().cloned() {
-        let in_store = move |machine: &Machine| {
+) -> (Vec<i64>, Option<EtcdError>) {
+    if let Some(tenant) = authority.tenant() {
+        let in_store = |leases: &mut LeaseTable| {
             let ids = ids.iter().map(|id| tenant.translate_lease(*id));
-            ids.map(|id| if machine.is_lease_of_another(&tenant, LeaseId(id)) { 0 } else { id })
-                .collect()
+            ids.map(|id| if leases.is_of_another(tenant, LeaseId(id)) { 0 } else { id }).collect()
         };
-        return Ok((proposer.inspect(authority, in_store).await?, None));
+        return (with_leases(cluster, in_store).await, None);
     }
-    let Some(who) = authority.who().cloned() else { return Ok((ids, None)) };
-    let may_renew = |reply| LeaseBatch::MayRenew(ids.clone(), who, reply);
-    let denial = proposer.ask_in_batch(authority, may_renew).await?;
-    ids.truncate(denial.map_or(usize::MAX, |(at, _)| at));
-    Ok((ids, denial.map(|(_, error)| error)))
+
+    let Some(who) = authority.who() else { return (ids.to_vec(), None) };
+    let auth = cluster.auth();
+    let first_denial = |leases: &mut LeaseTable| {
+        ids.iter().enumerate().find_map(|(at, &id)| {
+            let call = Call::LeaseKeepAlive(&LeaseKeepAliveRequest { id });
+            Some((at, leases.permit(&auth, Some(who), &call).err()?))
+        })
+    };
+    match with_leases(cluster, first_denial).await {
+        Some((at, error)) => (ids[..at].to_vec(), Some(error)),
+        None => (ids.to_vec(), None),
+    }
+}
+
+/// Never blocks the thread, which may also be the one that sends heartbeats.
+async fn with_leases<T>(cluster: &Cluster, work: impl FnOnce(&mut LeaseTable) -> T) -> T {
+    loop {
+        let leases = cluster.view().leases.clone();
+        if let Some(mut table) = leases.try_lock() {
+            return work(&mut table);
+        }
+        tokio::time::sleep(LOCK_PAUSE).await;
+    }
 }
 
 /// Renews a lease on the leader, which may be another member. `None` for an unknown lease.
@@ -144,24 +167,52 @@ async fn renew_all(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i64>, EtcdErr
 /// Renews leases on this member, which must lead. Returns the TTL of each, or 0 for an unknown one.
 pub(crate) async fn renew_here(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i64>, EtcdError> {
     let own = &Authority::of_this_member();
-    // Confirm leadership after the requests arrived: a deposed leader must not renew leases.
-    proposer.reader.confirm_read_as(Class::Lease).await?;
-    let reset_clocks = || async {
-        proposer.ask_in_batch(own, |reply| LeaseBatch::Renew(ids.to_vec(), reply)).await?
-    };
+    let leases = Vec::from_iter(ids.iter().copied().map(LeaseId));
+    confirm(proposer, &leases).await?;
+
     let log = |mut checkpoints: Vec<LeaseCheckpoint>| async move {
         // The next round finds the others again.
         checkpoints.truncate((proposer.cluster.config.max_request_bytes / CHECKPOINT_BYTES).max(1));
         let proposal = Command::LeaseCheckpoint(LeaseCheckpointRequest { checkpoints });
         proposer.propose(own, proposal).await.map(drop)
     };
-    let ttls = renew_and_log(ids, reset_clocks, log).await?;
+    let ttls = renew_and_log(ids, || reset_clocks(proposer, &leases), log).await?;
     proposer
         .cluster
         .metrics
         .leases_renewed
         .increment(ttls.iter().filter(|ttl| **ttl > 0).count() as u64);
     Ok(ttls)
+}
+
+/// Confirms leadership after the requests arrived: a deposed leader must not renew leases. The leases are kept alive
+/// meanwhile, because the wait is not their clients' fault. That promises nothing, so it needs no confirmation.
+async fn confirm(proposer: &Proposer, leases: &[LeaseId]) -> Result<(), EtcdError> {
+    let cluster = &proposer.cluster;
+    let mut confirmed = pin!(proposer.reader.confirm_renewal(leases));
+    loop {
+        let _ = reset_clocks(proposer, leases).await;
+        match tokio::time::timeout(cluster.config.heartbeat_interval, &mut confirmed).await {
+            Ok(outcome) => return outcome,
+            // It may have been deposed because its disk hangs, and would then never catch up.
+            Err(_) if !cluster.raft.is_leader() => return Err(EtcdError::LeaderChanged),
+            Err(_) => {}
+        }
+    }
+}
+
+async fn reset_clocks(
+    proposer: &Proposer,
+    leases: &[LeaseId],
+) -> Result<Vec<Option<Renewed>>, EtcdError> {
+    let renew = |table: &mut LeaseTable| {
+        let now = proposer.consensus.lease_clock.read(proposer.consensus.now());
+        leases
+            .iter()
+            .map(|id| table.renew(*id, now).map_err(|_| EtcdError::NotPrimaryLessor))
+            .collect()
+    };
+    with_leases(&proposer.cluster, renew).await
 }
 
 /// The log may have a shorter remaining time for a lease, which the next leader would use. So its

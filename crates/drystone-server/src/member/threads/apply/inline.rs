@@ -14,7 +14,7 @@ impl ApplyShortcut for IdleSlot<ApplyThread> {
         let take = |state: &mut ApplyThread| {
             let is_taken = state.may_apply_inline(work);
             if is_taken {
-                state.apply.take(ApplyInput::Work(std::mem::take(work)), state.cluster.now());
+                state.apply.take(ApplyInput::Work(std::mem::take(work)), state.now());
             }
             is_taken
         };
@@ -27,7 +27,7 @@ impl ApplyShortcut for IdleSlot<ApplyThread> {
             state.apply_or_exit();
 
             // The entries may have begun a compaction, granted the first lease, or filled the store.
-            let now = state.cluster.now();
+            let now = state.now();
             if now + state.wait(now) < state.wakes_at || now >= state.next_quota_check {
                 let _ = state.proposer.consensus.apply.send(ApplyInput::Work(Vec::new()));
             }

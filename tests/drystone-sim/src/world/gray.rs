@@ -1,0 +1,293 @@
+//! Drills with gray failures, in which every member keeps sending heartbeats.
+//!
+//! A client holds a short lease throughout. It renews the lease and writes at every voter, as a client with
+//! several endpoints would, and the drill checks how long the answers take.
+
+use super::World;
+use super::live::LiveCall;
+use crate::clock::{MILLISECOND, Micros, SECOND};
+use crate::network::LargeMessages;
+use crate::plan::{Op, Put};
+use crate::random::Draw;
+use crate::requests::{self, Seen};
+use drystone_api::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest};
+use drystone_judge::{Outcome, Request, Response};
+use drystone_types::Term;
+use rand::Rng;
+use rand::seq::SliceRandom;
+use serde::{Deserialize, Serialize};
+
+/// The guarantee: within so many election timeouts, a working majority accepts writes and renewals again.
+const RECOVERY_TIMEOUTS: u64 = 5;
+/// Members remember a slow sync for up to so many election timeouts, and earlier faults must not count.
+const REST_TIMEOUTS: u64 = 12;
+const LEASE: i64 = 1 << 50;
+/// Far from the values of the plan, and from those of the last writes.
+const VALUES_FROM: u32 = 3_500_000_000;
+
+/// The trouble in a drill.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GrayFailure {
+    /// A random majority works. The other voters get hung disks and bad links, in any combination.
+    FaultyMinority,
+    /// Entries take several election timeouts to arrive, but they do arrive.
+    SlowLinks,
+    /// Every member takes longer than a TTL to apply a write.
+    BusyApply,
+    /// The leader applies slowly, and the lease is revoked at a follower.
+    LaggingLeader,
+    /// All members and the client are paused for longer than a TTL.
+    PauseAll,
+}
+
+impl GrayFailure {
+    /// Each with its weight.
+    pub(crate) const CHOICES: [Self; 8] = [
+        Self::FaultyMinority,
+        Self::FaultyMinority,
+        Self::FaultyMinority,
+        Self::FaultyMinority,
+        Self::SlowLinks,
+        Self::BusyApply,
+        Self::LaggingLeader,
+        Self::PauseAll,
+    ];
+}
+
+/// A drill in progress.
+#[derive(Debug)]
+pub(super) struct GrayDrill {
+    failure: GrayFailure,
+    voters: Vec<usize>,
+    /// When the lease is granted. The failure begins one election timeout later.
+    granted_at: Micros,
+    stage: Stage,
+    term: Option<Term>,
+    writes: Vec<LiveCall>,
+    renewals: Vec<LiveCall>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Resting,
+    Holding,
+    Failing { since: Micros },
+}
+
+impl World {
+    pub(super) fn plan_gray_drill(&self, failure: GrayFailure, voters: Vec<usize>) -> GrayDrill {
+        GrayDrill {
+            failure,
+            voters,
+            granted_at: self.now + REST_TIMEOUTS * self.election(),
+            stage: Stage::Resting,
+            term: None,
+            writes: Vec::new(),
+            renewals: Vec::new(),
+        }
+    }
+
+    /// Call it twice per election timeout. False when the drill is over.
+    pub(super) fn continue_gray_drill(&mut self, drill: &mut GrayDrill) -> bool {
+        match drill.stage {
+            Stage::Resting if self.now < drill.granted_at => {}
+            Stage::Resting => {
+                let grant = LeaseGrantRequest { id: LEASE, ttl: self.drill_ttl_seconds() };
+                drill.writes.push(self.call(drill.voters[0], Request::LeaseGrant(grant)));
+                drill.stage = Stage::Holding;
+            }
+            Stage::Holding if self.now < drill.granted_at + self.election() => {}
+            Stage::Holding => {
+                // An alarm or a quarantine may be left from the plan.
+                let is_granted =
+                    drill.writes.pop().is_some_and(|it| self.answered_at(it).is_some());
+                if !is_granted || self.leader().is_none() {
+                    return false;
+                }
+                drill.term = self.leader_term();
+                drill.stage = Stage::Failing { since: self.now };
+                self.begin_gray_failure(drill);
+            }
+            Stage::Failing { since }
+                if self.now < since + self.failure_span() + self.election() =>
+            {
+                self.use_cluster(drill);
+            }
+            Stage::Failing { since } => {
+                self.judge_gray_drill(drill, since);
+                self.heal();
+                self.call(drill.voters[0], Request::LeaseRevoke(LeaseRevokeRequest { id: LEASE }));
+                return false;
+            }
+        }
+        true
+    }
+
+    fn election(&self) -> Micros {
+        self.knobs.election_ms() * MILLISECOND
+    }
+
+    fn drill_ttl_seconds(&self) -> i64 {
+        (2 * self.election()).div_ceil(SECOND).max(2).cast_signed()
+    }
+
+    /// Long enough to recover, and to lose a lease.
+    fn failure_span(&self) -> Micros {
+        let ttl = self.drill_ttl_seconds().cast_unsigned() * SECOND;
+        (2 * ttl).max(2 * RECOVERY_TIMEOUTS * self.election())
+    }
+
+    fn begin_gray_failure(&mut self, drill: &mut GrayDrill) {
+        self.trace.record(self.now, format_args!("drill: {:?}", drill.failure));
+        let leader = self.leader().expect("it was checked");
+        let span = self.failure_span();
+        let until = self.now + span;
+
+        match drill.failure {
+            GrayFailure::FaultyMinority => {
+                self.counts.fault("drill: faulty minority");
+                self.break_minority(drill.voters.clone(), leader, until);
+            }
+            GrayFailure::SlowLinks => {
+                self.counts.fault("drill: slow links");
+                let slow = LargeMessages::Delayed(3 * self.election());
+                (0..self.hosts.len()).for_each(|to| self.network.limit(leader, to, slow, until));
+            }
+            GrayFailure::BusyApply => {
+                self.counts.fault("drill: busy apply");
+                for process in self.hosts.iter_mut().filter_map(|host| host.process.as_mut()) {
+                    process.apply_busy_until = until;
+                }
+            }
+            GrayFailure::LaggingLeader => {
+                self.counts.fault("drill: lagging leader");
+                let busy_until = self.now + self.election() * 3 / 4;
+                self.hosts[leader]
+                    .process
+                    .iter_mut()
+                    .for_each(|it| it.apply_busy_until = busy_until);
+                let follower =
+                    drill.voters.iter().find(|m| **m != leader).expect("there are three");
+                self.call(*follower, Request::LeaseRevoke(LeaseRevokeRequest { id: LEASE }));
+                return;
+            }
+            GrayFailure::PauseAll => {
+                self.counts.fault("drill: pause of all");
+                let resumed_at = until - self.election();
+                self.hosts.iter_mut().for_each(|host| host.paused_until = resumed_at);
+            }
+        }
+        self.use_cluster(drill);
+    }
+
+    fn break_minority(&mut self, mut voters: Vec<usize>, leader: usize, until: Micros) {
+        voters.shuffle(&mut self.timing);
+        if self.timing.percent(80) {
+            voters.sort_by_key(|m| *m != leader);
+        }
+
+        for &faulty in &voters[..(voters.len() - 1) / 2] {
+            let host = &mut self.hosts[faulty];
+            match self.timing.random_range(0..4) {
+                0 | 1 => host.hung_disk = self.now..until,
+                2 => host.process.iter_mut().for_each(|it| it.apply_busy_until = until),
+                _ => {}
+            }
+
+            let drops_large = self.timing.percent(30);
+            for &other in voters.iter().filter(|other| **other != faulty) {
+                let (outward, inward) = ((faulty, other), (other, faulty));
+                let cut: &[(usize, usize)] = match self.timing.random_range(0..8) {
+                    0 | 1 => &[outward, inward],
+                    2 => &[outward],
+                    3 => &[inward],
+                    _ => &[],
+                };
+                cut.iter().for_each(|(from, to)| self.network.cut(*from, *to, until));
+                if drops_large {
+                    self.network.limit(faulty, other, LargeMessages::Dropped, until);
+                }
+            }
+        }
+    }
+
+    fn use_cluster(&mut self, drill: &mut GrayDrill) {
+        for &m in &drill.voters {
+            if self.now < self.hosts[m].paused_until {
+                continue;
+            }
+            drill
+                .renewals
+                .push(self.call(m, Request::LeaseKeepAlive(LeaseKeepAliveRequest { id: LEASE })));
+
+            // A few are enough where they only queue up.
+            if drill.failure == GrayFailure::FaultyMinority || drill.writes.len() < 3 {
+                let value =
+                    VALUES_FROM + u32::try_from(drill.writes.len()).expect("a drill is short");
+                let put =
+                    requests::request(&Op::Put(Put { value, ..Put::default() }), &Seen::default());
+                drill.writes.push(self.call(m, put.expect("a put is a request")));
+            }
+        }
+    }
+
+    /// When a call was made, and when it succeeded.
+    fn answered_at(&self, call: LiveCall) -> Option<(Micros, Micros)> {
+        let operation = &self.history.operations[call.operation];
+        let micros = |time: std::time::Duration| Micros::try_from(time.as_micros()).ok();
+        matches!(operation.outcome, Outcome::Answered(_))
+            .then_some((micros(operation.called_at)?, micros(operation.returned_at)?))
+    }
+
+    /// The longest part of a failure in which none of `calls` was both made and answered.
+    fn longest_outage(&self, calls: &[LiveCall], since: Micros) -> Micros {
+        let answered = Vec::from_iter(calls.iter().filter_map(|call| self.answered_at(*call)));
+        let until = since + self.failure_span();
+        let outage_from = |from: Micros| {
+            let later = answered.iter().filter(|(called, _)| *called >= from);
+            later.map(|(_, returned)| *returned).fold(until, Micros::min).saturating_sub(from)
+        };
+        answered
+            .iter()
+            .map(|(called, _)| called + 1)
+            .chain([since])
+            .map(outage_from)
+            .max()
+            .unwrap_or(0)
+    }
+
+    fn judge_gray_drill(&mut self, drill: &GrayDrill, since: Micros) {
+        let is_lost = drill.renewals.iter().any(|call| {
+            matches!(self.outcome(*call), Some(Outcome::Answered(Response::LeaseKeepAlive(it))) if it.ttl == 0)
+        });
+        let no_write = self.longest_outage(&drill.writes, since);
+        let no_renewal = self.longest_outage(&drill.renewals, since);
+        let recovery = RECOVERY_TIMEOUTS * self.election();
+
+        let keeps_lease = ("a lease that is renewed on time never expires", !is_lost);
+        let is_prompt = ("renewals do not wait for other requests", no_renewal <= self.election());
+        let keeps_leader =
+            ("a leader stays while no other would be faster", self.leader_term() == drill.term);
+        let recovers = (
+            "a working majority serves within five election timeouts",
+            no_write.max(no_renewal) <= recovery,
+        );
+        let rules: &[(&str, bool)] = match drill.failure {
+            GrayFailure::FaultyMinority => &[keeps_lease, recovers],
+            GrayFailure::SlowLinks | GrayFailure::BusyApply => {
+                &[keeps_lease, is_prompt, keeps_leader]
+            }
+            // The judge checks that no renewal succeeded after the revocation.
+            GrayFailure::LaggingLeader => &[],
+            GrayFailure::PauseAll => &[keeps_lease],
+        };
+
+        for (rule, _) in rules.iter().filter(|(_, holds)| !holds) {
+            let text = format!(
+                "{:?} from {since} us: no write for {no_write} us, no renewal for {no_renewal} us",
+                drill.failure
+            );
+            self.checkers.add_violation("liveness", rule, text);
+        }
+    }
+}
