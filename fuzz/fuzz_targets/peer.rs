@@ -6,7 +6,7 @@
 use bytes::BytesMut;
 use drystone_peer::RENEWALS_MAX;
 use drystone_peer::codec::{
-    CodecError, FrameDecoder, Item, MsgAppDecoder, decode_message, encode_message,
+    CodecError, Item, MsgAppDecoder, StreamDecoder, decode_message, encode_message,
 };
 use drystone_peer::testing::read_renewals;
 use drystone_types::MemberId;
@@ -18,13 +18,9 @@ fuzz_target!(|data: &[u8]| {
     let [kind, step, stream @ ..] = data else { return };
     renewals(stream);
     let decode = |step: usize| {
-        if kind % 2 == 0 {
-            let mut decoder = FrameDecoder::new(ITEM_BYTES_MAX);
-            items(|buf| decoder.decode(buf), stream, step)
-        } else {
-            let mut decoder = MsgAppDecoder::new(MemberId(1), MemberId(2), ITEM_BYTES_MAX);
-            items(|buf| decoder.decode(buf), stream, step)
-        }
+        let appends = MsgAppDecoder::new(MemberId(1), MemberId(2), ITEM_BYTES_MAX);
+        let mut decoder = StreamDecoder::new((kind % 2 == 1).then_some(appends), ITEM_BYTES_MAX);
+        items(|buf| decoder.decode(buf), stream, step)
     };
     let whole = decode(stream.len().max(1));
     assert_eq!(whole, decode(usize::from(*step) + 1), "the result depends on the pieces");

@@ -103,7 +103,10 @@ fn check_resources(name: &str, details: &Details, found: &mut Vec<Finding>) {
         ));
     }
     if details.free_bytes == 0 {
-        found.push((Severity::Warning, format!("the disk on {name} is nearly full")));
+        found.push((
+            Severity::Warning,
+            format!("the disk on {name} is nearly full: check its free space and its free inodes"),
+        ));
     }
 }
 

@@ -19,6 +19,7 @@
 //! member/store/terms.json       what was committed in the newest terms
 //! member/store/revision-times   when revisions were applied
 //! member/store/recent-load      the calls of the last hour
+//! member/store/timers           the timers of compaction and of integrity checks
 //! member/store/db-<hex>/        stores: the one in use, and one that is being installed
 //! member/store/log-id.json      the ID of the log, which has the same file
 //! member/snap/db                a placeholder: tools for etcd take it as the sign of data
@@ -30,12 +31,13 @@ mod pairing;
 mod pin;
 mod placeholder;
 mod records;
+mod refresh;
 mod repair;
 mod sweep;
 
 pub use fingerprint::Fingerprint;
 pub use pin::PinnedDir;
-pub(crate) use pin::leads_to;
+pub(crate) use pin::{any_pinned, leads_to};
 pub use placeholder::is_placeholder;
 pub use records::{RecordError, StoredIdentity};
 pub(crate) use sweep::{list, remove_dir};
@@ -57,6 +59,7 @@ const CURRENT: &str = "CURRENT";
 pub(crate) const LOG_ID: &str = "log-id.json";
 const REVISION_TIMES: &str = "revision-times";
 const RECENT_LOAD: &str = "recent-load";
+const TIMERS: &str = "timers";
 const STORE_PREFIX: &str = "db-";
 /// More than the first two records of a segment of etcd take.
 const ETCD_HEAD_BYTES: u64 = 4096;
@@ -196,6 +199,27 @@ impl Layout {
     #[doc(hidden)]
     pub fn recent_load(&self) -> PathBuf {
         self.stores().join(RECENT_LOAD)
+    }
+
+    /// The file with the timers that continue after a restart, which a member can do without.
+    #[doc(hidden)]
+    pub fn timers(&self) -> PathBuf {
+        self.stores().join(TIMERS)
+    }
+
+    /// [`Layout::replace_unsynced`] with a checksum behind the content.
+    #[doc(hidden)]
+    pub fn replace_checked(&self, path: &Path, mut content: Vec<u8>) -> std::io::Result<()> {
+        content.extend(crc32c::crc32c(&content).to_le_bytes());
+        self.replace_unsynced(path, &content)
+    }
+
+    /// The content that [`Layout::replace_checked`] has written. `None` if the file is missing or corrupted.
+    #[doc(hidden)]
+    pub fn read_checked(path: &Path) -> Option<Vec<u8>> {
+        let bytes = fs::read(path).ok()?;
+        let (content, checksum) = bytes.split_last_chunk()?;
+        (crc32c::crc32c(content) == u32::from_le_bytes(*checksum)).then(|| content.to_vec())
     }
 
     /// Replaces a file that may be lost or corrupted in a crash.

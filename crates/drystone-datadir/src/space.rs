@@ -1,6 +1,6 @@
 //! Free and used space on disks, and whether a new data directory can be written.
 
-use crate::layout::Layout;
+use crate::layout::{Layout, any_pinned};
 use crate::log::SEGMENT_BYTES;
 use anyhow::{Context, ensure};
 use drystone_wal::{Disk as _, FsDisk};
@@ -13,6 +13,8 @@ use std::path::Path;
 /// What must stay free on each disk, so that the member can run: two segments of the log, or a few
 /// files of the store.
 const RESERVE_BYTES: u64 = 2 * SEGMENT_BYTES as u64;
+/// The store can create this many files before it merges some.
+const RESERVE_INODES: u64 = 256;
 
 /// The directory in which `dir` is, or will be created.
 #[must_use]
@@ -30,6 +32,31 @@ pub fn free_bytes(dir: &Path) -> anyhow::Result<u64> {
     let disk = rustix::fs::statvfs(dir)
         .with_context(|| format!("cannot determine the free disk space for {}", dir.display()))?;
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
+/// Whether the file system of `dir` has nearly run out of inodes.
+#[doc(hidden)]
+#[must_use]
+pub fn lacks_inodes(dir: &Path) -> bool {
+    // A file system without a fixed number of inodes reports none.
+    let disk = rustix::fs::statvfs(existing(dir));
+    disk.is_ok_and(|disk| disk.f_files > 0 && disk.f_favail < RESERVE_INODES)
+}
+
+/// The text of an error that ends the process. If a directory in use has run out of inodes, it says so,
+/// because the system reports that as a full disk.
+#[doc(hidden)]
+#[must_use]
+pub fn with_inode_advice(mut error: String, data_dir: Option<&Path>) -> String {
+    // RocksDB reports some failures without their cause.
+    let may_be_full = error.contains("No space left") || error.contains("in the background");
+    if may_be_full && (data_dir.is_some_and(lacks_inodes) || any_pinned(lacks_inodes)) {
+        error.push_str(
+            "; the file system has run out of inodes (see `df -i`). Delete files that are not \
+             needed, or use a file system with more inodes",
+        );
+    }
+    error
 }
 
 /// The bytes of all files below a directory; 0 for what cannot be read.

@@ -16,7 +16,9 @@ const RESERVED_DESCRIPTORS: u64 = 150;
 const STORE_FILES_MAX: u16 = 1024;
 /// The fewest open files that the store works with.
 const STORE_FILES_MIN: u16 = 20;
-/// If descriptors are scarce, the store gets their number divided by this.
+/// Up to this number of descriptors, connections need them more than the store does.
+const SCARCE_DESCRIPTORS: u64 = 640;
+/// The store gets the number of further descriptors divided by this.
 const STORE_SHARE: u64 = 8;
 /// Stores that are open at once, while a snapshot is installed.
 const STORES: u64 = 2;
@@ -43,7 +45,7 @@ pub fn descriptors() -> u64 {
 
 /// Files that a store may keep open if the process may open `descriptors` files.
 pub fn store_files(descriptors: u64) -> u16 {
-    let share = descriptors.saturating_sub(RESERVED_DESCRIPTORS) / STORE_SHARE;
+    let share = descriptors.saturating_sub(SCARCE_DESCRIPTORS) / STORE_SHARE;
     u16::try_from(share).unwrap_or(u16::MAX).clamp(STORE_FILES_MIN, STORE_FILES_MAX)
 }
 
@@ -258,8 +260,8 @@ mod tests {
             let clients = u64::try_from(admission.room.available_permits()).unwrap();
             let stores = 2 * u64::from(store_files(limit));
             assert!(clients >= 1 && clients + stores + 150 <= limit, "{limit}: {clients}");
-            assert!(limit < 1_024 || clients >= limit.min(65_536) / 2, "{limit}: {clients}");
+            assert!(limit < 1_024 || clients >= limit.min(65_536) / 4 * 3, "{limit}: {clients}");
         }
-        assert_eq!((store_files(1_024), store_files(65_536)), (109, 1_024));
+        assert_eq!((store_files(1_024), store_files(65_536)), (48, 1_024));
     }
 }

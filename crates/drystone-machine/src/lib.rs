@@ -86,6 +86,8 @@ mod priority;
 pub mod quota;
 #[doc(hidden)]
 pub mod restore;
+#[doc(hidden)]
+pub mod seal;
 mod settings;
 #[doc(hidden)]
 pub mod tenancy;

@@ -88,7 +88,11 @@ pub enum MachineError {
         found: LogIndex,
     },
     /// An entry cannot be decoded. Skipping it would make this member differ from others that can.
-    #[error("entry {index} cannot be decoded: {reason}; upgrade this member")]
+    #[error(
+        "entry {index} cannot be decoded: {reason}. If another member runs a newer release, \
+         upgrade this member. Otherwise the entry is corrupted: replace this member with `drystone \
+         ctl member replace`, or restore the cluster from a backup if all members report this error"
+    )]
     Unknown {
         /// The entry.
         index: LogIndex,

@@ -72,6 +72,14 @@ impl Compactor {
         }
     }
 
+    /// The noted revisions, oldest first. To continue after a restart, a new one with the same
+    /// retention and the same beginning samples them again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn samples(&self) -> Vec<i64> {
+        self.samples.iter().copied().collect()
+    }
+
     /// The revision up to which to compact at `now`, if at all. `revision` is the current one.
     #[must_use]
     pub fn turn(&self, now: Duration, revision: i64, leads: bool) -> Option<i64> {

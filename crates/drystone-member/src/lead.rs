@@ -58,7 +58,9 @@ impl Decision {
                 request.lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints });
             }
         }
-        request.encode_to_vec().into()
+        let mut data = request.encode_to_vec();
+        drystone_machine::seal::finish(&mut data);
+        data.into()
     }
 }
 

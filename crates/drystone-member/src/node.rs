@@ -185,6 +185,7 @@ impl<R> Node<R> {
         let Some(authors) = &self.authors else { return data };
         let mut data = Vec::from(data);
         authors.append_author(request, &mut data);
+        drystone_machine::seal::finish(&mut data);
         data.into()
     }
 

@@ -7,6 +7,8 @@ const SPANS_MAX: usize = 16_384;
 const AGE_PER_GAP: u64 = 250;
 /// A member that recorded nothing for longer may have missed revisions.
 const SILENCE_MS_MAX: u64 = 2_000;
+const YEAR_MS: u64 = 365 * 24 * 3_600_000;
+const YEAR_2025_MS: u64 = 1_735_689_600_000;
 
 /// A bounded record of when revisions were current. Times are milliseconds since 1970.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,6 +28,12 @@ impl RevisionTimes {
     /// Records the current revision. Call this after each change and at least once per second, but
     /// not while the member is out of contact with its cluster.
     pub fn record(&mut self, revision: i64, now_ms: u64) {
+        // A machine without a clock battery starts in the distant past, until its clock is set.
+        let is_unset = |last: &Span| now_ms < YEAR_2025_MS && now_ms + YEAR_MS < last.until_ms;
+        if self.spans.last().is_some_and(|last| last.revision <= revision && is_unset(last)) {
+            return;
+        }
+
         // The clock was set back, or the member has another history now.
         while self.spans.pop_if(|last| last.from_ms >= now_ms || last.revision > revision).is_some()
         {
@@ -139,6 +147,15 @@ mod tests {
         assert_eq!(times.revision_at(30_000), Some((8, 4_000)));
         let known = [5, 6, 8, 9, 21].map(|revision| times.time_of(revision));
         assert_eq!(known, [None, Some(4_000), Some(4_000), None, None]);
+    }
+
+    #[test]
+    fn a_start_with_the_clock_in_1970_keeps_the_recorded_times() {
+        let now = YEAR_2025_MS + YEAR_MS;
+        let times = recorded([(5, now), (6, now + 1_000), (7, 9_000), (8, now + 60_000)]);
+        assert_eq!(times.time_of(6), Some(now + 1_000));
+        assert_eq!(times.time_of(7), None);
+        assert_eq!(times.revision_at(u64::MAX), Some((8, now + 60_000)));
     }
 
     #[test]

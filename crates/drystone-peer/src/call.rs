@@ -128,12 +128,14 @@ impl Connection {
         answer: Response<Incoming>,
         bytes_max: usize,
     ) -> Result<Bytes, CallError> {
-        collect(answer.into_body(), bytes_max, self.limits.read).await
+        let (head, body) = answer.into_parts();
+        collect(&head.headers, body, bytes_max, self.limits.read).await
     }
 }
 
-/// Reads a whole body, piece by piece, up to `bytes_max`.
+/// Reads a whole body, piece by piece, up to `bytes_max`, and verifies the checksum in its `headers`.
 pub(crate) async fn collect(
+    headers: &HeaderMap,
     mut body: Incoming,
     bytes_max: usize,
     pause_max: Duration,
@@ -142,12 +144,17 @@ pub(crate) async fn collect(
     loop {
         let frame = timeout(pause_max, body.frame()).await;
         let frame = frame.map_err(|_| CallError::ReadTimeout { after: pause_max })?;
-        let Some(frame) = frame else { return Ok(all.freeze()) };
+        let Some(frame) = frame else { break };
         let Ok(data) = frame.map_err(CallError::http)?.into_data() else { continue };
         if data.len() > bytes_max - all.len() {
             return Err(CallError::TooLong { bytes_max });
         }
         all.extend_from_slice(&data);
+    }
+    if crate::checksum::matches(headers, &all) {
+        Ok(all.freeze())
+    } else {
+        Err(CallError::Checksum)
     }
 }
 

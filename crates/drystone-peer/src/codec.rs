@@ -3,11 +3,14 @@
 mod frames;
 mod message;
 mod msgapp;
+mod stream;
 
 pub use drystone_raft::codec::{MessageError, decode_message, encode_message};
 pub use frames::{FRAME_HEARTBEAT, FrameDecoder, encode_frame};
 pub use message::message_bytes;
 pub use msgapp::{MSGAPP_HEARTBEAT, MsgAppDecoder, MsgAppEncoder};
+#[doc(hidden)]
+pub use stream::{StreamDecoder, StreamEncoder};
 
 use bytes::{Buf, BytesMut};
 
@@ -42,6 +45,10 @@ pub enum CodecError {
     /// The bytes of an item are no valid message.
     #[error("cannot decode the message")]
     Message(#[from] MessageError),
+    /// An item was damaged on its way.
+    #[doc(hidden)]
+    #[error("an item does not match its checksum")]
+    Checksum,
 }
 
 /// Takes a big-endian length from the front if it is complete and within bounds.

@@ -37,6 +37,10 @@ pub enum CallError {
     /// A stream contains invalid data.
     #[error("cannot read the peer's stream")]
     Codec(#[from] crate::codec::CodecError),
+    /// A body was damaged on its way.
+    #[doc(hidden)]
+    #[error("the body does not match its checksum")]
+    Checksum,
     /// The peer belongs to another cluster.
     #[error("cluster ID mismatch")]
     ClusterMismatch,

@@ -539,7 +539,8 @@ async fn exchange(
     connection: &mut Connection,
     outgoing: OutgoingRequest,
 ) -> Result<(Parts, Bytes), CallError> {
-    let OutgoingRequest { method, path, headers, body } = outgoing;
+    let OutgoingRequest { method, path, mut headers, body } = outgoing;
+    crate::checksum::add(&mut headers, &body);
     let bytes = body.len();
     let body = if body.is_empty() { empty() } else { full(body) };
     let answer: Response<Incoming> = connection.send(method, &path, headers, body, bytes).await?;

@@ -10,7 +10,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_go::origin::Origin;
 use drystone_raft::Message;
-use drystone_types::MemberId;
+use drystone_types::{Entry, MemberId};
 use futures::future::BoxFuture;
 use std::any::Any;
 use std::fmt;
@@ -38,6 +38,12 @@ pub trait Inbox: Send + Sync + 'static {
     /// Whether `id` installed the snapshot that was sent to it. Called once for each MsgSnap that
     /// was sent.
     fn report_snapshot(&self, id: MemberId, delivered: bool);
+
+    /// Whether an entry differs from what its proposer has encoded.
+    #[doc(hidden)]
+    fn is_damaged(&self, _entry: &Entry) -> bool {
+        false
+    }
 
     /// Whether `id` is a removed member.
     fn is_removed(&self, id: MemberId) -> bool;

@@ -27,6 +27,11 @@
 //! snapshot size (`X-Drystone-Snapshot-Bytes`), and a peer without enough disk space responds with
 //! 507.
 //!
+//! Between two Drystone members, every item of a stream and every small body has a CRC-32C. The
+//! reader of a stream asks for checksums with the header `X-Drystone-Stream`, and closes the stream
+//! at the first mismatch. A body's checksum is in the header `X-Drystone-Checksum`. For a snapshot,
+//! that header covers the raft message, and the files have their own checksums.
+//!
 //! # Example
 //! ```
 //! use bytes::BytesMut;
@@ -46,6 +51,8 @@
 //! # Invariants
 //! * Messages on a channel arrive in the order in which they were sent, or not at all. A message
 //!   that is queued for a POST may be merged into an earlier message of the same kind.
+//! * A message that fails its checksum is not delivered. A forwarded proposal is sent again only if
+//!   it certainly was not delivered, and may then arrive after later messages.
 //! * Every queue has a message limit and a byte limit. [`Transport::send`] never blocks.
 //! * Network input never causes a panic. Memory usage is proportional to the bytes received, not to
 //!   an announced length.
@@ -53,6 +60,7 @@
 //! * No transport task runs after [`Transport::stop`].
 
 mod call;
+mod checksum;
 mod clock;
 pub mod codec;
 mod commit;

@@ -1,10 +1,12 @@
 //! Outgoing messages on a stream that the peer has opened: the body of the response.
 
-use crate::codec::{FRAME_HEARTBEAT, MSGAPP_HEARTBEAT, MsgAppEncoder, encode_frame};
+use crate::codec::{MsgAppEncoder, StreamEncoder};
 use crate::outbox::Ticket;
+use crate::peer::resend::StreamPosition;
 use crate::peer::{Peer, StreamKind};
 use bytes::{Bytes, BytesMut};
-use drystone_raft::Message;
+use drystone_raft::{Message, MessageKind};
+use http::HeaderMap;
 use http_body::{Body, Frame};
 use std::error::Error;
 use std::pin::Pin;
@@ -15,54 +17,67 @@ use tokio::time::{Instant, Sleep, sleep};
 /// Bytes of messages that are encoded at once. HTTP adds a few bytes to each such piece.
 const PIECE_BYTES: usize = 256 << 10;
 
-enum Encoder {
-    MsgApp(MsgAppEncoder),
-    Message,
-}
-
 /// Takes messages as fast as the connection accepts them. It is the queue's reader: a newer stream
 /// of the same kind ends it, and lost messages are reported to raft when it ends.
 pub(crate) struct StreamBody {
     peer: Arc<Peer>,
     kind: StreamKind,
     ticket: Ticket,
-    encoder: Encoder,
+    encoder: StreamEncoder,
+    /// `None` for a stream without checksums.
+    position: Option<StreamPosition>,
     idle: Pin<Box<Sleep>>,
     batch: Vec<Message>,
     piece: BytesMut,
 }
 
 impl StreamBody {
-    pub(crate) fn new(peer: Arc<Peer>, kind: StreamKind) -> Self {
+    pub(crate) fn new(peer: Arc<Peer>, kind: StreamKind, request: &HeaderMap) -> Self {
         let (ticket, lost) = peer.stream(kind).attach();
         if lost > 0 {
             peer.lost(lost);
         }
         peer.health.activate();
-        let encoder = match kind {
-            StreamKind::MsgApp => Encoder::MsgApp(MsgAppEncoder::new()),
-            StreamKind::Message => Encoder::Message,
-        };
+
+        if let Some(end) = StreamPosition::last(request) {
+            let sent = std::mem::take(&mut *peer.sent_proposals.lock());
+            sent.missed(end).for_each(|proposal| peer.send(proposal));
+        }
+
+        let position = StreamPosition::requested(request);
+        let appends = (kind == StreamKind::MsgApp).then(MsgAppEncoder::new);
+        let encoder = StreamEncoder::new(appends, position.is_some());
         let idle = Box::pin(sleep(peer.shared.config.heartbeat_pause));
         let batch = Vec::new();
         let piece = BytesMut::new();
-        Self { peer, kind, ticket, encoder, idle, batch, piece }
+        Self { peer, kind, ticket, encoder, position, idle, batch, piece }
     }
 
+    /// Encodes the batch, or a heartbeat if it is empty.
     fn encode(&mut self) -> Bytes {
+        let now = Instant::now();
+        self.idle.as_mut().reset(now + self.peer.shared.config.heartbeat_pause);
+        if self.kind == StreamKind::Message {
+            self.peer.sent_proposals.lock().expire(now);
+        }
+
+        if self.batch.is_empty() {
+            self.encoder.encode(None, &mut self.piece);
+            self.position.iter_mut().for_each(|position| position.items += 1);
+            return self.piece.split().freeze();
+        }
+
         for message in self.batch.drain(..) {
-            match &mut self.encoder {
-                Encoder::MsgApp(encoder) => encoder.encode(&message, &mut self.piece),
-                Encoder::Message => encode_frame(&message, &mut self.piece),
+            self.encoder.encode(Some(&message), &mut self.piece);
+            if let Some(position) = &mut self.position {
+                if message.kind == MessageKind::Propose {
+                    self.peer.sent_proposals.lock().keep(*position, now, message);
+                }
+                position.items += 1;
             }
         }
         self.peer.health.counters.sent_bytes.add(self.piece.len() as u64);
         self.piece.split().freeze()
-    }
-
-    fn rest(&mut self) {
-        let pause = self.peer.shared.config.heartbeat_pause;
-        self.idle.as_mut().reset(Instant::now() + pause);
     }
 }
 
@@ -77,23 +92,10 @@ impl Body for StreamBody {
         let this = &mut *self;
         let outbox = this.peer.stream(this.kind);
         match outbox.poll_take(cx, this.ticket, PIECE_BYTES, &mut this.batch) {
-            Poll::Ready(false) => return Poll::Ready(None),
-            Poll::Ready(true) => {
-                let piece = this.encode();
-                this.rest();
-                return Poll::Ready(Some(Ok(Frame::data(piece))));
-            }
-            Poll::Pending => {}
+            Poll::Ready(false) => Poll::Ready(None),
+            Poll::Pending if this.idle.as_mut().poll(cx).is_pending() => Poll::Pending,
+            Poll::Ready(true) | Poll::Pending => Poll::Ready(Some(Ok(Frame::data(this.encode())))),
         }
-        if this.idle.as_mut().poll(cx).is_pending() {
-            return Poll::Pending;
-        }
-        this.rest();
-        let heartbeat: &'static [u8] = match this.kind {
-            StreamKind::MsgApp => &MSGAPP_HEARTBEAT,
-            StreamKind::Message => &FRAME_HEARTBEAT,
-        };
-        Poll::Ready(Some(Ok(Frame::data(Bytes::from_static(heartbeat)))))
     }
 }
 

@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 /// With less free space a file of the engine may not fit.
-const FREE_BYTES_MIN: u64 = 64 << 20;
+pub(crate) const FREE_BYTES_MIN: u64 = 64 << 20;
 
 /// The backend error for `count` failed flushes or compactions. `cause` is what the engine says, if
 /// it still does. Its own log has the rest, unless the disk is full.

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use drystone_backend::{BackendError, KeyBounds, Read, Table, Visit, applied_of};
 use drystone_types::Applied;
 use rocksdb::{DB, LogLevel, Options, ReadOptions};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fmt, fs, io};
 
@@ -64,6 +65,7 @@ impl StoreFiles {
         let mut options = Options::default();
         options.set_log_level(LogLevel::Error);
         options.set_max_open_files(OPEN_FILES_MAX);
+        options.set_max_file_opening_threads(1);
         options.set_skip_stats_update_on_db_open(true);
         let families = Table::ALL.iter().map(|table| table.name()).chain([read::SUMMARIES]);
         let db = match DB::open_cf_for_read_only(&options, dir, families, false) {
@@ -112,6 +114,16 @@ impl StoreFiles {
         Ok(())
     }
 
+    /// Deletes the data files that the manifest does not name. Only for a copy that no store has open.
+    pub(crate) fn remove_unnamed(&self) -> io::Result<()> {
+        let dir = self.db.path();
+        let live = self.db.live_files().map_err(io::Error::other)?;
+        let named = BTreeSet::from_iter(live.iter().map(|it| it.name.trim_start_matches('/')));
+        let names = file_names(dir)?;
+        let mut unnamed = names.iter().filter(|it| it.ends_with(".sst") && !named.contains(&***it));
+        unnamed.try_for_each(|name| fs::remove_file(dir.join(name)))
+    }
+
     /// The newest entry whose effects are in the files.
     #[must_use]
     pub(crate) fn applied(&self) -> Applied {
@@ -155,7 +167,7 @@ impl StoreFiles {
     }
 }
 
-fn file_names(dir: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn file_names(dir: &Path) -> io::Result<Vec<String>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,

@@ -76,6 +76,7 @@ mod backend;
 mod barrier;
 mod buffered;
 mod config;
+mod copy;
 mod engine;
 mod error;
 mod files;

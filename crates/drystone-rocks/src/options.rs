@@ -96,6 +96,8 @@ pub(crate) fn database(
     options.set_db_write_buffer_size(write_buffer_bytes(config));
     options.set_max_background_jobs(i32::from(config.background_threads.max(2)));
     options.set_max_open_files(i32::from(config.open_files_max));
+    // By default, opening starts 15 threads at once, and aborts the process if the system refuses one.
+    options.set_max_file_opening_threads(1);
     // The limit is divided among the shards. With one file per shard, two busy files could evict each other.
     let shards = (config.open_files_max / FILES_PER_SHARD).clamp(1, 64);
     options.set_table_cache_num_shard_bits(shards.ilog2().cast_signed());

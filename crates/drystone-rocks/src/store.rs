@@ -9,7 +9,7 @@ use crate::flushed::FlushedFile;
 use crate::pace::{Backlog, CompactionThrottle};
 use crate::parts::Unfinished;
 use crate::view::View;
-use crate::{Config, Metrics, merge, options, read};
+use crate::{Config, Metrics, copy, merge, options, read};
 use bytes::Bytes;
 use drystone_backend::{
     APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, Damage, Garbage,
@@ -317,12 +317,37 @@ impl RawStore {
     /// Flushes, all tables at one moment, so that the copy needs no log. Then links the files into `dir`,
     /// syncs it and opens it.
     fn link_files(&self, dir: &Path) -> Result<StoreFiles, BackendError> {
-        Checkpoint::new(&self.db)
-            .and_then(|copy| copy.create_checkpoint(dir))
-            .map_err(|error| from_engine(CHECKPOINT, dir, &error))?;
-        let is_gone =
-            || BackendError::io(CHECKPOINT, format_args!("{} no longer exists", dir.display()));
-        StoreFiles::open(dir)?.ok_or_else(is_gone)
+        match Checkpoint::new(&self.db).and_then(|copy| copy.create_checkpoint(dir)) {
+            Ok(()) => open_checkpoint(dir),
+            // RocksDB itself copies after only some of the errors that mean "not supported".
+            Err(error) if copy::is_link_error(&error) => self.copy_files(dir),
+            Err(error) => Err(from_engine(CHECKPOINT, dir, &error)),
+        }
+    }
+
+    /// Copies what is flushed into `dir`, syncs it and opens it.
+    fn copy_files(&self, dir: &Path) -> Result<StoreFiles, BackendError> {
+        let failed =
+            |error| BackendError::io(CHECKPOINT, format_args!("{}: {error}", dir.display()));
+        self.without_deletions(CHECKPOINT, || {
+            copy::copy_store(self.db.path(), dir).map_err(failed)
+        })?;
+
+        let files = open_checkpoint(dir)?;
+        files.remove_unnamed().map_err(failed)?;
+        Ok(files)
+    }
+
+    fn without_deletions(
+        &self,
+        action: &'static str,
+        work: impl FnOnce() -> Result<(), BackendError>,
+    ) -> Result<(), BackendError> {
+        let failed = |error| from_engine(action, self.db.path(), &error);
+        self.db.disable_file_deletions().map_err(failed)?;
+        let outcome = work();
+        self.db.enable_file_deletions().map_err(failed)?;
+        outcome
     }
 
     fn await_whole_batch(&self, deadline: Instant) -> Result<(), BackendError> {
@@ -355,12 +380,9 @@ impl RawStore {
         &self,
         read: impl FnOnce(StoreFiles) -> Result<(), BackendError>,
     ) -> Result<(), BackendError> {
-        let failed = |error| from_engine("check its files", self.db.path(), &error);
         // A file that a compaction has replaced must not look like a missing one.
-        self.db.disable_file_deletions().map_err(failed)?;
-        let checked = StoreFiles::open(self.db.path()).and_then(|files| files.map_or(Ok(()), read));
-        self.db.enable_file_deletions().map_err(failed)?;
-        checked
+        let check = || StoreFiles::open(self.db.path())?.map_or(Ok(()), read);
+        self.without_deletions("check its files", check)
     }
 
     fn encode(&self, batch: &Batch, marker: Marker<'_>) -> WriteBatch {
@@ -540,6 +562,12 @@ impl Backend for RawStore {
     }
 }
 
+fn open_checkpoint(dir: &Path) -> Result<StoreFiles, BackendError> {
+    let is_gone =
+        || BackendError::io(CHECKPOINT, format_args!("{} no longer exists", dir.display()));
+    StoreFiles::open(dir)?.ok_or_else(is_gone)
+}
+
 impl fmt::Debug for RawStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RawStore")
@@ -586,6 +614,23 @@ impl fmt::Debug for InFiles<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_checkpoint_without_hard_links_has_the_data_and_no_unfinished_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = RawStore::open(&dir.path().join("store"), Config::default(), ()).unwrap();
+        let mut batch = Batch::new();
+        batch.put(Table::Key, "a", "1");
+        store.write(&batch).unwrap();
+        store.flush().unwrap();
+        fs::write(dir.path().join("store/999999.sst"), "unfinished").unwrap();
+
+        let copy = dir.path().join("copy");
+        store.copy_files(&copy).unwrap().read_all().unwrap();
+        assert!(!copy.join("999999.sst").exists());
+        let copy = RawStore::open(&copy, Config::default(), ()).unwrap();
+        assert_eq!(copy.get(Table::Key, b"a").unwrap(), Some("1".into()));
+    }
 
     #[test]
     fn a_checkpoint_that_loses_a_file_is_no_damage_of_the_store() {

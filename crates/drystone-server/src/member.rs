@@ -29,6 +29,7 @@ pub(crate) mod shrink;
 pub(crate) mod snapshots;
 pub(crate) mod threads;
 pub(crate) mod timeout;
+pub(crate) mod timers;
 pub(crate) mod times;
 pub(crate) mod transport;
 pub(crate) mod view;

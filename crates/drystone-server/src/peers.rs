@@ -28,7 +28,7 @@ use drystone_peer::{
     VersionInfo,
 };
 use drystone_raft::Message;
-use drystone_types::{LogIndex, MemberId};
+use drystone_types::{Entry, LogIndex, MemberId};
 use futures::future::BoxFuture;
 use std::io;
 use std::path::PathBuf;
@@ -87,6 +87,10 @@ impl Inbox for PeerHandler {
         if delivered && services.cluster.is_open_to_etcd() {
             let _ = services.proposer.propose_own_alarm(AlarmAction::Get, Alarm::NoSpace);
         }
+    }
+
+    fn is_damaged(&self, entry: &Entry) -> bool {
+        drystone_machine::seal::is_broken(&entry.data)
     }
 
     fn is_removed(&self, id: MemberId) -> bool {

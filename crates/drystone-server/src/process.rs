@@ -9,6 +9,7 @@ use crate::bootstrap::successor::{ASK_TIMEOUT, QUICK_TIMEOUT};
 use crate::membership::priority::follow_flag;
 use crate::{Server, bootstrap, repair};
 use drystone_config::{Config, Parsed, ProcessConfig, parse_process, variables, write_text};
+use drystone_datadir::space::with_inode_advice;
 use drystone_go::process::{die_by, notify_ready, signal};
 use drystone_logging as logging;
 use std::convert::Infallible;
@@ -21,6 +22,8 @@ use tokio::signal::unix::{Signal, SignalKind};
 const RUNTIME_END_MAX: Duration = Duration::from_secs(1);
 /// Upper bound on the threads for the traffic between members, which has few connections.
 const PEER_THREADS_MAX: usize = 4;
+/// The threads of the member and of RocksDB, and two for blocking work.
+const OTHER_THREADS: usize = 12;
 
 /// Why a server stopped, if not by an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,13 +111,33 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
 /// would wait behind the turns of all busy connections.
 fn runtimes() -> std::io::Result<[Runtime; 2]> {
     let processors = drystone_go::process::processors();
+    let peer_threads = (processors / 4).clamp(1, PEER_THREADS_MAX);
+    require_threads(processors + peer_threads + OTHER_THREADS)?;
+
     let clients = Builder::new_multi_thread().enable_all().thread_name("worker").build()?;
     let peers = Builder::new_multi_thread()
-        .worker_threads((processors / 4).clamp(1, PEER_THREADS_MAX))
+        .worker_threads(peer_threads)
         .enable_all()
         .thread_name("peer")
         .build()?;
     Ok([clients, peers])
+}
+
+/// Fails unless `count` more threads can run at once. RocksDB would abort the process instead.
+fn require_threads(count: usize) -> std::io::Result<()> {
+    let gate = parking_lot::RwLock::new(());
+    std::thread::scope(|scope| {
+        let _closed = gate.write();
+        (0..count).try_for_each(|started| {
+            let spawned = std::thread::Builder::new().spawn_scoped(scope, || drop(gate.read()));
+            spawned.map(drop).map_err(|error| {
+                std::io::Error::other(format!(
+                    "the server needs {count} more threads, but could start only {started}: \
+                     {error}. Raise the limit on threads (TasksMax, pids.max or `ulimit -u`)"
+                ))
+            })
+        })
+    })
 }
 
 /// Runs a server until its end. Does not return when a signal ended it.
@@ -142,7 +165,8 @@ fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) ->
         }
     }
     if let Err(error) = &ended {
-        tracing::error!(level = "fatal", error = format!("{error:#}"), "failed to start");
+        let error = with_inode_advice(format!("{error:#}"), Some(&config.data_dir));
+        tracing::error!(level = "fatal", error, "failed to start");
     }
     logging::flush();
     match ended {

@@ -21,6 +21,8 @@ pub(crate) struct Encoder {
     forms: Vec<Forms>,
     /// Replaced pairs that were read before their events were encoded.
     read_ahead: Vec<(Revision, Result<Option<Bytes>, HistoryError>)>,
+    /// The size of the replaced pair that was encoded last.
+    prev_bytes: usize,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -61,7 +63,10 @@ impl Encoder {
         }
         let prev = replaced(batch, place, compacted).map(|prev| self.read(prev, history));
         let with_prev = match prev {
-            Some(Ok(Some(prev))) => Ok(encode(&batch.events[place], Some(&prev))),
+            Some(Ok(Some(prev))) => {
+                self.prev_bytes = prev.len();
+                Ok(encode(&batch.events[place], Some(&prev)))
+            }
             Some(Err(error @ HistoryError::Failed { .. })) => Err(error),
             // Compacted meanwhile: send the event without it.
             None | Some(Ok(None) | Err(HistoryError::Compacted { .. })) => {
@@ -113,8 +118,11 @@ impl Encoder {
             let event = &batch.events[place];
             if watcher.passes(event.kind) && watcher.wants.range.contains(&event.key) {
                 wanted.extend(replaced(batch, place, compacted).filter(|prev| !is_read(prev)));
-                // A value is usually as large as the one that replaces it.
-                bytes += event.kv.len();
+                // A value is usually as large as the one that replaces it, or as the last deleted one.
+                bytes += match event.kind {
+                    EventKind::Put => event.kv.len(),
+                    EventKind::Delete => self.prev_bytes,
+                };
             }
         }
         if wanted.len() < 2 || self.read_ahead.len() >= READ_AHEAD_EVENTS_MAX {

@@ -52,8 +52,9 @@
 //!   order; the events of one revision come in one response, unless it accepts fragments.
 //! * `created` is the first response for a watch ID, and `canceled` is the last.
 //! * A progress response comes after every event up to its revision and before every later one.
-//! * Events are queued on streams only; a queue exceeds its bound by at most one response, apart
-//!   from responses to requests (see [`Hub::accepts`]).
+//! * Events are queued on streams only; a queue exceeds its bound by at most one response and one
+//!   revision, apart from responses to requests (see [`Hub::accepts`]).
+//! * A response with several revisions has at most [`Config::response_bytes_max`] bytes of events.
 //! * [`Hub::publish`] never blocks or fails, regardless of readers and history.
 
 mod config;

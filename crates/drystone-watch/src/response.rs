@@ -116,7 +116,7 @@ pub(crate) fn fragments(events: Vec<Bytes>, bytes_max: usize) -> Vec<Vec<Bytes>>
     pieces
 }
 
-fn event_bytes(event: &Bytes) -> usize {
+pub(crate) fn event_bytes(event: &Bytes) -> usize {
     EVENT_BYTES + event.len()
 }
 

@@ -4,6 +4,7 @@ use crate::index::Slot;
 use crate::response::{events_bytes, fragments};
 use crate::watcher::{Pending, Watcher};
 use crate::{Config, Response, ResponseKind, WatchId};
+use bytes::Bytes;
 use drystone_probe::{mark, mutant};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -182,7 +183,26 @@ impl Queue {
         if self.is_full(config, *total) {
             return false;
         }
+
+        // Events are collected until they reach the limit, so only the last revision can exceed it.
+        if bytes > config.response_bytes_max && watcher.pending.revisions > 1 {
+            let (events, revisions) = watcher.pending.take_earlier();
+            self.push_events(config, total, watcher, header_revision, events, revisions);
+        }
         let Pending { events, revisions, .. } = std::mem::take(&mut watcher.pending);
+        self.push_events(config, total, watcher, header_revision, events, revisions);
+        true
+    }
+
+    fn push_events(
+        &mut self,
+        config: &Config,
+        total: &mut usize,
+        watcher: &mut Watcher,
+        header_revision: i64,
+        events: Vec<Bytes>,
+        revisions: usize,
+    ) {
         let response = Response {
             watch_id: watcher.id,
             header_revision,
@@ -202,7 +222,6 @@ impl Queue {
             watcher.last_response = Some(self.next_number());
             self.push(response, revisions, total);
         }
-        true
     }
 
     fn joinable(

@@ -86,6 +86,8 @@ pub(crate) struct Pending {
     pub(crate) events: Vec<Bytes>,
     pub(crate) revisions: usize,
     last_revision: i64,
+    /// Where the events of the last revision begin.
+    last_start: usize,
     /// An event could not be encoded, or exceeded the share; the watcher must read it from history.
     pub(crate) failed: bool,
 }
@@ -97,11 +99,18 @@ impl Pending {
             // Most responses hold one event.
             self.events.reserve_exact(1);
         }
-        self.events.push(event);
         if self.last_revision != revision {
             self.last_revision = revision;
+            self.last_start = self.events.len();
             self.revisions += 1;
         }
+        self.events.push(event);
+    }
+
+    /// Takes the events of all revisions but the last, and returns them with the number of those revisions.
+    pub(crate) fn take_earlier(&mut self) -> (Vec<Bytes>, usize) {
+        let last = self.events.split_off(std::mem::take(&mut self.last_start));
+        (std::mem::replace(&mut self.events, last), std::mem::replace(&mut self.revisions, 1) - 1)
     }
 }
 

@@ -103,6 +103,13 @@ fn share(dir: File) -> io::Result<Arc<File>> {
     Ok(dir)
 }
 
+/// Whether `holds` is true for a directory that this process has pinned.
+pub(crate) fn any_pinned(holds: impl Fn(&Path) -> bool) -> bool {
+    let open = OPEN_DIRS.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let mut dirs = open.iter().filter_map(Weak::upgrade);
+    dirs.any(|dir| holds(&Path::new(DESCRIPTORS).join(dir.as_raw_fd().to_string())))
+}
+
 fn file_id(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())
 }

@@ -1,7 +1,9 @@
 //! Deletes what a member no longer needs. Files with names that Drystone does not create are left alone.
 
 use super::records::{QUARANTINE, TERMS, remove};
-use super::{CURRENT, LOG_ID, Layout, RECENT_LOAD, REVISION_TIMES, STORE_PREFIX, make_room};
+use super::{
+    CURRENT, LOG_ID, Layout, RECENT_LOAD, REVISION_TIMES, STORE_PREFIX, TIMERS, make_room,
+};
 use anyhow::Context as _;
 use drystone_wal::Wal;
 use std::cmp::Ordering;
@@ -10,7 +12,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The files beside the stores.
-const STORE_RECORDS: [&str; 6] = [CURRENT, LOG_ID, QUARANTINE, TERMS, REVISION_TIMES, RECENT_LOAD];
+const STORE_RECORDS: [&str; 7] =
+    [CURRENT, LOG_ID, QUARANTINE, TERMS, REVISION_TIMES, RECENT_LOAD, TIMERS];
 
 /// The directories in `member/snapshots`, in the notation of [`has_form`].
 const TEMPORARY_DIRS: [&str; 11] = [

@@ -292,7 +292,11 @@ fn write(
 }
 
 fn publish(file: tempfile::NamedTempFile, path: &Path) -> std::io::Result<()> {
-    let file = file.persist_noclobber(path)?;
+    let file = match file.persist_noclobber(path) {
+        // Some file systems have neither hard links nor a rename that refuses to replace.
+        Err(failed) if path.symlink_metadata().is_err() => failed.file.persist(path)?,
+        persisted => persisted?,
+    };
     // A folder that may not be read cannot be synced.
     File::open(folder(path)).unwrap_or(file).sync_all()
 }

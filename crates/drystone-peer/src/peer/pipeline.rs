@@ -4,6 +4,7 @@ use super::Peer;
 use crate::CallError;
 use crate::PeerUrl;
 use crate::call::{Connection, full, refusal};
+use crate::checksum;
 use crate::codec::encode_message;
 use crate::outbox::Ticket;
 use bytes::{Bytes, BytesMut};
@@ -26,7 +27,12 @@ pub(crate) async fn run(peer: Arc<Peer>, lane: usize, ticket: Ticket) {
         }
         for message in batch.drain(..) {
             peer.is_posting[lane].store(true, Ordering::Relaxed);
-            let posted = post(&peer, &mut open, &message).await;
+            let mut posted = post(&peer, &mut open, &message).await;
+            if matches!(&posted, Err(CallError::Status { text, .. }) if text == checksum::MISMATCH)
+            {
+                open = None;
+                posted = post(&peer, &mut open, &message).await;
+            }
             peer.is_posting[lane].store(false, Ordering::Relaxed);
             match posted {
                 Ok(()) => peer.health.activate(),
@@ -75,6 +81,7 @@ async fn post_over(
     let Some((_, connection)) = open else { return Err(CallError::NoUrl) };
     let mut request = peer.shared.request_headers();
     request.insert(CONTENT_TYPE, HeaderValue::from_static("application/protobuf"));
+    checksum::add(&mut request, body);
     let sent = connection.send(Method::POST, "/raft", request, full(body.clone()), body.len());
     let answer = sent.await?;
     if answer.status() != StatusCode::NO_CONTENT {

@@ -1,9 +1,10 @@
 //! Incoming messages: this member opens the stream, and the peer sends messages on it.
 
 use super::deliver::NotDelivered;
+use super::resend::StreamPosition;
 use super::{Peer, StreamKind};
 use crate::call::{Connection, empty, refusal};
-use crate::codec::{CodecError, FrameDecoder, Item, MsgAppDecoder};
+use crate::codec::{Item, MsgAppDecoder, StreamDecoder};
 use crate::headers;
 use crate::{ApiVersion, CallError, Fetch, PeerHistory, PeerUrl, Program};
 use bytes::BytesMut;
@@ -34,7 +35,7 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         let body = open(peer, &url, kind, &mut connection).await?;
         Ok((connection, body))
     };
-    let (connection, body) = match opened.await {
+    let (connection, (body, mut position)) = match opened.await {
         Ok(opened) => opened,
         Err(error) => {
             peer.failed("dial stream", Some(&url), &error);
@@ -55,7 +56,10 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         "established TCP streaming connection with remote peer"
     );
     *peer.streams_in.lock().get_or_insert(0) += 1;
-    let outcome = receive(peer, kind, body).await;
+    let outcome = receive(peer, kind, body, &mut position).await;
+    if kind == StreamKind::Message {
+        *peer.stream_end.lock() = Some(position);
+    }
     peer.streams_in.lock().iter_mut().for_each(|open| *open -= 1);
     drop(connection);
     if let Err(error) = &outcome {
@@ -83,11 +87,13 @@ async fn open(
     url: &PeerUrl,
     kind: StreamKind,
     connection: &mut Connection,
-) -> Result<Incoming, CallError> {
+) -> Result<(Incoming, StreamPosition), CallError> {
     let config = &peer.shared.config;
     let path = format!("/raft/stream/{}/{}", kind.name(), config.member);
     let mut request = peer.shared.request_headers();
     request.insert(headers::RAFT_TO, headers::value(&peer.id));
+    let last = if kind == StreamKind::Message { *peer.stream_end.lock() } else { None };
+    let start = StreamPosition::request(&mut request, last);
     let answer = connection.send(Method::GET, &path, request, empty(), 0).await?;
     // A peer that cannot dial this member, or has removed it, names its history only here.
     if headers::text(answer.headers(), &headers::CLUSTER_ID) == config.cluster.to_string()
@@ -115,32 +121,7 @@ async fn open(
     {
         return Err(CallError::RefusedEtcd(reason));
     }
-    Ok(answer.into_body())
-}
-
-enum Decoder {
-    MsgApp(MsgAppDecoder),
-    Message(FrameDecoder),
-}
-
-impl Decoder {
-    fn new(peer: &Peer, kind: StreamKind) -> Self {
-        let config = &peer.shared.config;
-        let bytes_max = config.frame_bytes_max;
-        match kind {
-            StreamKind::MsgApp => {
-                Self::MsgApp(MsgAppDecoder::new(peer.id, config.member, bytes_max))
-            }
-            StreamKind::Message => Self::Message(FrameDecoder::new(bytes_max)),
-        }
-    }
-
-    fn decode(&mut self, buf: &mut BytesMut) -> Result<Option<Item>, CodecError> {
-        match self {
-            Self::MsgApp(decoder) => decoder.decode(buf),
-            Self::Message(decoder) => decoder.decode(buf),
-        }
-    }
+    Ok((answer.into_body(), start))
 }
 
 /// With another URL to try, one overdue heartbeat is reason enough to move: the full timeout is as long as
@@ -152,9 +133,17 @@ fn silence_max(peer: &Peer) -> Duration {
 }
 
 /// Reads until the peer closes the stream, or is found to have another history.
-async fn receive(peer: &Peer, kind: StreamKind, mut body: Incoming) -> Result<(), CallError> {
+async fn receive(
+    peer: &Peer,
+    kind: StreamKind,
+    mut body: Incoming,
+    position: &mut StreamPosition,
+) -> Result<(), CallError> {
+    let config = &peer.shared.config;
     let after = silence_max(peer);
-    let mut decoder = Decoder::new(peer, kind);
+    let appends = MsgAppDecoder::new(peer.id, config.member, config.frame_bytes_max);
+    let appends = (kind == StreamKind::MsgApp).then_some(appends);
+    let mut decoder = StreamDecoder::new(appends, config.frame_bytes_max);
     let mut buf = BytesMut::new();
     // Moving a timer to a later time is much cheaper than a new one.
     let mut silence = std::pin::pin!(sleep(after));
@@ -173,8 +162,12 @@ async fn receive(peer: &Peer, kind: StreamKind, mut body: Incoming) -> Result<()
         let Ok(data) = frame.map_err(CallError::http)?.into_data() else { continue };
         peer.health.received(data.len());
         buf.extend_from_slice(&data);
-        while let Some(item) = decoder.decode(&mut buf)? {
+        while let Some(item) =
+            decoder.decode(&mut buf).inspect_err(|_| peer.report_damage("a stream"))?
+        {
+            position.items += 1;
             if let Item::Message(message) = item
+                && peer.accepts_entries(&message, decoder.is_checked())
                 && let Err(NotDelivered::OtherHistory) = deliver(peer, message)
             {
                 // The peer may not have noticed. The next dial tells it this member's history as it is now.

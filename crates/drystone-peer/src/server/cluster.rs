@@ -204,7 +204,8 @@ async fn read_in_cluster(
     {
         return Err(reply::closing(refused));
     }
-    let body = collect(request.into_body(), REQUEST_BYTES_MAX, shared.config.read_timeout).await;
+    let (head, body) = request.into_parts();
+    let body = collect(&head.headers, body, REQUEST_BYTES_MAX, shared.config.read_timeout).await;
     let bad = |text| reply::text(StatusCode::BAD_REQUEST, text);
     body.map_err(|_| reply::closing(bad("error reading body")))
 }

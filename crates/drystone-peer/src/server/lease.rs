@@ -51,7 +51,8 @@ async fn read(transport: &Inner, request: Request<Incoming>) -> Result<Bytes, An
         return Err(reply::text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed"));
     }
     let pause_max = transport.shared.config.read_timeout;
-    collect(request.into_body(), REQUEST_BYTES_MAX, pause_max).await.map_err(|error| {
+    let (head, body) = request.into_parts();
+    collect(&head.headers, body, REQUEST_BYTES_MAX, pause_max).await.map_err(|error| {
         reply::closing(match error {
             CallError::TooLong { .. } => {
                 reply::text(StatusCode::PAYLOAD_TOO_LARGE, "request body too large")

@@ -4,18 +4,18 @@ use super::{Answer, Outcome, reply};
 use crate::call::{collect, empty};
 use crate::codec::decode_message;
 use crate::headers::{
-    HISTORY, MIN_CLUSTER_VERSION, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, PEER_URLS, RAFT_TO,
+    CHECKSUM, HISTORY, MIN_CLUSTER_VERSION, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, PEER_URLS, RAFT_TO,
     RESTORED_STATE, SERVER_FROM, SERVER_VERSION, add_history, history, is_from_etcd,
     native_snapshot, parse_member, text, value, version,
 };
 use crate::peer::deliver::{NotDelivered, admit, deliver};
 use crate::peer::{Peer, Shared, StreamKind};
 use crate::snapshot::etcd;
-use crate::snapshot::receive::{ReceiveError, receive};
+use crate::snapshot::receive::{Reader, ReceiveError, receive};
 use crate::stream_out::StreamBody;
 use crate::transport::Inner;
 use crate::url::parse_list;
-use crate::{CallError, Phase, Transfer};
+use crate::{CallError, Phase, Transfer, checksum};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
 use http::header::{CONNECTION, UPGRADE};
@@ -159,7 +159,7 @@ fn open_stream(transport: &Arc<Inner>, headers: &HeaderMap, path: &str) -> Outco
     let from = parse_member(from);
     let from = from.ok_or_else(|| reply::text(StatusCode::NOT_FOUND, "invalid from"))?;
     let peer = known_sender(transport, headers, from)?;
-    Ok(Response::new(StreamBody::new(peer, kind).boxed_unsync()))
+    Ok(Response::new(StreamBody::new(peer, kind, headers).boxed_unsync()))
 }
 
 /// The member `from`, provided that it belongs to the cluster and meant to call this member.
@@ -213,8 +213,11 @@ pub(crate) async fn message(transport: &Arc<Inner>, request: Request<Incoming>) 
     check_sender(shared, &head.headers)?;
     remember(transport, &head.headers);
     let config = &shared.config;
-    let body = collect(body, config.frame_bytes_max, config.read_timeout).await;
+    let body = collect(&head.headers, body, config.frame_bytes_max, config.read_timeout).await;
     let body = body.map_err(|error: CallError| {
+        if matches!(error, CallError::Checksum) {
+            return refuse_damaged(transport, &head.headers, "a posted message");
+        }
         tracing::debug!(%error, "cannot read a posted message");
         reply::closing(reply::text(StatusCode::BAD_REQUEST, "error reading raft message"))
     })?;
@@ -227,6 +230,9 @@ pub(crate) async fn message(transport: &Arc<Inner>, request: Request<Incoming>) 
     let peer = transport.peer_or_remote(from);
     if let Some(peer) = &peer {
         peer.health.received(bytes);
+        if !peer.accepts_entries(&message, head.headers.contains_key(CHECKSUM)) {
+            return Err(reply::text(StatusCode::BAD_REQUEST, "corrupted log entry"));
+        }
     }
     deliver(shared, message).map_err(|error| {
         if let Some(peer) = &peer {
@@ -235,6 +241,14 @@ pub(crate) async fn message(transport: &Arc<Inner>, request: Request<Incoming>) 
         error.answer("error processing raft message")
     })?;
     Ok(reply::no_content())
+}
+
+fn refuse_damaged(transport: &Inner, headers: &HeaderMap, what: &'static str) -> Answer {
+    let from = parse_member(text(headers, &SERVER_FROM));
+    if let Some(peer) = from.and_then(|from| transport.peer_or_remote(from)) {
+        peer.report_damage(what);
+    }
+    reply::closing(reply::text(StatusCode::BAD_REQUEST, checksum::MISMATCH))
 }
 
 /// `POST /raft/snapshot`
@@ -307,19 +321,22 @@ async fn take_snapshot(transport: &Arc<Inner>, request: Request<Incoming>) -> Ou
         incoming.begin(message.from);
         Ok(())
     };
+    let reader = Reader::new(shared, &head.headers, body);
     let received = match converter {
-        Some(converter) => etcd::receive(shared, body, admit, converter, permit.clone()).await,
-        None => receive(shared, body, admit).await,
+        Some(converter) => etcd::receive(shared, reader, admit, converter, permit.clone()).await,
+        None => receive(shared, reader, admit).await,
     };
-    let (message, dir) = received.map_err(refuse_snapshot)?;
+    let (message, dir) =
+        received.map_err(|error| refuse_snapshot(transport, &head.headers, error))?;
 
     hand_over(shared, message, dir).await?;
     incoming.end = Phase::Done(began.elapsed());
     Ok(reply::no_content())
 }
 
-fn refuse_snapshot(error: ReceiveError) -> Answer {
+fn refuse_snapshot(transport: &Inner, headers: &HeaderMap, error: ReceiveError) -> Answer {
     match error {
+        ReceiveError::Damaged => refuse_damaged(transport, headers, "a snapshot's metadata"),
         ReceiveError::Refused(answer) => answer,
         ReceiveError::Message(reason) => {
             let text = format!("failed to decode raft message ({reason})");

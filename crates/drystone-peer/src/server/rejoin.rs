@@ -20,7 +20,8 @@ pub(crate) async fn replace(transport: &Inner, request: Request<Incoming>) -> Ou
 
     let shared = &transport.shared;
     let unread = || reply::closing(reply::text(StatusCode::BAD_REQUEST, "error reading body"));
-    let body = collect(request.into_body(), REQUEST_BYTES_MAX, shared.config.read_timeout).await;
+    let (head, body) = request.into_parts();
+    let body = collect(&head.headers, body, REQUEST_BYTES_MAX, shared.config.read_timeout).await;
     let body = body.map_err(|_| unread())?;
     let replacement = replacement_from_json(&body).ok_or_else(reply::malformed)?;
     Ok(answer(shared.handler.replace_member(replacement).await))

@@ -38,7 +38,9 @@ pub(crate) fn malformed() -> Answer {
 }
 
 pub(crate) fn body(content_type: &'static str, body: impl Into<Bytes>) -> Answer {
-    let mut answer = Response::new(full(body));
+    let body = body.into();
+    let mut answer = Response::new(full(body.clone()));
+    crate::checksum::add(answer.headers_mut(), &body);
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     answer
 }

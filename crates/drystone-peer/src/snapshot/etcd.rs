@@ -7,7 +7,6 @@ use crate::peer::Shared;
 use crate::server::Answer;
 use bytes::{Buf as _, Bytes};
 use drystone_raft::Message;
-use hyper::body::Incoming;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,12 +15,11 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 /// As [`super::receive::receive`]. The conversion goes on if the future is dropped, and keeps `permit`.
 pub(crate) async fn receive(
     shared: &Shared,
-    body: Incoming,
+    mut reader: Reader<'_>,
     mut admit: impl FnMut(&Message) -> Result<(), Answer>,
     mut converter: Box<dyn EtcdSnapshots>,
     permit: Arc<OwnedSemaphorePermit>,
 ) -> Result<(Message, PathBuf), ReceiveError> {
-    let mut reader = Reader::new(shared, body);
     let mut message = reader.message().await?;
     admit(&message).map_err(ReceiveError::Refused)?;
     let (pieces, waiting) = mpsc::channel(PIECES_WAITING);

@@ -7,6 +7,7 @@ use crate::peer::Shared;
 use crate::server::Answer;
 use bytes::{Buf, Bytes, BytesMut};
 use drystone_raft::Message;
+use http::HeaderMap;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use std::collections::BTreeSet;
@@ -30,6 +31,8 @@ const UNSYNCED_MAX: usize = 4;
 pub(crate) enum ReceiveError {
     /// The message was refused.
     Refused(Answer),
+    /// The message does not match its checksum.
+    Damaged,
     /// The message is missing or invalid.
     Message(String),
     /// The files are damaged or incomplete, or could not be written.
@@ -49,15 +52,16 @@ impl From<FrameError> for ReceiveError {
 }
 
 /// Reads a body piece by piece.
-pub(super) struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     shared: &'a Shared,
+    headers: &'a HeaderMap,
     body: Incoming,
     pub(super) buf: BytesMut,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(shared: &'a Shared, body: Incoming) -> Self {
-        Self { shared, body, buf: BytesMut::new() }
+    pub(crate) fn new(shared: &'a Shared, headers: &'a HeaderMap, body: Incoming) -> Self {
+        Self { shared, headers, body, buf: BytesMut::new() }
     }
 
     /// Waits for more bytes. False at the end of the body.
@@ -87,7 +91,11 @@ impl<'a> Reader<'a> {
                 length = Some(fits.ok_or_else(too_long)?);
             }
             if let Some(length) = length.filter(|length| self.buf.len() >= *length) {
-                return Ok(decode_message(self.buf.split_to(length).freeze())?);
+                let message = self.buf.split_to(length).freeze();
+                if !crate::checksum::matches(self.headers, &message) {
+                    return Err(ReceiveError::Damaged);
+                }
+                return Ok(decode_message(message)?);
             }
             if !self.more().await.map_err(ReceiveError::Message)? {
                 return Err(ReceiveError::Message("unexpected EOF".to_owned()));
@@ -100,10 +108,9 @@ impl<'a> Reader<'a> {
 /// any file is written. When the future is dropped, everything is deleted.
 pub(crate) async fn receive(
     shared: &Shared,
-    body: Incoming,
+    mut reader: Reader<'_>,
     mut admit: impl FnMut(&Message) -> Result<(), Answer>,
 ) -> Result<(Message, PathBuf), ReceiveError> {
-    let mut reader = Reader::new(shared, body);
     let message = reader.message().await?;
     admit(&message).map_err(ReceiveError::Refused)?;
     let meta = message.snapshot.as_ref();

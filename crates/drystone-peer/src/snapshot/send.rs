@@ -192,6 +192,7 @@ async fn post(
     let config = &peer.shared.config;
     let mut head = BytesMut::new();
     encode_frame(message, &mut head);
+    crate::checksum::add(&mut headers, &head[size_of::<u64>()..]);
     let (pieces, waiting) = mpsc::channel(PIECES_WAITING);
     let read = move || {
         let mut out = Pieces(pieces);

@@ -26,6 +26,9 @@ pub(crate) const CLUSTER: ClusterId = ClusterId(0x6316_a809_35d7_df3a);
 pub(crate) const A: MemberId = MemberId(0xa);
 pub(crate) const B: MemberId = MemberId(0xb);
 
+/// The data of an entry that fails the checksum of its proposer.
+pub(crate) const DAMAGED: &str = "damaged";
+
 /// The recorded calls of a member.
 #[derive(Default)]
 pub(crate) struct Seen {
@@ -85,6 +88,10 @@ impl Inbox for Member {
 
     fn report_snapshot(&self, id: MemberId, delivered: bool) {
         self.seen.lock().unwrap().snapshots.push((id, delivered));
+    }
+
+    fn is_damaged(&self, entry: &Entry) -> bool {
+        entry.data == DAMAGED
     }
 
     fn is_removed(&self, id: MemberId) -> bool {

@@ -4,6 +4,7 @@
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
+use crate::member::timers::Timer;
 use crate::member::transport::parse_urls;
 use crate::periodic::sleep_unless_stopped;
 use anyhow::Context;
@@ -147,13 +148,14 @@ pub(crate) async fn check_periodically(proposer: Arc<Proposer>, mut stop: watch:
     if interval.is_zero() {
         return;
     }
-    while sleep_unless_stopped(interval, &mut stop).await {
-        if !is_checking(&proposer.cluster) {
-            continue;
-        }
-        if let Err(error) = check_peers(&proposer).await {
+    let timers = &proposer.cluster.timers;
+    while sleep_unless_stopped(timers.left(Timer::HashCheck, interval), &mut stop).await {
+        if is_checking(&proposer.cluster)
+            && let Err(error) = check_peers(&proposer).await
+        {
             tracing::warn!(error = format!("{error:#}"), "failed to check hashes of peers");
         }
+        timers.restart(Timer::HashCheck);
     }
 }
 

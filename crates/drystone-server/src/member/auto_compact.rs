@@ -2,6 +2,7 @@
 
 use crate::member::etcd_checks::check_compaction;
 use crate::member::proposer::Proposer;
+use crate::member::timers::{Samples, Timer, milliseconds};
 use crate::periodic::sleep_unless_stopped;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
@@ -48,10 +49,25 @@ pub(crate) async fn auto_compact(proposer: Arc<Proposer>, mut stop: watch::Recei
         AutoCompaction::Periodic(period) => Retention::Period(period),
         AutoCompaction::Revisions(kept) => Retention::Revisions(kept),
     };
-    let mut compactor = Compactor::new(retention, proposer.cluster.now());
+    let timers = &proposer.cluster.timers;
+    let period_ms = match retention {
+        Retention::Period(period) => milliseconds(period),
+        Retention::Revisions(_) => 0,
+    };
+    let earlier = timers.samples().filter(|samples| samples.period_ms == period_ms);
+    let began_ms = earlier.as_ref().map_or(milliseconds(timers.now()), |it| it.began_ms);
+    let mut compactor = Compactor::new(retention, Duration::from_millis(began_ms));
+    // The next sample is due only a full pause after the last one before the restart.
+    let mut is_resumed = earlier.is_some();
+    earlier.into_iter().flat_map(|it| it.revisions).for_each(|it| compactor.sample(it));
+
     loop {
-        compactor.sample(proposer.cluster.revision());
-        if !sleep_unless_stopped(compactor.pause(), &mut stop).await {
+        if !std::mem::take(&mut is_resumed) {
+            compactor.sample(proposer.cluster.revision());
+            timers.set_samples(Samples { period_ms, began_ms, revisions: compactor.samples() });
+        }
+        let pause = timers.left(Timer::Compaction, compactor.pause());
+        if !sleep_unless_stopped(pause, &mut stop).await {
             return;
         }
         let leads = proposer.cluster.raft.is_leader();
@@ -65,11 +81,11 @@ pub(crate) async fn auto_compact(proposer: Arc<Proposer>, mut stop: watch::Recei
             },
             _ => proposer.cluster.revision(),
         };
-        let Some(target) = compactor.turn(proposer.cluster.now(), revision, leads) else {
+        let Some(target) = compactor.turn(timers.now(), revision, leads) else {
             continue;
         };
         if compact(&proposer, &compactor, retention, target).await {
-            compactor.done(proposer.cluster.now(), target);
+            compactor.done(timers.now(), target);
         }
     }
 }

@@ -25,6 +25,7 @@ pub(crate) use histories::{FORKED, explain};
 pub(crate) use writers::BackgroundWriters;
 
 use crate::member::quarantine::QuarantineState;
+use crate::member::timers::Timers;
 use crate::member::times::Times;
 use crate::member::view::View;
 use dashmap::DashMap;
@@ -76,6 +77,7 @@ pub(crate) struct Cluster {
     pub(crate) durable: DurableStatus,
     pub(crate) log_erasure: LogErasure,
     pub(crate) times: Arc<Times>,
+    pub(crate) timers: Timers,
     pub(super) view: Arc<RwLock<View>>,
     /// Notified each time `view` was replaced.
     pub(crate) view_changed: Notify,
@@ -110,6 +112,7 @@ impl Cluster {
         Ok(Self {
             quarantine: QuarantineState::open(&layout)?,
             times: Arc::new(Times::open(&layout)),
+            timers: Timers::open(&layout, Identity { cluster: id, member }),
             integrity: Integrity::new(layout.is_incomplete()),
             histories: Histories::new(terms, expected.conf_state().voters),
             id,

@@ -50,10 +50,9 @@ const SHORT_PIECE_BYTES: usize = 4 << 10;
 /// read in pieces of up to 1,000 revisions and a few MiB, and a piece is always completed. So this
 /// is one piece of small values, and a few of large ones.
 const CATCH_UP_REVISIONS: usize = 8;
-/// Events are merged into a response up to this size. With one more write of the usual maximum size it
-/// stays below the 4 MiB that gRPC's libraries accept by default.
+/// Events are merged into a response up to this size. Only a single revision can exceed it, so a client
+/// with gRPC's default limit of 4 MiB can receive every revision that is smaller than that.
 const RESPONSE_BYTES_MAX: usize = 2_304 << 10;
-const _: () = assert!(RESPONSE_BYTES_MAX + drystone_api::limits::REQUEST_BYTES_MAX < 4 << 20);
 /// Bytes of events that may wait in the feed.
 pub(crate) const FEED_BYTES_MAX: usize = 64 << 20;
 /// Streams in the reply to [`Command::Lags`].

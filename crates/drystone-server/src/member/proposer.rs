@@ -22,7 +22,9 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
 use drystone_limits::fair::Permit;
 use drystone_machine::command::Command;
-use drystone_machine::{Alarm, Answer, Author, Change, Machine, decode_request, header, quota};
+use drystone_machine::{
+    Alarm, Answer, Author, Change, Machine, decode_request, header, quota, seal,
+};
 use drystone_member::Authors as _;
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -146,13 +148,14 @@ impl Proposer {
     ) -> Encoded {
         let author = authority.author(Times::now_ms());
         let author_bytes = Author::OTHER_BYTES_MAX + author.name.len();
-        let mut data = Vec::with_capacity(request.encoded_len() + extension.len() + author_bytes);
+        let mut data = seal::begin(request.encoded_len() + extension.len() + author_bytes);
         request.encode_raw(&mut data);
         data.extend_from_slice(extension);
 
-        // The author does not count, since etcd has none.
-        let is_too_large = data.len() > self.cluster.config.max_request_bytes;
+        // The checksum and the author do not count, since etcd has neither.
+        let is_too_large = data.len() - seal::BYTES > self.cluster.config.max_request_bytes;
         author.append_to(&mut data);
+        seal::finish(&mut data);
         Encoded { data, is_too_large, has_room: true }
     }
 

@@ -5,6 +5,7 @@ use crate::member::times::Times;
 use crate::periodic::sleep_unless_stopped;
 use drystone_access::Authority;
 use drystone_api::activitypb::{Interval, RecentResponse};
+use drystone_datadir::Layout;
 use drystone_observability::calls::Sampler;
 use drystone_observability::metrics::INTERVAL_MS;
 use prost::Message as _;
@@ -73,15 +74,12 @@ fn state(cluster: &Cluster) -> Interval {
 
 /// `None` if the file is missing or corrupted.
 fn load(cluster: &Cluster) -> Option<Vec<Interval>> {
-    let bytes = std::fs::read(cluster.layout.recent_load()).ok()?;
-    let (message, checksum) = bytes.split_last_chunk()?;
-    let is_intact = crc32c::crc32c(message) == u32::from_le_bytes(*checksum);
-    is_intact.then(|| RecentResponse::decode(message).ok()).flatten().map(|it| it.intervals)
+    let message = Layout::read_checked(&cluster.layout.recent_load())?;
+    RecentResponse::decode(&*message).ok().map(|it| it.intervals)
 }
 
 fn save(cluster: &Cluster) -> std::io::Result<()> {
     let intervals = cluster.metrics.calls.recent.ended();
-    let mut bytes = RecentResponse { intervals, ..RecentResponse::default() }.encode_to_vec();
-    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
-    cluster.layout.replace_unsynced(&cluster.layout.recent_load(), &bytes)
+    let message = RecentResponse { intervals, ..RecentResponse::default() }.encode_to_vec();
+    cluster.layout.replace_checked(&cluster.layout.recent_load(), message)
 }

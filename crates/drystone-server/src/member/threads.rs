@@ -43,6 +43,7 @@ fn store_failed(cluster: &Cluster, what: &str, error: &MachineError) -> ! {
 /// acknowledged, and a restart continues from the durable state.
 pub(crate) fn fatal(what: &str, error: &(dyn Error + 'static)) -> ! {
     let text = drystone_types::text::with_sources(error);
+    let text = drystone_datadir::space::with_inode_advice(text, None);
     tracing::error!(level = "fatal", error = %text, "{what}; exiting");
     drystone_logging::flush();
     // Not `process::exit`: that destroys RocksDB's globals while other threads use them.

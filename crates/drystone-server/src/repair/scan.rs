@@ -2,6 +2,7 @@
 
 use crate::integrity::corrupt::frozen;
 use crate::member::cluster::Cluster;
+use crate::member::timers::Timer;
 use drystone_backend::{Backend, Table};
 use drystone_types::text::with_sources;
 use drystone_types::{LogIndex, Revision};
@@ -21,12 +22,10 @@ const DAMAGED_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infallible {
     loop {
-        sleep(if cluster.integrity.is_log_damaged() {
-            interval.min(DAMAGED_INTERVAL)
-        } else {
-            interval
-        })
-        .await;
+        let is_damaged = cluster.integrity.is_log_damaged();
+        let interval = if is_damaged { interval.min(DAMAGED_INTERVAL) } else { interval };
+        sleep(cluster.timers.left(Timer::DamageScan, interval)).await;
+
         scan_log(cluster).await;
         check_files(cluster).await;
         scan_revisions(cluster).await;
@@ -42,6 +41,7 @@ pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infal
                 sleep(PAUSE).await;
             }
         }
+        cluster.timers.restart(Timer::DamageScan);
     }
 }
 

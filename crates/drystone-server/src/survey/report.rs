@@ -113,6 +113,9 @@ impl Surveyor {
         let check = move || {
             let for_store = crate::member::snapshots::room(&layout).unwrap_or(0);
             let for_log = drystone_datadir::space::free_bytes(layout.wal()).unwrap_or(0);
+            let lacks_inodes = [layout.member(), layout.wal()]
+                .into_iter()
+                .any(drystone_datadir::space::lacks_inodes);
 
             let mut certificate_seconds_left = BTreeMap::new();
             for (side, expiry) in listeners.get().map(Listeners::expiries).unwrap_or_default() {
@@ -125,7 +128,7 @@ impl Surveyor {
                     .insert(format!("{side} {}", expiry.of.replace('_', " ")), left);
             }
             pb::Details {
-                free_bytes: for_store.min(for_log),
+                free_bytes: if lacks_inodes { 0 } else { for_store.min(for_log) },
                 store_room_bytes: for_store,
                 successor_room_bytes: crate::member::snapshots::room_beside_new_log(
                     &layout,

@@ -2,6 +2,7 @@
 
 use super::Hub;
 use crate::index::Slot;
+use crate::response::event_bytes;
 use crate::watcher::{Pending, State};
 use crate::{Changes, History, HistoryError};
 use drystone_probe::{mark, mutant};
@@ -190,14 +191,21 @@ impl Hub {
         for slot in &watchers {
             self.watchers[*slot].catching_up = false;
         }
-        if let Err(error) = matched {
-            for slot in watchers {
-                self.watchers[slot].pending = Pending::default();
+        let next = match matched {
+            Ok(left_out) => left_out.map_or(next, |revision| revision.min(next)),
+            Err(error) => {
+                for slot in watchers {
+                    self.watchers[slot].pending = Pending::default();
+                }
+                return Err(error);
             }
-            return Err(error);
-        }
+        };
         let count = watchers.len();
         for slot in watchers {
+            // The piece may have ended before this watcher's position.
+            if matches!(self.watchers[slot].state, State::Unsynced { next: at } if at >= next) {
+                continue;
+            }
             let nothing = self.watchers[slot].pending.events.is_empty();
             let taken = nothing || self.hand_over(slot, self.revision);
             if !taken {
@@ -210,19 +218,28 @@ impl Hub {
         Ok(count)
     }
 
-    /// Collects the piece's events for the watchers that take part.
+    /// Collects the piece's events for the watchers that take part. Replaced pairs make events larger than they
+    /// were when the piece was read, so this may stop early. It then returns the first revision that it left out.
     fn match_piece(
         &mut self,
         piece: &Changes,
         slots: &[Slot],
         history: &dyn History,
-    ) -> Result<(), HistoryError> {
+    ) -> Result<Option<i64>, HistoryError> {
+        let bytes_max = self.piece_bytes_max();
         let Self { watchers, index, encoder, compacted, .. } = self;
-        let mut outcome = Ok(());
+        let mut outcome = Ok(None);
+        // No watcher has collected more.
+        let mut bytes = 0;
         for (number, batch) in piece.batches.iter().enumerate() {
+            if bytes > bytes_max {
+                outcome = Ok(Some(batch.revision));
+                break;
+            }
             let batches = &piece.batches[number..];
             encoder.begin(batch.events.len());
             for (place, event) in batch.events.iter().enumerate() {
+                let mut largest = 0;
                 let mut take = |slot: Slot, in_range: bool| {
                     let watcher = &mut watchers[slot];
                     let catches = watcher.matches_history(batch.revision, event.kind)
@@ -233,18 +250,20 @@ impl Hub {
                     encoder.read_ahead(batches, place, watcher, *compacted, history);
                     let prev_kv = watcher.wants.prev_kv;
                     match encoder.event(batch, place, prev_kv, *compacted, history) {
-                        Ok(event) => watcher.pending.push(batch.revision, event),
+                        Ok(event) => {
+                            largest = largest.max(event_bytes(&event));
+                            watcher.pending.push(batch.revision, event);
+                        }
                         Err(error) => outcome = Err(error),
                     }
                 };
                 if slots.len() > TRY_EACH_MAX {
                     mark!("watch.history_matched_by_index");
                     index.visit(&event.key, |slot| take(slot, true));
-                    continue;
+                } else {
+                    slots.iter().for_each(|slot| take(*slot, false));
                 }
-                for slot in slots {
-                    take(*slot, false);
-                }
+                bytes += largest;
             }
             if outcome.is_err() {
                 break;

@@ -1,6 +1,7 @@
 //! The live path.
 
 use super::Hub;
+use crate::response::event_bytes;
 use crate::watcher::{Pending, State};
 use crate::{Config, History};
 use drystone_probe::{mark, mutant};
@@ -139,7 +140,7 @@ impl Hub {
                 // The usual case needs no history, and so no result to copy.
                 if !watcher.wants.prev_kv {
                     let event = encoder.plain(batch, place);
-                    bytes = bytes.max(event.len());
+                    bytes = bytes.max(event_bytes(event));
                     return watcher.pending.push(batch.revision, event.clone());
                 }
                 encoder.read_ahead(batches, place, watcher, *compacted, history);
@@ -150,7 +151,7 @@ impl Hub {
                         {
                             shares.all[share].charge(encoded.len() - event.kv.len(), *now);
                         }
-                        bytes = bytes.max(encoded.len());
+                        bytes = bytes.max(event_bytes(&encoded));
                         watcher.pending.push(batch.revision, encoded);
                     }
                     Err(_) => watcher.pending.failed = true,

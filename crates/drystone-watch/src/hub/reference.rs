@@ -567,6 +567,8 @@ impl World {
         }
         revisions.dedup();
         prop_assert!(revisions.len() <= self.config.response_revisions_max);
+        let bytes = crate::response::events_bytes(&response.events);
+        prop_assert!(revisions.len() <= 1 || bytes <= self.config.response_bytes_max);
         prop_assert!(receiver.last_revision <= response.header_revision);
         if let Some(header) = receiver.fragment {
             prop_assert_eq!(header, response.header_revision);

@@ -389,3 +389,29 @@ fn a_reader_of_nothing_is_given_no_further_answers() {
     fixture.hub.close_stream(stream);
     assert!(!fixture.hub.accepts(stream));
 }
+
+#[test]
+fn replaced_pairs_count_toward_the_size_of_responses_from_history() {
+    let mut fixture = Fixture::new(Config { response_bytes_max: 10_000, ..Config::default() });
+    let keys = Vec::from_iter((0..20).map(|n| format!("k{n}")));
+    for key in keys.iter().chain(&keys) {
+        fixture.put(key, vec![0; 3_000]);
+    }
+    for key in keys {
+        let batch = fixture.store.apply([Op::Delete { key: key.into() }]).unwrap();
+        fixture.publish(&batch);
+    }
+
+    // The second watcher starts behind the place where the first one's piece is cut short.
+    let watchers = [(2, 60), (52, 10)].map(|(start, events)| {
+        let stream = fixture.hub.open_stream(Duration::ZERO);
+        fixture.hub.create(stream, Create { prev_kv: true, ..from(start) });
+        (stream, events)
+    });
+    fixture.catch_up();
+    for (stream, events) in watchers {
+        let responses = fixture.drain(stream);
+        assert_eq!(counts(&responses).iter().sum::<usize>(), events);
+        assert_eq!(responses.iter().map(Response::bytes).find(|bytes| *bytes > 10_000), None);
+    }
+}

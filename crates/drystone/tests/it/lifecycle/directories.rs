@@ -159,6 +159,14 @@ fn a_stopping_member_creates_no_files_in_a_directory_that_is_being_deleted() {
 }
 
 #[test]
+fn a_member_reports_that_its_files_were_deleted_and_keeps_serving() {
+    let site = founded(&[]);
+    site.shell("rm m0/member/identity.json");
+    site.wait_for("files of this member were deleted", || Ok(site.log(0)));
+    assert_eq!(site.ask(0, "get old --print-value-only").trim(), "v");
+}
+
+#[test]
 fn the_placeholder_for_etcds_database_exists_and_cannot_be_restored() {
     let mut site = Site::new();
     site.start_and_save(&[]);
