@@ -136,7 +136,7 @@ impl Connection {
 /// Reads a whole body, piece by piece, up to `bytes_max`, and verifies the checksum in its `headers`.
 pub(crate) async fn collect(
     headers: &HeaderMap,
-    mut body: Incoming,
+    mut body: impl hyper::body::Body<Data = Bytes, Error = hyper::Error> + Unpin,
     bytes_max: usize,
     pause_max: Duration,
 ) -> Result<Bytes, CallError> {

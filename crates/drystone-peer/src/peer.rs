@@ -12,7 +12,7 @@ use crate::call::{Connection, Limits};
 use crate::codec::message_bytes;
 use crate::error::chain;
 use crate::outbox::{Bounds, Outbox, Refused, Weigh};
-use crate::status::Health;
+use crate::status::{Counter, Health};
 use crate::{CallError, Config, Dial, Handler, PeerStatus, PeerUrl, ReverseDialer};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
@@ -44,6 +44,8 @@ pub(crate) struct Shared {
     /// For refusals by peers, which must not crowd out this member's own.
     pub(crate) refused_pace: LogPace,
     pub(crate) snapshot_sends: Arc<Semaphore>,
+    /// See [`Transport::large_message_bytes`](crate::Transport::large_message_bytes).
+    pub(crate) large_message_bytes: Counter,
 }
 
 /// Rate limit for a log line: an unknown member may dial ten times per second.

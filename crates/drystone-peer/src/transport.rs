@@ -67,6 +67,7 @@ impl Transport {
         crate::snapshot::dir::remove_partial(&handler.snapshot_dir());
         let shared = Shared {
             headers: headers::own(&config, handler.restored_state()),
+            large_message_bytes: Default::default(),
             snapshot_sends: Arc::new(Semaphore::new(config.snapshot_sends_max)),
             config,
             handler,
@@ -173,6 +174,13 @@ impl Transport {
     #[must_use]
     pub fn reachable(&self) -> Vec<MemberId> {
         self.inner.reachable()
+    }
+
+    /// A count that grows while a snapshot or a large message is arriving. Heartbeats alone do not change it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn large_message_bytes(&self) -> u64 {
+        self.inner.shared.large_message_bytes.get()
     }
 
     /// Makes a call that may be repeated, at the URL in use for a peer. If that URL fails or stays silent

@@ -162,6 +162,7 @@ async fn receive(
         let Ok(data) = frame.map_err(CallError::http)?.into_data() else { continue };
         peer.health.received(data.len());
         buf.extend_from_slice(&data);
+        let items_before = position.items;
         while let Some(item) =
             decoder.decode(&mut buf).inspect_err(|_| peer.report_damage("a stream"))?
         {
@@ -173,6 +174,9 @@ async fn receive(
                 // The peer may not have noticed. The next dial tells it this member's history as it is now.
                 return Ok(());
             }
+        }
+        if position.items == items_before {
+            peer.shared.large_message_bytes.add(data.len() as u64);
         }
     }
 }

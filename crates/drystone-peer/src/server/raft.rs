@@ -213,6 +213,14 @@ pub(crate) async fn message(transport: &Arc<Inner>, request: Request<Incoming>) 
     check_sender(shared, &head.headers)?;
     remember(transport, &head.headers);
     let config = &shared.config;
+    let mut is_first = true;
+    let body = body.map_frame(|frame| {
+        // A small message comes in one piece.
+        if !std::mem::take(&mut is_first) {
+            shared.large_message_bytes.add(frame.data_ref().map_or(0, |data| data.len() as u64));
+        }
+        frame
+    });
     let body = collect(&head.headers, body, config.frame_bytes_max, config.read_timeout).await;
     let body = body.map_err(|error: CallError| {
         if matches!(error, CallError::Checksum) {

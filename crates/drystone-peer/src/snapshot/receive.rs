@@ -73,6 +73,7 @@ impl<'a> Reader<'a> {
                 return Ok(false);
             };
             if let Ok(data) = frame.map_err(|error| error.to_string())?.into_data() {
+                self.shared.large_message_bytes.add(data.len() as u64);
                 self.buf.extend_from_slice(&data);
                 return Ok(true);
             }

@@ -106,6 +106,9 @@ impl Rounds {
             self.core.erase_log(&cluster.log_erasure);
             self.core.set_priorities(cluster.applied.priorities());
             self.core.set_unreachable_voters(cluster.unreachable_voters().len());
+            self.core.set_bytes_arrived(
+                cluster.transport.get().map_or(0, |it| it.large_message_bytes()),
+            );
             cluster.raft.set_needs_arbiter(self.core.node().needs_arbiter());
             cluster.raft.set_blocked_ticks(self.core.node().blocked_ticks());
             *cluster.raft.log_end.lock() = self.core.node().log_end();
