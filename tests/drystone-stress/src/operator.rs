@@ -23,6 +23,7 @@ mod cluster;
 mod files;
 mod machine;
 mod manual;
+mod network;
 mod node;
 mod patience;
 mod plan;

@@ -2,6 +2,7 @@
 
 use super::clients::{Clients, Endpoint, Load};
 use super::files;
+use super::network::Network;
 use super::node::{Data, Membership, Node, free_address};
 use super::patience;
 use super::plan::{Mistake, Options, Security, Source, Who};
@@ -15,10 +16,10 @@ use anyhow::{Context as _, anyhow, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, describe};
 use drystone_judge::promises::{LIVE_BYTES, Promise};
-use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::ExitStatus;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -42,8 +43,8 @@ pub(super) struct Setup {
     pub(super) flags: Vec<String>,
     /// The size of each member's own file system, which needs root.
     pub(super) volume_bytes: Option<u64>,
-    /// For members in network namespaces: the command that enters each, and its address.
-    pub(super) hosts: Vec<(Vec<String>, Ipv4Addr)>,
+    /// Gives each member a namespace. Without it, all members use the loopback interface.
+    pub(super) network: Option<Arc<Network>>,
     /// The directory of the compiled fault injectors.
     pub(super) injectors: Option<PathBuf>,
     /// Whether the program is the etcd of a comparison. Only its responses are checked.
@@ -61,7 +62,7 @@ impl Setup {
             options: Options::default(),
             flags: flags.to_vec(),
             volume_bytes: None,
-            hosts: Vec::new(),
+            network: None,
             injectors: None,
             is_baseline: false,
             load: Load::default(),

@@ -31,7 +31,10 @@ fn host_name(n: usize) -> String {
 impl Operator {
     /// The command that goes before member `n`'s own, and its IP address.
     pub(super) fn host(&self, n: usize) -> (Vec<String>, Ipv4Addr) {
-        self.setup.hosts.get(n).cloned().unwrap_or_else(|| (self.launcher(n), Ipv4Addr::LOCALHOST))
+        match &self.setup.network {
+            Some(network) => ([network.launcher(n), self.launcher(n)].concat(), network.ip(n)),
+            None => (self.launcher(n), Ipv4Addr::LOCALHOST),
+        }
     }
 
     fn launcher(&self, n: usize) -> Vec<String> {

@@ -108,7 +108,8 @@ impl Node {
         let mut place = Place::local(&dir.join(format!("disk{n}")))?;
         place.launcher = launcher;
         place.log_path = dir.join(format!("member{n}.log"));
-        for address in [&mut place.client_address, &mut place.peer_address] {
+        let mut metrics_address = free_address()?;
+        for address in [&mut place.client_address, &mut place.peer_address, &mut metrics_address] {
             *address = address.replace("127.0.0.1", &ip.to_string());
         }
 
@@ -120,7 +121,7 @@ impl Node {
             ip,
             published_ip: ip,
             initial_cluster: None,
-            metrics_address: free_address()?,
+            metrics_address,
             restarts: Arc::default(),
             stopped_with: None,
             freeze: None,

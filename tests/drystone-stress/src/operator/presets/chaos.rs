@@ -14,8 +14,6 @@
 mod client;
 mod figures;
 mod injector;
-mod network;
-mod rules;
 mod schedule;
 
 pub use client::run_client;
@@ -23,22 +21,20 @@ pub use schedule::{Fault, FaultTarget, Kind, Round, Schedule};
 
 use crate::load::{self, RecordedWorkload};
 use crate::operator::cluster::{Operator, Setup};
+use crate::operator::network::{self, Network};
 use crate::options::{Server, or_random};
 use crate::report::{self, Report};
 use crate::{commit_log, tools, volume};
 use anyhow::Context as _;
-use drystone_cluster::{Stop, until_signalled};
+use drystone_cluster::Stop;
 use figures::Figures;
 use indicatif::{ProgressBar, ProgressStyle};
 use injector::FaultInjector;
-use network::Network;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Rounds begin no later than this before the end of a run: one takes about this long.
 const ROUND_USUAL: Duration = Duration::from_secs(10);
-/// Threads of the clients' runtime.
-const CLIENT_THREADS: usize = 2;
 /// Clients that write, and keys that are written.
 const WRITERS: u16 = 8;
 const KEYS: u16 = 64;
@@ -86,33 +82,20 @@ pub fn run(config: &Config) -> anyhow::Result<Report> {
 /// Gives each member a namespace and a file system, and runs `work` among the clients.
 fn in_network(
     setup: Setup,
-    work: impl AsyncFnOnce(&mut Operator, &mut Network, &mut Report) -> anyhow::Result<()> + Send,
+    work: impl AsyncFnOnce(&mut Operator, &Network, &mut Report) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<Report> {
     tools::check()?;
-    let prefix = format!("drystone-chaos-{}", std::process::id());
-    let mut network = Network::create(&prefix, setup.members)?;
-    let host = |n| anyhow::Ok((network.launcher(n), network.addresses.members[n].parse()?));
-    let hosts = (0..setup.members).map(host).collect::<Result<_, _>>()?;
-    let setup = Setup { hosts, volume_bytes: Some(volume::BYTES), ..setup };
-    // The threads of the clients live in the clients' namespace, this thread among them.
-    let inside = move || {
-        network.enter_as_client()?;
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(CLIENT_THREADS)
-            .enable_all()
-            .build()
-            .context("cannot make a runtime")?;
-        let run = Operator::report(setup, async |it, report| work(it, &mut network, report).await);
-        runtime.block_on(until_signalled(run))
-    };
-    std::thread::scope(|scope| scope.spawn(inside).join())
-        .map_err(|_| anyhow::anyhow!("the run panicked"))?
+    network::inside(setup.members, async |network| {
+        let setup =
+            Setup { network: Some(network.clone()), volume_bytes: Some(volume::BYTES), ..setup };
+        Operator::report(setup, async |it, report| work(it, &network, report).await).await
+    })
 }
 
 async fn run_inside(
     config: &Config,
     operator: &mut Operator,
-    network: &mut Network,
+    network: &Network,
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let seed = or_random(config.seed);

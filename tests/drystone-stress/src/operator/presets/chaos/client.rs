@@ -1,10 +1,9 @@
 //! The load of [`client_load`] while members are killed and cut off.
 
 use super::in_network;
-use super::network::Network;
-use super::rules::Cut;
 use crate::client_load::{self, Counts};
 use crate::operator::cluster::{Operator, Setup};
+use crate::operator::network::{Cut, Network};
 use crate::options::Server;
 use drystone_client::Client;
 use drystone_cluster::Stop;
@@ -37,11 +36,7 @@ pub fn run_client(server: &Server, rounds: usize) -> anyhow::Result<Counts> {
     Ok(counts)
 }
 
-async fn faults(
-    operator: &mut Operator,
-    network: &mut Network,
-    rounds: usize,
-) -> anyhow::Result<()> {
+async fn faults(operator: &mut Operator, network: &Network, rounds: usize) -> anyhow::Result<()> {
     for (round, member) in (1..=rounds).flat_map(|round| (0..MEMBERS).map(move |n| (round, n))) {
         eprintln!("client: round {round} of {rounds}, faults of member {member}");
         for cut in [Some(Cut::Clients(member)), Some(Cut::Isolated(member)), None] {

@@ -1,10 +1,9 @@
 //! Injects faults and undoes them.
 
 use super::figures::Figures;
-use super::network::Network;
-use super::rules::Cut;
 use super::schedule::{Fault, FaultTarget, Kind, Round};
 use crate::operator::cluster::Operator;
+use crate::operator::network::{Cut, Network};
 use crate::operator::plan::{Step, Who};
 use crate::state::RunState;
 use crate::trace::{Syncs, Tracer};
@@ -57,7 +56,7 @@ impl Effect {
 /// Injects the faults of rounds, and checks that the cluster recovers after each.
 pub(super) struct FaultInjector<'a> {
     operator: &'a mut Operator,
-    network: &'a mut Network,
+    network: &'a Network,
     pub(super) state: &'a RunState,
     pub(super) figures: &'a mut Figures,
     pub(super) bar: ProgressBar,
@@ -69,7 +68,7 @@ pub(super) struct FaultInjector<'a> {
 impl<'a> FaultInjector<'a> {
     pub(super) fn new(
         operator: &'a mut Operator,
-        network: &'a mut Network,
+        network: &'a Network,
         state: &'a RunState,
         figures: &'a mut Figures,
     ) -> FaultInjector<'a> {

@@ -1,5 +1,7 @@
 //! The rules of each member's packet filter, from the active faults of the network.
 
+use std::net::Ipv4Addr;
+
 /// One fault of the network. Members are named by their hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cut {
@@ -21,9 +23,9 @@ pub(crate) enum Cut {
 #[derive(Clone, Debug)]
 pub(crate) struct Addresses {
     /// Each member's, by host.
-    pub(crate) members: Vec<String>,
+    pub(crate) members: Vec<Ipv4Addr>,
     /// The clients'.
-    pub(crate) clients: String,
+    pub(crate) clients: Ipv4Addr,
 }
 
 /// The name of the table that holds our rules.
@@ -38,7 +40,7 @@ pub(crate) fn ruleset(host: usize, cuts: &[Cut], addresses: &Addresses) -> Strin
     let mut input = String::new();
     let mut output = String::new();
     for cut in cuts {
-        let (sources, destinations): (&[String], &[String]) = match *cut {
+        let (sources, destinations): (&[Ipv4Addr], &[Ipv4Addr]) = match *cut {
             Cut::Isolated(member) if member == host => (&others, &others),
             Cut::Inbound(member) if member == host => (&others, &[]),
             Cut::Outbound(member) if member == host => (&[], &others),

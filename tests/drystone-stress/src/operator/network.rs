@@ -1,20 +1,59 @@
 //! The network of a run: a namespace for each member, one for the clients, and one for the bridge
 //! between them. Nothing of it is in the namespace that the run was started in.
 
-use super::rules::{Addresses, Cut, ruleset};
+mod rules;
+
+pub(super) use rules::Cut;
+
 use crate::tools;
 use anyhow::Context as _;
+use drystone_cluster::until_signalled;
+use parking_lot::Mutex;
+use rules::{Addresses, ruleset};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::File;
+use std::net::Ipv4Addr;
 use std::os::fd::AsFd as _;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Where `ip netns` keeps its names.
 const NAMES: &str = "/run/netns";
 /// The first three numbers of every address. The namespaces have no other link.
-const SUBNET: &str = "10.101.7";
+const SUBNET: [u8; 3] = [10, 101, 7];
 /// The clients' last number; members' begin with [`FIRST_MEMBER`].
-const CLIENTS: usize = 2;
-const FIRST_MEMBER: usize = 11;
+const CLIENTS: u8 = 2;
+const FIRST_MEMBER: u8 = 11;
+/// Threads of the clients' runtime.
+const CLIENT_THREADS: usize = 2;
+
+/// Creates a network, and runs `work` among its clients. Blocks its thread.
+pub(super) fn inside<T: Send>(
+    members: usize,
+    work: impl AsyncFnOnce(Arc<Network>) -> anyhow::Result<T> + Send,
+) -> anyhow::Result<T> {
+    static NETWORKS: AtomicU32 = AtomicU32::new(0);
+    tools::check_for(&["ip", "nft", "nsenter"])?;
+    let number = NETWORKS.fetch_add(1, Ordering::Relaxed);
+    let network =
+        Network::create(format!("drystone-chaos-{}-{number}", std::process::id()), members)?;
+
+    // The threads of the clients live in the clients' namespace, this thread among them.
+    let run = move || {
+        network.enter_as_client()?;
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(CLIENT_THREADS)
+            .enable_all()
+            .build()
+            .context("cannot make a runtime")?;
+        runtime.block_on(until_signalled(work(Arc::new(network))))
+    };
+    std::thread::scope(|scope| scope.spawn(run).join()).ok().context("the run panicked")?
+}
+
+fn address(last: u8) -> Ipv4Addr {
+    Ipv4Addr::new(SUBNET[0], SUBNET[1], SUBNET[2], last)
+}
 
 /// The namespaces of one run. They are deleted when this is dropped.
 #[derive(Debug)]
@@ -22,20 +61,18 @@ pub(crate) struct Network {
     /// The prefix of all names.
     prefix: String,
     made: Vec<String>,
-    pub(crate) addresses: Addresses,
-    cuts: Vec<Cut>,
+    addresses: Addresses,
+    cuts: Mutex<Vec<Cut>>,
 }
 
 impl Network {
     /// Creates the namespaces and connects them. `prefix` is unique to this run.
-    pub(crate) fn create(prefix: &str, members: usize) -> anyhow::Result<Network> {
-        let address = |n: usize| format!("{SUBNET}.{n}");
+    fn create(prefix: String, members: usize) -> anyhow::Result<Network> {
         let addresses = Addresses {
-            members: (0..members).map(|n| address(FIRST_MEMBER + n)).collect(),
+            members: (FIRST_MEMBER..).take(members).map(address).collect(),
             clients: address(CLIENTS),
         };
-        let mut network =
-            Network { prefix: prefix.to_owned(), made: Vec::new(), addresses, cuts: Vec::new() };
+        let mut network = Network { prefix, made: Vec::new(), addresses, cuts: Mutex::default() };
         network.connect(members).context("network namespaces do not work here")?;
         Ok(network)
     }
@@ -45,12 +82,10 @@ impl Network {
         tools::run(["ip", "-n", &bridge, "link", "add", "br0", "type", "bridge"])?;
         tools::run(["ip", "-n", &bridge, "link", "set", "br0", "up"])?;
         let clients = self.add("clients")?;
-        let address = self.addresses.clients.clone();
-        plug(&bridge, &clients, "clients", &address)?;
+        plug(&bridge, &clients, "clients", self.addresses.clients)?;
         for n in 0..members {
             let member = self.add(&n.to_string())?;
-            let address = self.addresses.members[n].clone();
-            plug(&bridge, &member, &format!("member{n}"), &address)?;
+            plug(&bridge, &member, &format!("member{n}"), self.ip(n))?;
             self.filter(n)?;
         }
         Ok(())
@@ -67,6 +102,10 @@ impl Network {
         format!("{}-{what}", self.prefix)
     }
 
+    pub(crate) fn ip(&self, host: usize) -> Ipv4Addr {
+        self.addresses.members[host]
+    }
+
     /// The command prefix that runs a program in a member's namespace, with the caller's mounts.
     pub(crate) fn launcher(&self, host: usize) -> Vec<String> {
         let net = format!("--net={NAMES}/{}", self.name(&host.to_string()));
@@ -74,7 +113,7 @@ impl Network {
     }
 
     /// Moves the calling thread into the clients' namespace, and with it the threads that it starts.
-    pub(crate) fn enter_as_client(&self) -> anyhow::Result<()> {
+    fn enter_as_client(&self) -> anyhow::Result<()> {
         let path = format!("{NAMES}/{}", self.name("clients"));
         let file = File::open(&path).with_context(|| format!("cannot open {path}"))?;
         move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))
@@ -82,17 +121,22 @@ impl Network {
     }
 
     /// Begins a fault.
-    pub(crate) fn cut(&mut self, cut: Cut) -> anyhow::Result<()> {
-        self.cuts.push(cut);
+    pub(crate) fn cut(&self, cut: Cut) -> anyhow::Result<()> {
+        self.cuts.lock().push(cut);
         self.filter_all()
     }
 
     /// Ends a fault.
-    pub(crate) fn restore(&mut self, cut: Cut) -> anyhow::Result<()> {
-        if let Some(n) = self.cuts.iter().position(|other| *other == cut) {
-            self.cuts.remove(n);
+    pub(crate) fn restore(&self, cut: Cut) -> anyhow::Result<()> {
+        if let Some(n) = self.cuts().iter().position(|other| *other == cut) {
+            self.cuts.lock().remove(n);
         }
         self.filter_all()
+    }
+
+    /// The active faults.
+    pub(crate) fn cuts(&self) -> Vec<Cut> {
+        self.cuts.lock().clone()
     }
 
     fn filter_all(&self) -> anyhow::Result<()> {
@@ -100,7 +144,7 @@ impl Network {
     }
 
     fn filter(&self, host: usize) -> anyhow::Result<()> {
-        let rules = ruleset(host, &self.cuts, &self.addresses);
+        let rules = ruleset(host, &self.cuts(), &self.addresses);
         let launcher = self.launcher(host);
         let args = launcher.iter().map(String::as_str).chain(["nft", "-f", "-"]);
         tools::feed(args, &rules).map(drop)
@@ -119,7 +163,7 @@ impl Drop for Network {
 }
 
 /// Connects a namespace to the bridge.
-fn plug(bridge: &str, namespace: &str, port: &str, address: &str) -> anyhow::Result<()> {
+fn plug(bridge: &str, namespace: &str, port: &str, address: Ipv4Addr) -> anyhow::Result<()> {
     let link = ["link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", namespace];
     tools::run(["ip", "-n", bridge].into_iter().chain(link))?;
     tools::run(["ip", "-n", bridge, "link", "set", port, "master", "br0", "up"])?;

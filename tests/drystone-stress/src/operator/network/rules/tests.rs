@@ -2,8 +2,8 @@ use super::*;
 
 fn addresses() -> Addresses {
     Addresses {
-        members: vec!["10.0.0.1".into(), "10.0.0.2".into(), "10.0.0.3".into()],
-        clients: "10.0.0.9".into(),
+        members: (1..=3).map(|n| Ipv4Addr::new(10, 0, 0, n)).collect(),
+        clients: Ipv4Addr::new(10, 0, 0, 9),
     }
 }
 
