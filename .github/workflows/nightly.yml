@@ -31,6 +31,8 @@ jobs:
             run: cargo xtask chaos operator --minutes 120 --clusters 4 --keep-going
           - name: availability
             run: cargo xtask chaos operator --compare-etcd --minutes 120 --clusters 4 --keep-going
+          - name: gray failures
+            run: cargo xtask chaos operator --steps gray --compare-etcd --minutes 120 --clusters 1 --keep-going
           - name: mixed clusters
             run: cargo xtask stress mixed --release --minutes 60
           - name: failover and repair

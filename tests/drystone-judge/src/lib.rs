@@ -7,7 +7,7 @@
 //! model of a cluster's state that they use. The crate's README lists the checkers and their rules.
 //!
 //! [`promises`] needs no log. It checks each response at once, also across restores, recoveries and
-//! tenant moves.
+//! tenant moves. [`liveness`] checks that a cluster keeps serving, and keeps its leases, under known faults.
 //!
 //! # What it is not
 //! It does not drive a cluster, and does not depend on a member's implementation: histories of etcd
@@ -49,6 +49,7 @@
 mod answer;
 mod history;
 mod leases;
+pub mod liveness;
 mod model;
 pub mod promises;
 mod rebuild;

@@ -56,14 +56,20 @@ pub(crate) async fn leader(all: &Config) -> Option<usize> {
 
 /// A member's HTTP response with all its metrics.
 pub(crate) async fn metrics(endpoint: &str) -> anyhow::Result<String> {
-    let mut metrics = String::new();
-    let scrape = async {
+    http_get(endpoint, "/metrics").await
+}
+
+/// A member's HTTP response, with its head.
+pub(crate) async fn http_get(endpoint: &str, path: &str) -> anyhow::Result<String> {
+    let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+    let mut response = String::new();
+    let exchange = async {
         let mut stream = TcpStream::connect(endpoint).await?;
-        stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await?;
-        stream.read_to_string(&mut metrics).await
+        stream.write_all(request.as_bytes()).await?;
+        stream.read_to_string(&mut response).await
     };
-    tokio::time::timeout(CALL_MAX, scrape).await??;
-    Ok(metrics)
+    tokio::time::timeout(CALL_MAX, exchange).await??;
+    Ok(response)
 }
 
 /// The value of a member's metric that has no labels.

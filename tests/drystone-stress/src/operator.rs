@@ -14,13 +14,15 @@
 //! `clients` show each response to the judge. `manual` has etcd's procedures. `presets` are
 //! fixed sequences of the same steps. `machine` and `relocation` have the steps for disk speeds, addresses
 //! and directory moves. `availability` runs a plan on etcd too, and compares where each serves.
-//! `tasks` uses Drystone's operator commands, such as `cluster restore` and `member replace`.
+//! `tasks` uses Drystone's operator commands, such as `cluster restore` and `member replace`. `gray` combines faults
+//! of disks and of the `network`, and times the requests of its own clients.
 
 mod availability;
 mod backups;
 mod clients;
 mod cluster;
 mod files;
+mod gray;
 mod machine;
 mod manual;
 mod network;
@@ -114,7 +116,11 @@ pub fn run(
     machine::compile_injectors(dir.path())?;
 
     let has_commands = tasks::are_supported_by(program)?;
-    let selection = if has_commands { config.steps } else { only_faults(program, config.steps)? };
+    let selection = if has_commands || config.steps == Selection::Gray {
+        config.steps
+    } else {
+        only_faults(program, config.steps)?
+    };
     let etcd = match Program::etcd() {
         Err(error) if config.compare_etcd => return Err(error.into()),
         etcd => etcd.inspect_err(|error| eprintln!("operator: steps are left out: {error}")).ok(),
@@ -141,7 +147,14 @@ pub fn run(
             if !has_commands {
                 plan.options = plan.options.without_commands();
             }
-            let run = Box::pin(follow(&common, config, seed, plan)).await;
+            let run = if selection == Selection::Gray {
+                network::inside(plan.members, async |network| {
+                    let common = Setup { network: Some(network), ..common.clone() };
+                    Ok(Box::pin(follow(&common, config, seed, plan)).await)
+                })?
+            } else {
+                Box::pin(follow(&common, config, seed, plan)).await
+            };
             report(&run)?;
             runs.lock().push(run);
         }

@@ -1,6 +1,7 @@
 //! The checkers must accept correct histories and find all violations.
 
 mod leases;
+mod liveness;
 mod promises;
 mod random;
 mod rebuild;

@@ -10,11 +10,12 @@ mod probe;
 use super::cluster::{Operator, Setup};
 use super::node::Node;
 use super::patience;
-use super::plan::{Mistake, Step, Who};
+use super::plan::{Gray, Mistake, Step, Who};
 use super::property::Property;
 use crate::report::Run;
 use anyhow::{Context as _, anyhow};
 use exemption::Exemption;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -67,6 +68,8 @@ pub(super) struct Baseline {
     /// One for each step, until etcd failed.
     observations: Vec<Observation>,
     failure: Option<String>,
+    /// The `liveness` rules that it broke. They are only reported.
+    broken_rules: BTreeSet<&'static str>,
 }
 
 impl Baseline {
@@ -77,8 +80,9 @@ impl Baseline {
         let run = Operator::run(setup, seed, async |etcd| {
             etcd.prepare().await.context("etcd does not work even without faults")?;
 
-            // Nothing is compared after the last probe.
-            let count = steps.iter().rposition(|step| *step == Step::Probe).map_or(0, |at| at + 1);
+            // Nothing is compared after the last check.
+            let is_check = |step: &Step| matches!(step, Step::Probe | Step::Gray(Gray::Judge));
+            let count = steps.iter().rposition(is_check).map_or(0, |at| at + 1);
             for step in &steps[..count] {
                 match etcd.observe(*step).await {
                     Ok(observation) => baseline.observations.push(observation),
@@ -88,6 +92,7 @@ impl Baseline {
                     }
                 }
             }
+            baseline.broken_rules.clone_from(&etcd.broken_rules);
             Ok(String::new())
         })
         .await;
@@ -167,7 +172,10 @@ impl Operator {
         self.steps(&steps[baseline.observations.len()..]).await?;
 
         let Tally { matched, exempt, incomparable } = tally;
-        let failure = baseline.failure.as_ref().map(|it| format!("; {it}")).unwrap_or_default();
+        let mut failure = baseline.failure.as_ref().map(|it| format!("; {it}")).unwrap_or_default();
+        if !baseline.broken_rules.is_empty() {
+            failure += &format!("; etcd broke {:?}", baseline.broken_rules);
+        }
         Ok(format!(
             "where etcd served: {matched} matched, {exempt} exempt, {incomparable} not comparable{failure}"
         ))
@@ -179,8 +187,9 @@ impl Operator {
         }
 
         // Faults should hit the same role in both runs. Once one is active, a transfer would
-        // change its outcome.
+        // change its outcome. An observed round has chosen its leader already.
         let is_healthy = self.intact() == self.members()
+            && self.observation.is_none()
             && self.faults().iter().all(|faults| *faults == Faults::default());
         if let Some(leader) = etcd.leader
             && is_healthy
@@ -223,6 +232,12 @@ impl Operator {
             if leader != etcd.leader && leader.is_some_and(is_unreachable) {
                 tally.incomparable +=
                     retain(&mut pending, |n| !is_unreachable(*n) || Some(*n) == leader);
+            }
+
+            // The same goes for the two ends of a cut link.
+            if let Some(other) = leader.filter(|_| leader != etcd.leader) {
+                let conditions = self.conditions();
+                tally.incomparable += retain(&mut pending, |n| !conditions.is_cut(other, *n));
             }
 
             if !pending.is_empty() && begun.elapsed() > patience::current() {

@@ -2,6 +2,7 @@
 
 use super::clients::{Clients, Endpoint, Load};
 use super::files;
+use super::gray::Observation;
 use super::network::Network;
 use super::node::{Data, Membership, Node, free_address};
 use super::patience;
@@ -16,6 +17,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, describe};
 use drystone_judge::promises::{LIVE_BYTES, Promise};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::ExitStatus;
@@ -73,7 +75,9 @@ impl Setup {
     pub(super) fn with_load(self) -> Setup {
         // A deposed etcd ends leases early, and a native snapshot is not a database file.
         let locks = self.program.kind() != "etcd";
-        let saves_snapshots = locks && !self.flags.iter().any(|it| it.contains("native-snapshot"));
+        let is_native = self.flags.iter().any(|it| it.contains("native-snapshot"));
+        // The backup job never pauses on a member that is cut off, which would starve the timed clients.
+        let saves_snapshots = locks && !is_native && self.network.is_none();
         let pause = Duration::from_millis(150);
         let load =
             Load { writers: 1, pause, first_writes: 200, locks, watches: true, saves_snapshots };
@@ -126,6 +130,9 @@ pub(super) struct Operator {
     pub(super) just_damaged: Option<usize>,
     /// Whether an online restore or `utl recover` was run, so that history may be compacted and other states kept.
     pub(super) has_skipped_revisions: bool,
+    pub(super) observation: Option<Observation>,
+    /// The `liveness` rules that the etcd of a comparison has broken.
+    pub(super) broken_rules: BTreeSet<&'static str>,
     pub(super) begun: Instant,
     /// What was done so far.
     pub(super) journal: Vec<String>,
@@ -152,6 +159,8 @@ impl Operator {
             history: 0,
             just_damaged: None,
             has_skipped_revisions: false,
+            observation: None,
+            broken_rules: BTreeSet::new(),
             begun,
             journal: Vec::new(),
             setup,
@@ -164,6 +173,8 @@ impl Operator {
         if self.setup.volume_bytes.is_some() {
             tools::check_for(&PROGRAMS)?;
         }
+        // An earlier run may have failed with faults active.
+        self.setup.network.as_deref().map(Network::restore_all).transpose()?;
         std::fs::create_dir_all(&self.dir)?;
         for (name, digit) in [("key", "1"), ("other-key", "2")] {
             std::fs::write(self.dir.join(name), digit.repeat(64))?;

@@ -134,6 +134,12 @@ impl Network {
         self.filter_all()
     }
 
+    /// Ends all faults.
+    pub(crate) fn restore_all(&self) -> anyhow::Result<()> {
+        self.cuts.lock().clear();
+        self.filter_all()
+    }
+
     /// The active faults.
     pub(crate) fn cuts(&self) -> Vec<Cut> {
         self.cuts.lock().clone()

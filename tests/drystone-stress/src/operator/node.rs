@@ -161,6 +161,11 @@ impl Node {
         self.volume.as_ref().context("the member has no file system of its own")
     }
 
+    pub(super) fn pause(&mut self) -> anyhow::Result<()> {
+        self.is_paused = true;
+        Ok(self.process.signal(Signal::STOP)?)
+    }
+
     /// Ends a pause of its process, and a freeze of its disk.
     pub(super) fn thaw(&mut self) -> anyhow::Result<()> {
         self.freeze.take().map(Freeze::thaw).transpose()?;

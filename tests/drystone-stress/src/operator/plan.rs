@@ -1,7 +1,9 @@
 //! The steps of an operator, and which of them a seed gives.
 
+mod gray;
 mod tasks;
 
+pub(super) use gray::Gray;
 pub(super) use tasks::{Condition, Dropped, Kill, Move, Recovery, Task, TenantSource, Victim};
 
 use drystone_cluster::Stop;
@@ -138,6 +140,8 @@ pub(super) enum Step {
     /// The same on the second cluster, which has one member.
     OnSecond(Task),
 
+    Gray(Gray),
+
     /// Does what the manual says until all members serve, checks them, and takes a backup.
     Recover,
 }
@@ -158,6 +162,7 @@ impl Step {
             | Step::Drill(_)
             | Step::Task(_)
             | Step::OnSecond(_)
+            | Step::Gray(_)
             | Step::Recover => None,
             Step::MoveLeader(who)
             | Step::ChangePeerUrl(who)
@@ -245,6 +250,9 @@ pub enum Selection {
     Commands,
     /// etcd's procedures, mistakes and faults.
     Faults,
+    /// Combined faults of disks, links and processes, with deadlines for writes and leases. `all` does not
+    /// include these.
+    Gray,
 }
 
 /// A new cluster, and what is done to it. [`fmt::Display`] prints it.
@@ -272,6 +280,7 @@ impl Plan {
                 draw.all_tasks()
             }
             Selection::Faults => steps,
+            Selection::Gray => return draw.gray_plan(),
         };
         Plan { members, options, steps }
     }

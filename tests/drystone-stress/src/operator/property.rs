@@ -13,6 +13,7 @@ pub(super) enum Property {
     ManualWorks,
     Guards,
     Availability,
+    Liveness,
 }
 
 impl Property {
@@ -33,6 +34,7 @@ impl fmt::Display for Property {
             Property::ManualWorks => "the manual leads to a working cluster",
             Property::Guards => "unsafe commands are refused, and dry runs change nothing",
             Property::Availability => "Drystone serves wherever etcd does",
+            Property::Liveness => "a healthy majority serves, and keeps its leases",
         };
         write!(f, "broken is \"{text}\"")
     }

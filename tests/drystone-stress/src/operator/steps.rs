@@ -39,7 +39,11 @@ impl Operator {
         }
         self.supervise()?;
         self.note(format!("{step:?}"));
-        self.perform(step).await.map_err(|error| Property::ManualWorks.broken_by(error))
+
+        let since = self.begun.elapsed();
+        self.perform(step).await.map_err(|error| Property::ManualWorks.broken_by(error))?;
+        self.record_conditions(since);
+        Ok(())
     }
 
     /// Without supervising the members first.
@@ -88,10 +92,7 @@ impl Operator {
                 self.kill_at_once(&self.members()).await?;
                 self.members().into_iter().try_for_each(|n| self.start(n))
             }
-            Step::Pause(_) => {
-                self.nodes[n].is_paused = true;
-                Ok(self.nodes[n].process.signal(Signal::STOP)?)
-            }
+            Step::Pause(_) => self.nodes[n].pause(),
             Step::ChangeIp(_) => self.change_ip(n).await,
             Step::SlowDisk(_, delay) => self.set_sync_delay(n, delay),
             Step::HangDisk(_) => self.hang_disk(n),
@@ -108,6 +109,7 @@ impl Operator {
             Step::Drill(time) => self.drill(time).await,
             Step::Task(task) => Box::pin(self.task(task)).await,
             Step::OnSecond(task) => Box::pin(self.on_second(task)).await,
+            Step::Gray(step) => Box::pin(self.gray(step)).await,
             Step::Outrun(_) => self.fill_log(self.others(n)[0]).await,
             Step::Recover => self.recover().await,
         }

@@ -31,7 +31,7 @@ fn a_round_in_which_etcd_served_wrong_data_requires_nothing() {
     for (broken, steps_left) in [(Property::RightAnswers, 2), (Property::ManualWorks, 4)] {
         let observations = [Step::Probe, Step::Recover, Step::KillAll, Step::Probe]
             .map(|step| Observation { step, leader: None, faults: Vec::new(), serving: vec![0] });
-        let mut baseline = Baseline { observations: observations.into(), failure: None };
+        let mut baseline = Baseline { observations: observations.into(), ..Baseline::default() };
 
         baseline.end(Step::Recover, &broken.broken_by(anyhow!("a failure")));
 

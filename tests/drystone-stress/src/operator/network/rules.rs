@@ -13,10 +13,29 @@ pub(crate) enum Cut {
     Outbound(usize),
     /// No traffic between two members.
     Between(usize, usize),
+    /// Two members answer each other's packets with TCP resets.
+    Refused(usize, usize),
+    /// Large packets from the first member to the second are dropped, as on a path with a wrong MTU.
+    LargePackets(usize, usize),
     /// This percentage of the packets to a member is dropped, from every sender.
     Lossy(usize, u32),
     /// No traffic between a member and clients.
     Clients(usize),
+}
+
+impl Cut {
+    /// The pairs of members that it keeps from exchanging full-size messages reliably.
+    pub(crate) fn links(self, members: usize) -> Vec<(usize, usize)> {
+        match self {
+            Cut::Isolated(n) | Cut::Inbound(n) | Cut::Outbound(n) | Cut::Lossy(n, _) => {
+                (0..members).filter(|other| *other != n).map(|other| (n, other)).collect()
+            }
+            Cut::Between(one, other) | Cut::Refused(one, other) | Cut::LargePackets(one, other) => {
+                vec![(one, other)]
+            }
+            Cut::Clients(_) => Vec::new(),
+        }
+    }
 }
 
 /// Addresses in the cluster's network.
@@ -30,6 +49,8 @@ pub(crate) struct Addresses {
 
 /// The name of the table that holds our rules.
 const TABLE: &str = "inet chaos";
+/// Heartbeats and votes are smaller than this, and the workload's writes are larger.
+const SMALL_PACKET_BYTES: usize = 1_000;
 
 /// The whole ruleset of one member, for `nft -f -`: it replaces the one before at once.
 pub(crate) fn ruleset(host: usize, cuts: &[Cut], addresses: &Addresses) -> String {
@@ -48,6 +69,19 @@ pub(crate) fn ruleset(host: usize, cuts: &[Cut], addresses: &Addresses) -> Strin
             Cut::Between(one, other) if one == host => {
                 let other = &addresses.members[other..=other];
                 (other, other)
+            }
+            Cut::Refused(one, other) if host == one || host == other => {
+                let peer = addresses.members[if host == one { other } else { one }];
+                // The peer's own resets must arrive.
+                input +=
+                    &format!("    ip saddr {peer} tcp flags & rst == 0 reject with tcp reset\n");
+                continue;
+            }
+            // At the receiver, because a sender's TCP is told about packets that its own host drops.
+            Cut::LargePackets(from, to) if to == host => {
+                let from = addresses.members[from];
+                input += &format!("    ip saddr {from} meta length > {SMALL_PACKET_BYTES} drop\n");
+                continue;
             }
             Cut::Lossy(member, percent) if member == host => {
                 input += &format!("    iif != lo numgen random mod 100 < {percent} drop\n");

@@ -1,4 +1,5 @@
 use super::*;
+use crate::operator::network::Cut;
 use std::collections::HashSet;
 use std::mem::discriminant;
 
@@ -50,6 +51,28 @@ fn commands_do_not_change_the_faults_of_a_seed() {
         let commands = all.steps.strip_suffix(faults.steps.as_slice()).unwrap();
         assert!(commands.last().is_none_or(|step| *step == Step::Recover));
         assert!(!faults.steps.iter().any(|step| matches!(step, Step::Task(_))));
+    }
+}
+
+#[test]
+fn gray_plans_often_hang_a_partly_cut_leader_and_keep_a_healthy_cluster_busy() {
+    let mut hung = Vec::new();
+    let mut busy = Vec::new();
+    for plan in (0..100).map(|seed| Plan::select(seed, Selection::Gray)) {
+        for round in plan.steps.split_inclusive(|step| *step == Step::Recover) {
+            let Step::MoveLeader(Who::Member(leader)) = round[0] else { panic!("{round:?}") };
+            let is_cut =
+                matches!(round[3], Step::Gray(Gray::Cut(Cut::Between(n, _))) if n == leader);
+            if is_cut && round.contains(&Step::HangDisk(Who::Member(leader))) {
+                hung.push(plan.members);
+            }
+            if round[3] == Step::Gray(Gray::Busy(leader)) {
+                busy.push(plan.members);
+            }
+        }
+    }
+    for sizes in [hung, busy] {
+        assert!(sizes.len() >= 25 && sizes.contains(&3) && sizes.contains(&5), "{sizes:?}");
     }
 }
 

@@ -13,7 +13,10 @@ fn rules(host: usize, cuts: &[Cut]) -> (Vec<String>, Vec<String>) {
     let chain = |name: &str| {
         let after = text.split(&format!("chain {name} {{")).nth(1).unwrap();
         let lines = after.split('}').next().unwrap().lines().map(str::trim);
-        lines.filter(|line| line.ends_with("drop")).map(str::to_owned).collect()
+        lines
+            .filter(|line| line.ends_with("drop") || line.ends_with("reset"))
+            .map(str::to_owned)
+            .collect()
     };
     (chain("in"), chain("out"))
 }
@@ -44,6 +47,15 @@ fn rules_of_several_faults_add_up() {
         ]
     );
     assert_eq!(to, ["ip daddr 10.0.0.3 drop", "ip daddr 10.0.0.9 drop"]);
+}
+
+#[test]
+fn both_ends_refuse_and_only_the_receiver_drops_large_packets() {
+    let cuts = [Cut::Refused(0, 1), Cut::LargePackets(0, 2)];
+    let reject = |n| format!("ip saddr 10.0.0.{n} tcp flags & rst == 0 reject with tcp reset");
+    assert_eq!(rules(0, &cuts), (vec![reject(2)], vec![]));
+    assert_eq!(rules(1, &cuts), (vec![reject(1)], vec![]));
+    assert_eq!(rules(2, &cuts).0, ["ip saddr 10.0.0.1 meta length > 1000 drop"]);
 }
 
 #[test]

@@ -1,0 +1,200 @@
+//! What was done to a cluster, and what its clients saw.
+
+use std::ops::Range;
+use std::time::Duration;
+
+/// A period. All times count from one instant, which the caller chooses.
+pub type Span = Range<Duration>;
+
+/// The election timeouts that the guarantee allows for a recovery.
+const RECOVERY_TIMEOUTS: u32 = 5;
+/// Covers the pause between two requests, and catching up with a light load.
+const CATCH_UP: Duration = Duration::from_millis(1_500);
+/// An election, catching up and a write each wait for a few syncs in a row.
+const CATCH_UP_SYNCS: u32 = 8;
+
+/// The state of one voter's process and disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Voter {
+    /// It runs, and each sync takes this much longer than usual.
+    Works(Duration),
+    /// It runs, but its disk does not respond.
+    Hung,
+    /// It is paused, stopped or still starting.
+    Absent,
+}
+
+/// The faults that are active at the same time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Conditions {
+    /// All voters. Their positions are their numbers.
+    pub voters: Vec<Voter>,
+    /// Pairs of voters that cannot exchange full-size messages, in one direction or both.
+    pub cuts: Vec<(usize, usize)>,
+    /// Whether the voters have a backlog of expensive requests. Applying it counts as catching up.
+    pub is_busy: bool,
+}
+
+impl Conditions {
+    /// Whether the link between two voters has a fault.
+    #[must_use]
+    pub fn is_cut(&self, one: usize, other: usize) -> bool {
+        self.cuts.contains(&(one, other)) || self.cuts.contains(&(other, one))
+    }
+
+    /// Whether both voters work, and can exchange full-size messages.
+    pub(super) fn connects(&self, one: usize, other: usize) -> bool {
+        let works = |n: usize| matches!(self.voters[n], Voter::Works(_));
+        works(one) && works(other) && !self.is_cut(one, other)
+    }
+
+    pub(super) fn members(&self) -> Range<usize> {
+        0..self.voters.len()
+    }
+
+    pub(super) fn is_majority(&self, members: &[usize]) -> bool {
+        members.len() * 2 > self.voters.len()
+    }
+
+    /// Whether a majority of the voters work, and are all connected with each other.
+    pub(super) fn has_healthy_majority(&self) -> bool {
+        (0..1_u32 << self.voters.len()).any(|bits| {
+            let subset = Vec::from_iter(self.members().filter(|n| bits & (1 << n) != 0));
+            self.is_majority(&subset)
+                && subset.iter().all(|one| subset.iter().all(|other| self.connects(*one, *other)))
+        })
+    }
+
+    /// The delay of all disks, if they are equally fast and there is no other fault.
+    pub(super) fn uniform_delay(&self) -> Option<Duration> {
+        let Voter::Works(delay) = *self.voters.first()? else { return None };
+        let are_equal = self.voters.iter().all(|voter| *voter == Voter::Works(delay));
+        (are_equal && self.cuts.is_empty()).then_some(delay)
+    }
+
+    fn longest_delay(&self) -> Duration {
+        let delay = |voter: &Voter| if let Voter::Works(it) = voter { Some(*it) } else { None };
+        self.voters.iter().filter_map(delay).max().unwrap_or_default()
+    }
+}
+
+/// A period with the same conditions.
+#[derive(Clone, Debug)]
+pub struct Phase {
+    /// It ends when the next one begins.
+    pub span: Span,
+    /// Its faults.
+    pub conditions: Conditions,
+}
+
+/// One request.
+#[derive(Clone, Debug)]
+pub struct Call<T> {
+    /// The member that it was sent to.
+    pub member: usize,
+    /// From the request to the response.
+    pub span: Span,
+    /// `None` if it failed, or is still waiting.
+    pub answer: Option<T>,
+}
+
+/// A lease that no client revokes.
+#[derive(Clone, Debug)]
+pub struct Lease {
+    /// Its ID.
+    pub id: i64,
+    /// The granted TTL.
+    pub ttl: Duration,
+    /// The call that granted it.
+    pub granted: Span,
+    /// Each answer says whether the lease exists.
+    pub renewals: Vec<Call<bool>>,
+    /// Linearizable reads of a key that is attached to it. Each answer says whether the key exists.
+    pub lookups: Vec<Call<bool>>,
+}
+
+/// An observation that begins with a healthy cluster. Calls are in the order in which they were sent.
+#[derive(Clone, Debug, Default)]
+pub struct Record {
+    /// The members' election timeout.
+    pub election_timeout: Duration,
+    /// In order.
+    pub phases: Vec<Phase>,
+    /// When the machine lacked CPU time or its real disk was slow, or a fault was being injected. These
+    /// may overlap.
+    pub stalls: Vec<Span>,
+    /// Full-size writes.
+    pub writes: Vec<Call<()>>,
+    /// Requests for `/readyz`. Only a success is an answer.
+    pub readiness: Vec<Call<()>>,
+    /// Requests for a member's Raft term.
+    pub terms: Vec<Call<u64>>,
+    /// Those that are renewed, and those of dead clients.
+    pub leases: Vec<Lease>,
+}
+
+impl Record {
+    /// The part of `span` in which the machine was stalled.
+    #[must_use]
+    pub fn stalled(&self, span: &Span) -> Duration {
+        let mut stalls = Vec::from_iter(self.stalls.iter().filter(|it| overlap(it, span)));
+        stalls.sort_by_key(|stall| stall.start);
+
+        let mut total = Duration::ZERO;
+        let mut counted = span.start;
+        for stall in stalls {
+            let end = stall.end.min(span.end);
+            total += end.saturating_sub(stall.start.max(counted));
+            counted = counted.max(end);
+        }
+        total
+    }
+
+    /// The length of `span` without the stalls.
+    pub(super) fn elapsed(&self, span: &Span) -> Duration {
+        span.end.saturating_sub(span.start).saturating_sub(self.stalled(span))
+    }
+
+    /// How long a healthy majority may take to serve.
+    pub(super) fn recovery_max(&self, conditions: &Conditions) -> Duration {
+        RECOVERY_TIMEOUTS * self.election_timeout
+            + CATCH_UP
+            + CATCH_UP_SYNCS * conditions.longest_delay()
+    }
+
+    /// The conditions during `span`, and the earlier ones that the cluster may still be recovering from.
+    pub(super) fn affecting(&self, span: &Span) -> impl Iterator<Item = &Conditions> {
+        let affects = |phase: &&Phase| {
+            phase.span.start < span.end
+                && self.elapsed(&(phase.span.end..span.start))
+                    < self.recovery_max(&phase.conditions)
+        };
+        self.phases.iter().filter(affects).map(|phase| &phase.conditions)
+    }
+
+    /// Whether no fault affects `span`. The apply threads may be busy.
+    pub(super) fn is_faultless(&self, span: &Span) -> bool {
+        self.affecting(span).all(|it| it.uniform_delay() == Some(Duration::ZERO))
+    }
+
+    /// The periods in which a member's term rose.
+    pub(super) fn elections(&self) -> impl Iterator<Item = Span> {
+        self.terms.iter().enumerate().filter_map(|(at, call)| {
+            let mut earlier = self.terms[..at].iter().filter(|it| it.member == call.member);
+            let before = earlier.rfind(|it| it.answer.is_some())?;
+            (call.answer > before.answer).then_some(before.span.start..call.span.end)
+        })
+    }
+}
+
+pub(super) fn overlap(one: &Span, other: &Span) -> bool {
+    one.start < other.end && other.start < one.end
+}
+
+/// Splits `span` at those `times` that lie in it.
+pub(super) fn gaps(span: &Span, times: impl Iterator<Item = Duration>) -> Vec<Span> {
+    let inside = times.filter(|time| span.contains(time));
+    let mut times = Vec::from_iter(inside.chain([span.start, span.end]));
+    times.sort();
+    times.windows(2).map(|pair| pair[0]..pair[1]).collect()
+}

@@ -1,0 +1,155 @@
+//! Injects gray failures, and tells the judge's `liveness` rules which faults are active at what time.
+
+mod expensive;
+mod observer;
+
+use super::cluster::Operator;
+use super::network::Network;
+use super::node::Node;
+use super::plan::Gray;
+use super::property::Property;
+use anyhow::{Context as _, anyhow};
+use drystone_judge::liveness::{self, Conditions, Voter};
+use expensive::Backlog;
+use observer::Observer;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// One round of gray failures, from [`Gray::Observe`] to [`Gray::Judge`].
+pub(super) struct Observation {
+    observer: Observer,
+    backlog: Backlog,
+    is_busy: bool,
+    /// They end when this is dropped.
+    clients: JoinSet<()>,
+    extra_load: JoinSet<()>,
+}
+
+fn voter(node: &Node) -> Voter {
+    if node.is_paused || node.next_start.is_none() {
+        Voter::Absent
+    } else if node.freeze.is_some() {
+        Voter::Hung
+    } else {
+        Voter::Works(node.sync_delay)
+    }
+}
+
+impl Operator {
+    pub(super) async fn gray(&mut self, step: Gray) -> anyhow::Result<()> {
+        match step {
+            Gray::Observe => self.begin_observation().await,
+            Gray::Cut(cut) => self.network()?.cut(cut),
+            Gray::PauseAll => self.nodes.iter_mut().try_for_each(Node::pause),
+            Gray::SlowDisks(delay) => {
+                self.members().into_iter().try_for_each(|n| self.set_sync_delay(n, delay))
+            }
+            Gray::Busy(n) => {
+                let client = self.clients.patient(n, expensive::CALL_MAX);
+                let observation = self.observation()?;
+                observation.is_busy = true;
+                observation.backlog.send(&client, &mut observation.extra_load);
+                Ok(())
+            }
+            Gray::Saturate => {
+                let clients =
+                    Vec::from_iter(self.members().into_iter().map(|n| self.clients.of(n)));
+                expensive::saturate(&clients, &mut self.observation()?.extra_load);
+                Ok(())
+            }
+            Gray::Heal => self.heal().await,
+            Gray::Judge => self.judge_observation(),
+        }
+    }
+
+    fn network(&self) -> anyhow::Result<&Network> {
+        self.setup.network.as_deref().context("the members have no network of their own")
+    }
+
+    fn observation(&mut self) -> anyhow::Result<&mut Observation> {
+        self.observation.as_mut().context("the plan lacks an `Observe` step")
+    }
+
+    pub(super) fn conditions(&self) -> Conditions {
+        let cuts = self.network().map(Network::cuts).unwrap_or_default();
+        Conditions {
+            voters: self.nodes.iter().map(voter).collect(),
+            cuts: cuts.into_iter().flat_map(|cut| cut.links(self.nodes.len())).collect(),
+            is_busy: self.observation.as_ref().is_some_and(|it| it.is_busy),
+        }
+    }
+
+    /// Call this after anything that may have changed the conditions, with the time at which it began.
+    pub(super) fn record_conditions(&self, since: Duration) {
+        if let Some(observation) = &self.observation {
+            observation.observer.change(self.conditions(), since);
+        }
+    }
+
+    async fn begin_observation(&mut self) -> anyhow::Result<()> {
+        // A transfer of the leadership must be over, or it would count as an election.
+        for n in self.members() {
+            self.write_through(n, 1).await?;
+        }
+        let measure = async |it: &mut Operator| {
+            Backlog::measure(&it.clients.patient(0, expensive::CALL_MAX)).await
+        };
+        let backlog = self.until("an expensive transaction", measure).await?;
+
+        let (observer, clients) =
+            self.until("leases", async |it| Observer::start(it).await).await?;
+        let extra_load = JoinSet::new();
+        self.observation =
+            Some(Observation { observer, backlog, is_busy: false, clients, extra_load });
+        Ok(())
+    }
+
+    async fn heal(&mut self) -> anyhow::Result<()> {
+        let since = self.begun.elapsed();
+        let (running, stopped): (Vec<usize>, Vec<usize>) =
+            self.members().into_iter().partition(|n| self.nodes[*n].next_start.is_some());
+        self.observation()?.extra_load.shutdown().await;
+        self.network()?.restore_all()?;
+        for n in running {
+            self.resume(n).await?;
+        }
+        self.record_conditions(since);
+
+        // Starting and applying a backlog count as catching up, which has no deadline.
+        for n in stopped {
+            self.resume(n).await?;
+            self.until_it_serves(n).await?;
+        }
+        if self.observation()?.is_busy {
+            for n in self.members() {
+                self.write_through(n, 1).await?;
+            }
+            self.observation()?.is_busy = false;
+        }
+        self.record_conditions(self.begun.elapsed());
+        Ok(())
+    }
+
+    fn judge_observation(&mut self) -> anyhow::Result<()> {
+        let observation = self.observation.take().context("the plan lacks an `Observe` step")?;
+        let record = observation.observer.finish();
+        drop(observation.clients);
+
+        let findings = liveness::check(&record);
+        let stalled = record.stalled(&(Duration::ZERO..Duration::MAX));
+        self.note(format!("checked {:?}; the machine stalled for {stalled:.1?}", findings.checked));
+        for (rule, count) in findings.checked {
+            *self.clients.state().counts.entry(rule).or_default() += count;
+        }
+
+        let violations = findings.verdict.violations();
+        if self.setup.is_baseline {
+            self.broken_rules.extend(violations.iter().map(|violation| violation.rule));
+        } else if !violations.is_empty() {
+            std::fs::write(self.dir.join("observation.txt"), format!("{record:#.2?}"))?;
+            let text = Vec::from_iter(violations.iter().map(ToString::to_string)).join("; ");
+            return Err(Property::Liveness.broken_by(anyhow!(text)));
+        }
+        Ok(())
+    }
+}

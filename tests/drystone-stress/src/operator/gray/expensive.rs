@@ -1,0 +1,65 @@
+//! Load that keeps the members busy.
+
+use drystone_api::etcdserverpb as pb;
+use drystone_client::{Client, Keys};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+pub(super) const CALL_MAX: Duration = Duration::from_secs(60);
+/// How long the apply thread is kept busy: more than twice the TTL of the observed leases.
+const BACKLOG: Duration = Duration::from_secs(8);
+const COMPARISONS: usize = 32;
+const TRANSACTIONS_MAX: u128 = 1_000;
+const WRITERS: usize = 128;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Transactions that each compare all keys of the ballast many times.
+pub(super) struct Backlog {
+    transactions: u128,
+}
+
+async fn compare_ballast(client: &Client) -> anyhow::Result<()> {
+    let kv = client.kv();
+    let comparison = || kv.compare(Keys::prefix("ballast/")).value().ne("none");
+    let txn = (0..COMPARISONS).fold(kv.txn(), |txn, _| txn.when(comparison()));
+    // Without a write, it would not pass through the log.
+    Ok(txn.then(kv.put("expensive", "")).await.map(drop)?)
+}
+
+impl Backlog {
+    /// Finds out how many transactions this server needs on this machine.
+    pub(super) async fn measure(client: &Client) -> anyhow::Result<Backlog> {
+        let mut fastest = Duration::MAX;
+        for _ in 0..2 {
+            let begun = Instant::now();
+            compare_ballast(client).await?;
+            fastest = fastest.min(begun.elapsed());
+        }
+        let transactions = BACKLOG.as_micros().div_ceil(fastest.as_micros().max(1));
+        Ok(Backlog { transactions: transactions.min(TRANSACTIONS_MAX) })
+    }
+
+    pub(super) fn send(&self, client: &Client, tasks: &mut JoinSet<()>) {
+        for _ in 0..self.transactions {
+            let client = client.clone();
+            // One that times out is applied all the same.
+            tasks.spawn(async move { drop(compare_ballast(&client).await) });
+        }
+    }
+}
+
+/// Starts writers that never pause.
+pub(super) fn saturate(clients: &[Client], tasks: &mut JoinSet<()>) {
+    for (n, client) in clients.iter().cloned().cycle().take(WRITERS).enumerate() {
+        let key = format!("saturation/{n}").into();
+        let put = pb::PutRequest { key, value: vec![0; 256].into(), ..Default::default() };
+        tasks.spawn(async move {
+            loop {
+                if client.put(put.clone()).await.is_err() {
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+        });
+    }
+}
