@@ -401,7 +401,13 @@ impl Layout {
         if self.is_pinned() {
             self.pin_store(store)?;
         }
-        replace(&self.stores(), CURRENT, &format!("{name}\n"))
+
+        // Every start comes here. The file's content is durable then, but a crash may have preceded the sync of its name.
+        let content = format!("{name}\n");
+        if fs::read_to_string(self.stores().join(CURRENT)).is_ok_and(|found| found == content) {
+            return self.sync_stores();
+        }
+        replace(&self.stores(), CURRENT, &content)
     }
 }
 

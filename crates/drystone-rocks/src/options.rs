@@ -23,13 +23,13 @@ const BLOCK_BYTES: usize = 4 << 10;
 
 /// Whenever a view is dropped, RocksDB rewrites the new files of the last level, only to clear their
 /// sequence numbers. This makes it wait 15 minutes, by when most revisions are compacted anyway.
-pub(crate) const REWRITE_DELAY: (&str, &str) = ("bottommost_file_compaction_delay", "900");
+const REWRITE_DELAY: (&str, &str) = ("bottommost_file_compaction_delay", "900");
 
 /// Without deltas, each file of revisions is compressed with a dictionary of 32 KiB, which is sampled from its first MiB.
 /// Kubernetes' objects resemble each other, but each is a block of its own. The dictionary is loaded again
 /// for each block that is written, so a larger one costs more time than it saves space. zstd would halve
 /// the files once more, but takes twice as long to read, and earlier releases could not read it.
-pub(crate) const DICTIONARY: (&str, &str) =
+const DICTIONARY: (&str, &str) =
     ("compression_opts", "{max_dict_bytes=32768;max_dict_buffer_bytes=1048576}");
 
 /// With deltas, the dictionary only has to cover small objects such as leases, so a quarter of it is enough. And the
@@ -117,27 +117,33 @@ fn write_buffer_bytes(config: &Config) -> usize {
     config.write_buffer_bytes.max(1 << 20)
 }
 
+/// Default options, except for some that the binding has no setters for. Setting them on the open store
+/// would cost two syncs for each call.
+fn with_named(named: &[(&str, &str)]) -> Options {
+    let text = Vec::from_iter(named.iter().map(|(name, value)| format!("{name}={value}")));
+    Options::default().get_options_from_string(text.join(";")).expect("RocksDB knows these options")
+}
+
 /// The column families with their options.
 pub(crate) fn column_families(
     config: &Config,
     cache: &Cache,
     pace: &CompactionThrottle,
 ) -> Vec<ColumnFamilyDescriptor> {
-    let summaries = by_revision(config, cache, pace.keeping_all());
+    let summaries = by_revision(&[REWRITE_DELAY], config, cache, pace.keeping_all());
     let summaries = ColumnFamilyDescriptor::new(SUMMARIES, summaries);
     let tables = Table::ALL.into_iter().map(|table| {
         let options = match table {
             Table::Key => key_column_family(config, cache, pace),
-            _ => column_family(config, cache),
+            _ => column_family(Options::default(), config, cache),
         };
         ColumnFamilyDescriptor::new(table.name(), options)
     });
     std::iter::once(summaries).chain(tables).collect()
 }
 
-fn column_family(config: &Config, cache: &Cache) -> Options {
+fn column_family(mut options: Options, config: &Config, cache: &Cache) -> Options {
     let memory_table_bytes = write_buffer_bytes(config) / MEMORY_TABLES;
-    let mut options = Options::default();
     options.set_write_buffer_size(memory_table_bytes);
     options.set_max_write_buffer_number(i32::try_from(MEMORY_TABLES).unwrap_or(i32::MAX));
     // The memory of a nearly empty table; there are eleven.
@@ -151,8 +157,13 @@ fn column_family(config: &Config, cache: &Cache) -> Options {
 /// Revisions are written in ascending order and read by exact key, or in order from some revision
 /// on. Files hardly overlap, so compaction mostly moves them to lower levels without reading them,
 /// until the sweep after a compaction of revisions leaves deletes.
-fn by_revision(config: &Config, cache: &Cache, pace: CompactionThrottle) -> Options {
-    let mut options = column_family(config, cache);
+fn by_revision(
+    named: &[(&str, &str)],
+    config: &Config,
+    cache: &Cache,
+    pace: CompactionThrottle,
+) -> Options {
+    let mut options = column_family(with_named(named), config, cache);
     // While a sweep deletes, each flushed file has deletes of the oldest revisions and puts of the
     // newest, so it overlaps the whole first level. That level is small, and its files are cut where
     // they would overlap much of the next. Otherwise each flush would rewrite up to 256 MiB.
@@ -164,7 +175,7 @@ fn by_revision(config: &Config, cache: &Cache, pace: CompactionThrottle) -> Opti
 }
 
 fn key_column_family(config: &Config, cache: &Cache, pace: &CompactionThrottle) -> Options {
-    let mut options = by_revision(config, cache, pace.clone());
+    let mut options = by_revision(&[REWRITE_DELAY, DICTIONARY], config, cache, pace.clone());
     // Readers of revisions have their own cache, and adding a block to RocksDB's costs as much as reading it.
     // So indexes and filters stay with the open files. They
     // take about 20 bytes a block and 10 bits a revision, and `open_files_max` bounds the total.

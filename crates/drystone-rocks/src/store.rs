@@ -105,11 +105,6 @@ impl RawStore {
         let pace = CompactionThrottle::default();
         let families = options::column_families(&config, &cache, &pace);
         let db = DB::open_cf_descriptors(&database, dir, families).map_err(failed)?;
-        for family in [read::column_family(&db, Table::Key), read::summaries(&db)] {
-            db.set_options_cf(family, &[options::REWRITE_DELAY]).map_err(failed)?;
-        }
-        db.set_options_cf(read::column_family(&db, Table::Key), &[options::DICTIONARY])
-            .map_err(failed)?;
 
         // Raft's log replays what a crash loses, so RocksDB needs no log of its own.
         let [mut write_options, mut at_once] = [(); 2].map(|()| WriteOptions::default());
@@ -614,6 +609,26 @@ impl fmt::Debug for InFiles<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Each further options file costs two syncs at every start.
+    #[test]
+    fn opening_writes_one_options_file_that_has_all_options() {
+        let dir = tempfile::tempdir().unwrap();
+        let options_files = || {
+            let paths = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
+            Vec::from_iter(paths.filter(|path| path.to_string_lossy().contains("OPTIONS-")))
+        };
+        drop(RawStore::open(dir.path(), Config::default(), ()).unwrap());
+        let earlier = options_files();
+
+        let _store = RawStore::open(dir.path(), Config::default(), ()).unwrap();
+        let mut written = options_files();
+        written.retain(|path| !earlier.contains(path));
+        assert_eq!(written.len(), 1);
+        let text = fs::read_to_string(&written[0]).unwrap();
+        assert_eq!(text.matches("bottommost_file_compaction_delay=900").count(), 2);
+        assert_eq!(text.matches("max_dict_buffer_bytes=1048576").count(), 1);
+    }
 
     #[test]
     fn a_checkpoint_without_hard_links_has_the_data_and_no_unfinished_files() {
