@@ -1,6 +1,6 @@
 //! The leases as renewals reach them, without going through the thread that applies entries.
 
-use crate::call::Call;
+use crate::call::{Call, needs};
 use crate::command::{ClusterChange, Command, Proposal};
 use crate::convert;
 use crate::decode::first_key;
@@ -8,6 +8,7 @@ use crate::tenancy::{LeaseOwners, OwnLeases, Tenant, needs_of, tenant_of};
 use drystone_api::adminpb::restore_step::Action as RestoreAction;
 use drystone_api::drystonepb::tenancy_change::Change as TenancyChange;
 use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_auth::{Auth, Identity};
 use drystone_lease::{Lessor, Renewed};
 use drystone_types::{Entry, EntryKind, LeaseId};
@@ -31,6 +32,16 @@ impl SharedLeases {
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, LeaseTable> {
         self.0.lock().expect("no thread has panicked while it changed leases")
+    }
+
+    /// Whether a user outside all tenants may renew a lease. It blocks, but has the lock only to list the keys.
+    ///
+    /// # Errors
+    /// Why `auth` does not allow it.
+    pub fn permit_renewal(&self, auth: &Auth, caller: &Identity, id: i64) -> Result<(), EtcdError> {
+        let needs =
+            needs(&Call::LeaseKeepAlive(&LeaseKeepAliveRequest { id }), &self.lock().lessor);
+        auth.decide(Some(caller), &needs).map_err(convert::denial)
     }
 
     /// `None` while another thread has the lock. That can take a while with a million leases.
@@ -89,6 +100,12 @@ impl LeaseTable {
         let tenant = tenant_of(auth, caller).map(|tenant| &**tenant);
         let leases = OwnLeases { leases: self, tenant: tenant.map(|tenant| tenant.id) };
         auth.decide(caller, &needs_of(tenant, call, &leases)?).map_err(convert::denial)
+    }
+
+    /// The number of keys that are attached to a lease.
+    #[must_use]
+    pub fn key_count(&self, id: LeaseId) -> usize {
+        self.lessor.key_count(id).unwrap_or(0)
     }
 
     /// Whether a lease exists, but not for this tenant.

@@ -36,6 +36,7 @@ use drystone_probe::{mark, mutant};
 use drystone_types::{Applied, Entry, LeaseId, LogIndex};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Entries whose keys are looked up together.
@@ -140,6 +141,7 @@ pub struct Machine {
     standby: restore::Standby,
     former_members: drystone_api::adminpb::Members,
     applied: Applied,
+    progress: Arc<AtomicU64>,
     batch: Batch,
     auditor: Option<Arc<dyn Auditor>>,
     labels: Vec<&'static str>,
@@ -199,6 +201,7 @@ impl Machine {
             auth_reader: AuthReader::new(auth.clone()),
             auth,
             applied: backend.applied(),
+            progress: Arc::default(),
             batch: Batch::new(),
             auditor: None,
             labels: Vec::new(),
@@ -304,6 +307,7 @@ impl Machine {
                 });
             }
             self.apply_entry(entry, now, &mut output)?;
+            self.progress.store(entry.index.0, Ordering::Relaxed);
         }
         self.write_and_publish(&mut output)?;
         Ok(output)
@@ -475,6 +479,13 @@ impl Machine {
     #[doc(hidden)]
     pub fn extend_lease(&mut self, id: LeaseId, now: Duration) {
         self.leases.lock().lessor.extend(id, now);
+    }
+
+    /// A number that changes after each entry, also in the middle of a batch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn progress(&self) -> &Arc<AtomicU64> {
+        &self.progress
     }
 
     /// A handle for renewing leases, for any thread.

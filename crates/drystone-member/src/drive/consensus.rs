@@ -335,6 +335,12 @@ impl<C: Replies> ConsensusLoop<C> {
         self.node.set_bytes_arrived(bytes);
     }
 
+    /// See [`Node::set_apply_progress`]. Call it before each round with a tick.
+    #[doc(hidden)]
+    pub fn set_apply_progress(&mut self, progress: u64) {
+        self.node.set_apply_progress(progress);
+    }
+
     /// Lets this member ask for pre-votes as soon as it has applied its log, unless it has heard a leader by then.
     #[doc(hidden)]
     pub fn hasten_first_election(&mut self) {

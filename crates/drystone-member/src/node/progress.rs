@@ -31,6 +31,11 @@ impl Progress {
         }
     }
 
+    /// Progress that has not completed any work yet.
+    pub(super) fn advanced(&mut self) {
+        self.waiting_ticks = 0;
+    }
+
     pub(super) fn tick(&mut self) {
         self.waiting_ticks = if self.given > self.done { self.waiting_ticks + 1 } else { 0 };
     }
@@ -47,6 +52,8 @@ pub(super) struct Pace {
     progress: Progress,
     /// The follower's longest recent wait times [`SPEEDUP_MIN`]. It decays by one per tick.
     threshold_ticks: usize,
+    /// Twice the follower's longest recent wait. It decays in the same way, but has no limit.
+    repeat_ticks: usize,
 }
 
 impl Pace {
@@ -60,6 +67,7 @@ impl Pace {
         // The work may have arrived just before the first tick.
         let waited = self.progress.waiting_ticks.saturating_sub(1);
         self.threshold_ticks = remembered.max(SPEEDUP_MIN * waited);
+        self.repeat_ticks = self.repeat_ticks.saturating_sub(1).max(2 * waited);
     }
 
     /// [`Self::tick`] for a side of this member itself.
@@ -70,5 +78,27 @@ impl Pace {
     /// Whether the follower is much faster than a leader that has been stalled for `stalled_ticks`.
     pub(super) fn beats(&self, stalled_ticks: usize) -> bool {
         stalled_ticks > self.threshold_ticks
+    }
+
+    /// [`Self::beats`] for the apply side. An entry can keep all members busy for longer than a stall is
+    /// remembered, and finishing it first does not make a member faster.
+    pub(super) fn applies_faster(&self, stalled_ticks: usize) -> bool {
+        self.beats(stalled_ticks) && stalled_ticks > self.repeat_ticks
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finishing_a_long_entry_first_does_not_make_a_follower_faster() {
+        let mut follower = Pace::default();
+        (0..200).for_each(|_| follower.tick(1, 0, 10));
+        let outpaced_at = (201..).find(|leader_ticks| {
+            follower.tick(1, 1, 10);
+            follower.applies_faster(*leader_ticks)
+        });
+        assert_eq!(outpaced_at, Some(300));
     }
 }

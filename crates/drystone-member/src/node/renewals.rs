@@ -24,6 +24,8 @@ pub(super) struct PendingEffects {
     by_lease: BTreeMap<LeaseId, LogIndex>,
     /// The newest entry that may affect any lease.
     on_any: LogIndex,
+    /// That entry, as of the last tick.
+    on_any_at_tick: LogIndex,
 }
 
 impl PendingEffects {
@@ -84,12 +86,21 @@ impl<R> Node<R> {
         newest.map_or(read_index, |newest| newest.min(read_index))
     }
 
-    /// Whether this member leads and a quorum is responding, as a renewal requires.
-    pub(crate) fn can_confirm_renewals(&self) -> bool {
+    /// Whether this member can confirm renewals: it leads, a quorum is responding, and no entry has been holding up
+    /// all renewals since the last tick. Call it at each tick.
+    pub(crate) fn can_confirm_renewals(&mut self) -> bool {
         let status = self.replica.status();
+        if status.role != Role::Leader {
+            return false;
+        }
+
+        let effects = &mut self.lease_effects;
+        let on_any = effects.newest(&self.replica, self.applied, &[]).unwrap_or_default();
+        let is_held_up = std::mem::replace(&mut effects.on_any_at_tick, on_any) > self.applied;
+
         let is_in_contact =
             |id| self.connected.silent_ticks(id).is_some_and(|it| it <= CONTACT_TICKS);
         let in_contact = other_voters(&status).filter(|peer| is_in_contact(peer.id)).count();
-        status.role == Role::Leader && in_contact >= other_voters(&status).count().div_ceil(2)
+        !is_held_up && in_contact >= other_voters(&status).count().div_ceil(2)
     }
 }

@@ -37,6 +37,8 @@ impl fmt::Display for Side {
 pub(super) struct Stall {
     pub(super) log: Progress,
     pub(super) apply: Progress,
+    /// See [`Node::set_apply_progress`].
+    apply_progress: u64,
     /// The side that is stalled, once that was logged.
     reported: Option<Side>,
     /// Ticks of the current stall in which a follower would have made a better leader.
@@ -47,7 +49,13 @@ impl Stall {
     pub(super) fn new(applied: LogIndex) -> Self {
         let mut apply = Progress::default();
         apply.done(applied.0);
-        Self { log: Progress::default(), apply, reported: None, outpaced_ticks: 0 }
+        Self {
+            log: Progress::default(),
+            apply,
+            apply_progress: 0,
+            reported: None,
+            outpaced_ticks: 0,
+        }
     }
 
     fn waiting_ticks(&self, side: Side) -> usize {
@@ -59,6 +67,15 @@ impl Stall {
 }
 
 impl<R> Node<R> {
+    /// Sets a number that changes after each applied entry. Without it, a batch of expensive entries would look like
+    /// a stall.
+    #[doc(hidden)]
+    pub fn set_apply_progress(&mut self, progress: u64) {
+        if std::mem::replace(&mut self.stall.apply_progress, progress) != progress {
+            self.stall.apply.advanced();
+        }
+    }
+
     fn is_stalled(&self, side: Side) -> bool {
         self.stall.waiting_ticks(side) > self.replica.election_ticks()
     }
@@ -137,7 +154,9 @@ impl<R> Node<R> {
             let Some(follower) = self.connected.get(peer.id) else { return false };
             let is_ahead = match side {
                 Side::Log => peer.matched > status.persisted,
-                Side::Apply => follower.applied(peer) > self.applied && follower.apply.beats(ticks),
+                Side::Apply => {
+                    follower.applied(peer) > self.applied && follower.apply.applies_faster(ticks)
+                }
             };
             is_ahead && follower.log.beats(ticks) && self.connected.reaches_as_many(peer, &status)
         };

@@ -188,8 +188,8 @@ impl<R> Node<R> {
         let watchdog = &self.watchdog;
         let Notice { stalled_ticks, awaited } = watchdog.notice;
         let waited = stalled_ticks.min(watchdog.idle_ticks);
-        let is_faster =
-            watchdog.log.beats(waited) && (awaited.is_some() || watchdog.apply.beats(waited));
+        let is_faster = watchdog.log.beats(waited)
+            && (awaited.is_some() || watchdog.apply.applies_faster(waited));
 
         self.replica.role() != Role::Leader
             && waited > watchdog.patience_ticks(self.replica.election_ticks())

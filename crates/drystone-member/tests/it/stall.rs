@@ -92,6 +92,18 @@ fn a_leader_whose_disk_is_slow_but_moves_goes_on_leading() {
 }
 
 #[test]
+fn a_leader_that_works_through_a_long_batch_goes_on_leading() {
+    let mut bench = Bench::leader(&[ME, TWO, THREE]);
+    bench.works = Works::NoApply;
+    bench.put();
+    for tick in 1..=30 * ELECTION {
+        bench.node.set_apply_progress((tick / 5) as u64);
+        assert_eq!(bench.ticks_until_deposed(1), None, "at tick {tick}");
+    }
+    assert_eq!(bench.ticks_until_deposed(2 * ELECTION), Some(ELECTION));
+}
+
+#[test]
 fn an_idle_leader_goes_on_leading() {
     let mut bench = Bench::leader(&[ME, TWO, THREE]);
     for _ in 0..10 * ELECTION {

@@ -66,6 +66,8 @@ pub(crate) struct Proposer {
     pub(crate) authors: Arc<PendingAuthors>,
     /// Taken by the apply thread after each of its inputs.
     pub(crate) inspections: Mutex<Vec<Inspect>>,
+    /// Held while a blocking thread checks the permissions for leases with many keys.
+    pub(crate) checking_leases: Arc<tokio::sync::Mutex<()>>,
     /// Raises the NOSPACE alarm.
     pub(super) no_space: AlarmGuard,
     /// Where writes of clients wait for their turn.
@@ -83,6 +85,7 @@ impl Proposer {
             ids: Ids::new(cluster.member, SystemTime::now()),
             authors: Arc::default(),
             inspections: Mutex::default(),
+            checking_leases: Arc::default(),
             no_space: AlarmGuard::default(),
             writes: WriteQueues::new(),
             reclaiming: tokio::sync::Mutex::default(),

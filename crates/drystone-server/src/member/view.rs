@@ -8,6 +8,7 @@ use drystone_backend::Backend;
 use drystone_machine::{Alarms, AuthReader, Machine, Membership, SharedLeases};
 use drystone_mvcc::Reader;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 /// Everything that readers need. It is replaced as a whole when a snapshot is installed.
 #[derive(Clone, Debug)]
@@ -16,6 +17,7 @@ pub(crate) struct View {
     backend: Option<Arc<dyn Backend>>,
     auth: AuthReader,
     pub(crate) leases: SharedLeases,
+    pub(crate) apply_progress: Arc<AtomicU64>,
     pub(crate) membership: Arc<Membership>,
     pub(crate) alarms: Arc<Alarms>,
     pub(crate) restores: adminpb::Restores,
@@ -31,6 +33,7 @@ impl View {
             backend: Some(machine.backend().clone()),
             auth: machine.auth_reader(),
             leases: machine.shared_leases().clone(),
+            apply_progress: machine.progress().clone(),
             membership: Arc::new(machine.membership().clone()),
             alarms: Arc::new(machine.alarms().clone()),
             restores: machine.restores().clone(),

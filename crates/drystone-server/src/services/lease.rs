@@ -152,10 +152,13 @@ async fn ask_leader<T, F: Future<Output = Result<T, FetchError<LeaseRefused>>>>(
     call: impl Fn(PeerUrl) -> F,
 ) -> Option<F::Output> {
     let leader = cluster.raft.leader()?;
-    // An unknown lease is an answer, and no reason to try another URL.
+    // These refusals are answers, and no reason to try another URL.
     let call = |url| {
         call(url).map(|outcome| match outcome {
-            Ok(_) | Err(FetchError::Refused(LeaseRefused::NotFound)) => Ok(outcome),
+            Ok(_)
+            | Err(FetchError::Refused(LeaseRefused::NotFound | LeaseRefused::ApplyTimeout)) => {
+                Ok(outcome)
+            }
             Err(error) => Err(error),
         })
     };

@@ -3,28 +3,25 @@
 use crate::auth::{Guarded, by, put};
 use drystone_api::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
+use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_api::etcdserverpb::request_op::Request as Op;
 use drystone_api::etcdserverpb::{
-    Compare, LeaseGrantRequest, LeaseKeepAliveRequest, RequestOp, TxnRequest,
+    Compare, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, RequestOp,
+    StatusRequest, TxnRequest,
 };
 use std::time::{Duration, Instant};
 
-fn puts(keys: impl Iterator<Item = String>) -> Vec<RequestOp> {
-    keys.map(|key| RequestOp { request: Some(Op::RequestPut(put(&key, "done", 0))) }).collect()
+fn puts(keys: impl Iterator<Item = String>, lease: i64) -> Vec<RequestOp> {
+    keys.map(|key| RequestOp { request: Some(Op::RequestPut(put(&key, "done", lease))) }).collect()
 }
 
-/// The user is not root, so each renewal also checks the permissions for the lease's keys.
-#[tokio::test(flavor = "multi_thread")]
-async fn renewals_do_not_wait_for_an_expensive_transaction() {
-    let guarded = Guarded::start(&[]).await;
-    let alice = Some(guarded.alice.as_str());
-    for batch in 0..50 {
-        let success = puts((0..128).map(|key| format!("open/jobs/{batch}/{key}")));
-        guarded.kv().txn(by(alice, TxnRequest { success, ..Default::default() })).await.unwrap();
+/// Writes the keys that the transaction compares.
+async fn expensive_transaction(guarded: &Guarded, lease: i64) -> TxnRequest {
+    for batch in 0..80 {
+        let success = puts((0..128).map(|key| format!("open/jobs/{batch}/{key}")), lease);
+        let request = TxnRequest { success, ..Default::default() };
+        guarded.kv().txn(by(Some(&guarded.root), request)).await.unwrap();
     }
-    let mut leases = LeaseClient::new(guarded.channel.clone());
-    leases.lease_grant(by(alice, LeaseGrantRequest { id: 8, ttl: 600 })).await.unwrap();
-    guarded.kv().put(by(alice, put("open/held", "", 8))).await.unwrap();
 
     let all_done = Compare {
         key: "open/jobs/".into(),
@@ -33,9 +30,83 @@ async fn renewals_do_not_wait_for_an_expensive_transaction() {
         target_union: Some(TargetUnion::Value("done".into())),
         ..Default::default()
     };
-    let success = puts(["open/finished".to_owned()].into_iter());
-    let expensive =
-        by(alice, TxnRequest { compare: vec![all_done; 128], success, failure: vec![] });
+    let success = puts(["open/finished".to_owned()].into_iter(), 0);
+    TxnRequest { compare: vec![all_done; 128], success, failure: vec![] }
+}
+
+/// Starts a write, and waits until it is committed.
+async fn commit<T: Send + 'static>(
+    guarded: &Guarded,
+    write: impl Future<Output = T> + Send + 'static,
+) -> tokio::task::JoinHandle<T> {
+    let mut maintenance = MaintenanceClient::new(guarded.channel.clone());
+    let mut committed = async || {
+        let status = maintenance.status(by(Some(&guarded.root), StatusRequest {})).await;
+        status.unwrap().into_inner().raft_index
+    };
+    let before = committed().await;
+    let write = tokio::spawn(write);
+    while committed().await == before {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    write
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renewal_that_waits_for_a_revocation_holds_up_no_other_lease() {
+    let guarded = Guarded::start(&[]).await;
+    let root = Some(guarded.root.as_str());
+    let mut leases = LeaseClient::new(guarded.channel.clone());
+    for id in [8, 9] {
+        leases.lease_grant(by(root, LeaseGrantRequest { id, ttl: 600 })).await.unwrap();
+    }
+    let expensive = expensive_transaction(&guarded, 0).await;
+    for _ in 0..3 {
+        let (mut kv, request) = (guarded.kv(), by(root, expensive.clone()));
+        commit(&guarded, async move { kv.txn(request).await }).await;
+    }
+    let (mut revoker, request) = (leases.clone(), by(root, LeaseRevokeRequest { id: 9 }));
+    commit(&guarded, async move { revoker.lease_revoke(request).await }).await;
+
+    let requests = tokio_stream::iter([9, 8, 9, 8].map(|id| LeaseKeepAliveRequest { id }));
+    let mut responses = leases.lease_keep_alive(by(root, requests)).await.unwrap().into_inner();
+    let mut ttls = Vec::new();
+    while let Some(response) = responses.message().await.unwrap() {
+        ttls.push((response.id, response.ttl));
+    }
+    assert_eq!(ttls, [(8, 600), (8, 600), (9, 0), (9, 0)]);
+    guarded.server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_with_many_keys_needs_the_permission_for_each() {
+    let guarded = Guarded::start(&[]).await;
+    let (root, alice) = (Some(guarded.root.as_str()), Some(guarded.alice.as_str()));
+    let mut leases = LeaseClient::new(guarded.channel.clone());
+    leases.lease_grant(by(root, LeaseGrantRequest { id: 8, ttl: 600 })).await.unwrap();
+    expensive_transaction(&guarded, 8).await;
+
+    let mut renew = async || {
+        let request = tokio_stream::once(LeaseKeepAliveRequest { id: 8 });
+        let mut responses = leases.lease_keep_alive(by(alice, request)).await?.into_inner();
+        responses.message().await.map(|response| response.unwrap().ttl)
+    };
+    assert_eq!(renew().await.unwrap(), 600);
+    guarded.kv().put(by(root, put("secret", "", 8))).await.unwrap();
+    assert_eq!(renew().await.unwrap_err().code(), tonic::Code::PermissionDenied);
+    guarded.server.stop().await;
+}
+
+/// The user is not root, so each renewal also checks the permissions for the lease's keys.
+#[tokio::test(flavor = "multi_thread")]
+async fn renewals_do_not_wait_for_an_expensive_transaction() {
+    let guarded = Guarded::start(&[]).await;
+    let alice = Some(guarded.alice.as_str());
+    let expensive = by(alice, expensive_transaction(&guarded, 0).await);
+    let mut leases = LeaseClient::new(guarded.channel.clone());
+    leases.lease_grant(by(alice, LeaseGrantRequest { id: 8, ttl: 600 })).await.unwrap();
+    guarded.kv().put(by(alice, put("open/held", "", 8))).await.unwrap();
+
     let mut kv = guarded.kv();
     let began = Instant::now();
     let transaction = tokio::spawn(async move { kv.txn(expensive).await });

@@ -17,7 +17,9 @@ pub(super) fn check(record: &Record, findings: &mut Findings) {
             continue;
         }
 
-        if phase.conditions.has_healthy_majority() {
+        // A new leader must apply the backlog before it can renew leases, and that is catching up.
+        let may_be_catching_up = phase.conditions.is_busy && !record.is_faultless(&phase.span);
+        if phase.conditions.has_healthy_majority() && !may_be_catching_up {
             majority_serves(record, phase, findings);
         }
         if !phase.conditions.is_busy {

@@ -77,6 +77,16 @@ fn a_healthy_majority_must_renew_leases() {
 }
 
 #[test]
+fn a_backlog_delays_renewals_only_if_a_fault_may_have_changed_the_leader() {
+    for (first, is_right) in [(Voter::Hung, true), (FAST, false)] {
+        let mut record = record([first, FAST, FAST], &[]);
+        record.phases[1].conditions.is_busy = true;
+        set(&mut record.leases[0].renewals, &[0, 1, 2], &span(10, END), None);
+        assert_eq!(!broken(&record).contains(&"majority-serves"), is_right);
+    }
+}
+
+#[test]
 fn in_a_partial_partition_either_majority_may_serve() {
     for (failing, is_right) in [(&[0][..], true), (&[1], true), (&[2], false), (&[0, 1], false)] {
         let mut record = record([FAST; 3], &[(0, 1)]);

@@ -109,6 +109,7 @@ impl Rounds {
             self.core.set_bytes_arrived(
                 cluster.transport.get().map_or(0, |it| it.large_message_bytes()),
             );
+            self.core.set_apply_progress(cluster.view().apply_progress.load(Ordering::Relaxed));
             cluster.raft.set_needs_arbiter(self.core.node().needs_arbiter());
             cluster.raft.set_blocked_ticks(self.core.node().blocked_ticks());
             *cluster.raft.log_end.lock() = self.core.node().log_end();

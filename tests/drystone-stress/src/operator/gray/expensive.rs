@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 pub(super) const CALL_MAX: Duration = Duration::from_secs(60);
 /// How long the apply thread is kept busy: more than twice the TTL of the observed leases.
 const BACKLOG: Duration = Duration::from_secs(8);
-const COMPARISONS: usize = 32;
+const COMPARISONS: usize = 120;
 const TRANSACTIONS_MAX: u128 = 1_000;
 const WRITERS: usize = 128;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -21,7 +21,8 @@ pub(super) struct Backlog {
 
 async fn compare_ballast(client: &Client) -> anyhow::Result<()> {
     let kv = client.kv();
-    let comparison = || kv.compare(Keys::prefix("ballast/")).value().ne("none");
+    // Revisions are in the key index. Values would cost a member ten times more after a restart than before.
+    let comparison = || kv.compare(Keys::prefix("ballast/")).mod_revision().gt(0);
     let txn = (0..COMPARISONS).fold(kv.txn(), |txn, _| txn.when(comparison()));
     // Without a write, it would not pass through the log.
     Ok(txn.then(kv.put("expensive", "")).await.map(drop)?)
