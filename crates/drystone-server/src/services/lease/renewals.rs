@@ -57,58 +57,65 @@ pub(super) fn serve(
         }
         ready(request.ok().map(|request| request.id))
     });
-    let answer = move |ids: Vec<i64>| {
+    let answer = move |ids: Vec<i64>, patience: Duration| {
         let proposer = proposer.clone();
         let authorizer = authorizer.clone();
         let caller = caller.clone();
         async move {
             // The header has the revision of the contacted member before the renewal, as in etcd.
             let header = proposer.cluster.header(proposer.cluster.revision());
-            let renewed = renew_permitted(&authorizer, &proposer, &caller, &ids).await;
+            let renewed = renew_permitted(&authorizer, &proposer, &caller, &ids, patience).await;
             let (ttls, error) = renewed.unwrap_or_else(|error| (Vec::new(), Some(error)));
             (header, ids.into_iter().zip(ttls), error)
         }
     };
 
-    let batches = ids.ready_chunks(RENEWALS_MAX).map(answer.clone()).buffered(BATCHES_MAX);
+    let first_answer = answer.clone();
+    let batches = ids.ready_chunks(RENEWALS_MAX).map(move |ids| first_answer(ids, ENTRY_WAIT_MAX));
+    let batches = batches.buffered(BATCHES_MAX);
     let mut batches = batches.fuse().boxed();
     async_stream::stream! {
-        let mut deferred = Vec::new();
-        let mut retry = FuturesUnordered::new();
-        loop {
-            if retry.is_empty() && !deferred.is_empty() {
-                let again = answer(deferred.drain(..deferred.len().min(RENEWALS_MAX)).collect());
-                retry.push(async {
-                    sleep(DEFERRAL).await;
-                    again.await
-                });
-            }
-            let (header, ttls, error) = tokio::select! {
-                Some(answered) = batches.next(), if deferred.len() < RENEWALS_MAX => answered,
-                Some(answered) = retry.next() => answered,
-                else => return,
-            };
+           let mut deferred = Vec::new();
+           let mut retry = FuturesUnordered::new();
+           loop {
+               if retry.is_empty() && !deferred.is_empty() {
+                   let oldest = deferred.drain(..deferred.len().min(RENEWALS_MAX)).collect();
+    let again = answer(oldest, Duration::MAX);
+                   retry.push(async {
+                       sleep(DEFERRAL).await;
+                       again.await
+                   });
+               }
+               let (header, ttls, error) = tokio::select! {
+                   Some(answered) = batches.next(), if deferred.len() < RENEWALS_MAX => answered,
+                   Some(answered) = retry.next() => answered,
+                   else => return,
+               };
 
-            for (id, ttl) in ttls {
-                match ttl {
-                    Some(ttl) => yield Ok(LeaseKeepAliveResponse { header, id, ttl }),
-                    None => deferred.push(id),
-                }
-            }
-            if let Some(error) = error {
-                yield Err(error.into());
-                return;
-            }
-        }
-    }
+               for (id, ttl) in ttls {
+                   match ttl {
+                       Some(ttl) => yield Ok(LeaseKeepAliveResponse { header, id, ttl }),
+                       None => deferred.push(id),
+                   }
+               }
+               if let Some(error) = error {
+                   yield Err(error.into());
+                   return;
+               }
+           }
+       }
 }
 
 /// Renews the leases up to the first that the caller may not renew. Returns their TTLs, and that denial.
+///
+/// A tenant hears that a lease has ended only after this member has caught up. If that takes longer than `patience`,
+/// the news is deferred.
 async fn renew_permitted(
     authorizer: &Authorizer,
     proposer: &Proposer,
     caller: &Caller,
     ids: &[i64],
+    patience: Duration,
 ) -> Result<(Vec<Option<i64>>, Option<EtcdError>), EtcdError> {
     let mut is_retry = false;
     loop {
@@ -118,8 +125,18 @@ async fn renew_permitted(
         let (in_store, denied) = permitted(proposer, &authority, ids).await;
         let ttls = renew_each(proposer, &in_store).await?;
 
-        if ttls.contains(&Some(0)) && authorizer.has_tenant_changed(&authority).await? {
-            continue;
+        if ttls.contains(&Some(0)) {
+            let Ok(has_changed) =
+                timeout(patience, authorizer.has_tenant_changed(&authority)).await
+            else {
+                return Ok((
+                    ttls.into_iter().map(|ttl| ttl.filter(|ttl| *ttl > 0)).collect(),
+                    denied,
+                ));
+            };
+            if has_changed? {
+                continue;
+            }
         }
         if is_retry || !ttls.contains(&Some(0)) || !authorizer.has_missed_tenant(&authority).await {
             return Ok((ttls, denied));
