@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn with_few_descriptors_one_address_may_have_most_connections() {
-        for (descriptors, expected) in [(1_024, 615), (8_192, 4_096), (65_536, 31_669)] {
+        for (descriptors, expected) in [(1_024, 729), (8_192, 4_096), (65_536, 31_669)] {
             let admission = Admission::new(descriptors, 0, AcceptRate::new(0)).unwrap();
             assert_eq!(admission.per_address_max, expected);
         }

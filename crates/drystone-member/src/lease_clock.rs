@@ -18,6 +18,8 @@ struct State {
     runs_until: Duration,
     /// How long it had stood still in all when it was last wound.
     stopped_for: Duration,
+    /// See [`LeaseClock::never_stop`].
+    never_stops: bool,
 }
 
 impl LeaseClock {
@@ -29,18 +31,30 @@ impl LeaseClock {
         }
         // The caller may have taken `now` before a pause, and must not get a time from before that.
         let state = self.state();
+        if state.never_stops {
+            return now.saturating_sub(state.stopped_for);
+        }
         now.clamp(state.wound_at, state.runs_until) - state.stopped_for
+    }
+
+    /// Lets the clock follow its readers' time from now on. This is for tests that pause and advance that time, which
+    /// then has nothing to do with the leader's ticks.
+    pub fn never_stop(&self) {
+        self.state().never_stops = true;
     }
 
     /// Lets the clock run for `span` from `now`.
     pub(crate) fn wind(&self, now: Duration, span: Duration) {
         let mut state = self.state();
+        if state.never_stops {
+            return;
+        }
         let now = now.max(state.wound_at);
         if now > state.runs_until {
             mark!("member.lease_clock_had_stopped");
         }
         let stopped_for = state.stopped_for + now.saturating_sub(state.runs_until);
-        *state = State { wound_at: now, runs_until: now + span, stopped_for };
+        *state = State { wound_at: now, runs_until: now + span, stopped_for, never_stops: false };
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

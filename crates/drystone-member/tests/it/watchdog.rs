@@ -84,5 +84,6 @@ fn elections_that_do_not_end_a_stall_become_rarer() {
         bench.settle();
         ticks
     });
-    assert_eq!(waits, [16, 16, 31, 61]);
+    // After each election, its log has grown, which restarts the count one tick later.
+    assert_eq!(waits, [16, 17, 32, 62]);
 }

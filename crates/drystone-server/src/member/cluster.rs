@@ -84,7 +84,7 @@ pub(crate) struct Cluster {
     /// Set once at start, before any message is sent.
     pub(crate) transport: OnceLock<Transport>,
     pub(crate) fetch: Fetch,
-    /// Origin of the monotonic time of tokens and watches. It is the runtime's clock, so that
+    /// Origin of the monotonic time of leases, tokens and watches. It is the runtime's clock, so that
     /// tests can pause and advance it.
     pub(crate) origin: Instant,
     /// Whether this member must not serve clients, because its data differs from the majority's.

@@ -95,7 +95,7 @@ impl ApplyThread {
             sweep_pause: cluster.config.compaction_sleep.div_f64(steps as f64),
             ..ApplyLoopConfig::default()
         };
-        let now = proposer.consensus.now();
+        let now = proposer.consensus.runtime_now();
         applier.time_leases_by(proposer.consensus.lease_clock.clone());
         let mut apply = ApplyLoop::new(config, applier, now);
         // An operator who has lengthened the pause wants slow compactions.
@@ -207,9 +207,8 @@ impl ApplyThread {
         inspections.into_iter().for_each(|inspect| inspect.0(self.apply.machine()));
     }
 
-    /// The time of the consensus loop, which winds the lease clock.
     fn now(&self) -> Duration {
-        self.proposer.consensus.now()
+        self.proposer.consensus.runtime_now()
     }
 
     fn apply_all(&mut self) -> Result<(), MachineError> {
@@ -326,7 +325,7 @@ impl ApplyThread {
         let began = *self.compaction_began.get_or_insert(step);
         // A caller may begin to wait after the compaction has finished, which is not a second one.
         let has_work = self.apply.machine().is_sweeping();
-        let finished = self.apply.sweep(|| self.proposer.consensus.now())?;
+        let finished = self.apply.sweep(|| self.proposer.consensus.runtime_now())?;
         self.note_live_bytes();
         if has_work {
             self.cluster.metrics.apply.swept(step.elapsed(), began, finished.is_some());

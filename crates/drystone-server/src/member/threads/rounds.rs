@@ -168,6 +168,7 @@ impl Wake for Consensus {
 
 impl Consensus {
     pub(crate) fn new(cluster: Arc<Cluster>, apply: Sender<ApplyInput>) -> Self {
+        let origin = Instant::now().checked_sub(cluster.now()).unwrap_or_else(Instant::now);
         Self {
             cluster,
             apply,
@@ -176,7 +177,7 @@ impl Consensus {
             lease_clock: LeaseClock::default(),
             renewals: Mutex::default(),
             should_campaign: AtomicBool::new(false),
-            origin: Instant::now(),
+            origin,
         }
     }
 
@@ -184,6 +185,20 @@ impl Consensus {
     /// on meanwhile.
     pub(crate) fn now(&self) -> Duration {
         self.origin.elapsed()
+    }
+
+    /// The time for the apply loop and for reading the lease clock. It is the runtime's, so that tests can pause and
+    /// advance it, and otherwise equals [`Self::now`].
+    pub(crate) fn runtime_now(&self) -> Duration {
+        const SKEW_MAX: Duration = Duration::from_millis(500);
+
+        // The process may have been paused between two readings, but not twice in a row.
+        let now = self.cluster.now();
+        let differs = |runtime: Duration| runtime.abs_diff(self.now()) > SKEW_MAX;
+        if differs(now) && differs(self.cluster.now()) {
+            self.lease_clock.never_stop();
+        }
+        now
     }
 
     /// Queues an input unless so many wait. This thread runs the round, at the end of its batch of

@@ -337,7 +337,7 @@ async fn reset_clocks(
     leases: &[LeaseId],
 ) -> Result<Vec<Option<Renewed>>, EtcdError> {
     let renew = |table: &mut LeaseTable| {
-        let now = proposer.consensus.lease_clock.read(proposer.consensus.now());
+        let now = proposer.consensus.lease_clock.read(proposer.consensus.runtime_now());
         leases
             .iter()
             .map(|id| table.renew(*id, now).map_err(|_| EtcdError::NotPrimaryLessor))
