@@ -4,13 +4,14 @@ use crate::call::{Call, needs};
 use crate::command::{ClusterChange, Command, Proposal};
 use crate::convert;
 use crate::decode::first_key;
-use crate::tenancy::{LeaseOwners, OwnLeases, Tenant, needs_of, tenant_of};
+pub use crate::tenancy::{LeaseTable, SharedLeases};
+use crate::tenancy::{OwnLeases, Tenant, needs_of, tenant_of};
 use drystone_api::adminpb::restore_step::Action as RestoreAction;
 use drystone_api::drystonepb::tenancy_change::Change as TenancyChange;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_auth::{Auth, Identity};
-use drystone_lease::{Lessor, Renewed};
+use drystone_lease::Renewed;
 use drystone_types::{Entry, EntryKind, LeaseId};
 use std::sync::{Arc, Mutex, MutexGuard, TryLockError};
 use std::time::Duration;
@@ -19,11 +20,6 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a primary lessor")]
 pub struct NotPrimary;
-
-/// A handle to a machine's leases, for any thread. The machine locks them only while it reads or changes leases,
-/// never while it works on the store.
-#[derive(Clone, Debug)]
-pub struct SharedLeases(Arc<Mutex<LeaseTable>>);
 
 impl SharedLeases {
     pub(crate) fn new(table: LeaseTable) -> Self {
@@ -58,13 +54,6 @@ impl SharedLeases {
             }
         }
     }
-}
-
-/// All leases, and the tenants that own them.
-#[derive(Debug)]
-pub struct LeaseTable {
-    pub(crate) lessor: Lessor,
-    pub(crate) owners: LeaseOwners,
 }
 
 impl LeaseTable {

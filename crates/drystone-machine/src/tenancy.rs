@@ -14,6 +14,7 @@ mod translate;
 pub use check::{Keys, Refusal, check};
 pub use drystone_auth::{Lifecycle, Phase, Tenant, TenantState, Transfer};
 pub(crate) use leases::{LeaseOwners, OwnLeases, UsableLeases};
+pub use leases::{LeaseTable, SharedLeases};
 pub use messages::{changes_of, tenant_message};
 pub(crate) use steps::settings_of;
 pub use steps::{Verdict, check_step};

@@ -356,7 +356,7 @@ impl Server {
                 stop(),
             )),
             tokio::spawn(crate::member::shrink::periodically(cluster.clone(), stop())),
-            tokio::spawn(crate::member::timers::save_periodically(cluster.clone(), stop())),
+            tokio::spawn(crate::member::directory::save_timers(cluster.clone(), stop())),
             tokio::spawn(watch_for_moves(cluster.layout.clone(), stop())),
             tokio::spawn(crate::member::directory::guard_files(cluster.clone(), stop())),
             tokio::spawn(crate::membership::superseded::watch(cluster.clone(), stop())),

@@ -1,15 +1,16 @@
 //! Which tenant has granted a lease. To all other tenants it does not exist.
 
 use crate::call::Attachments;
-use crate::leases::{LeaseTable, SharedLeases};
 use bytes::Bytes;
 use drystone_auth::{Tenant, lease_owners, store_lease_owner};
 use drystone_backend::{BackendError, Batch, Read};
 use drystone_lease::Granted;
+use drystone_lease::Lessor;
 use drystone_mvcc::Leases;
 use drystone_probe::mutant;
 use drystone_types::LeaseId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The leases of tenants, who are named by their ids.
@@ -82,6 +83,18 @@ impl LeaseOwners {
             self.by_tenant.remove(&tenant);
         }
     }
+}
+
+/// A handle to a machine's leases, for any thread. The machine locks them only while it reads or changes leases,
+/// never while it works on the store.
+#[derive(Clone, Debug)]
+pub struct SharedLeases(pub(crate) Arc<Mutex<LeaseTable>>);
+
+/// All leases, and the tenants that own them.
+#[derive(Debug)]
+pub struct LeaseTable {
+    pub(crate) lessor: Lessor,
+    pub(crate) owners: LeaseOwners,
 }
 
 impl LeaseTable {

@@ -3,20 +3,12 @@
 //! They count only the time during which the member runs, by the monotonic clock. So no setting of the wall
 //! clock can make history look older than it is, and a lost file only delays the tasks.
 
-use crate::member::cluster::Cluster;
-use crate::periodic::sleep_unless_stopped;
 use drystone_datadir::Layout;
 use drystone_wal::Identity;
 use parking_lot::Mutex;
 use prost::Message as _;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::time::Instant;
-
-/// The pause between two saves grows with the uptime, so even a short run that ends in a crash counts.
-const SAVE_PAUSE_MIN: Duration = Duration::from_secs(2);
-const SAVE_PAUSE_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Timer {
@@ -99,7 +91,7 @@ impl Timers {
         state.samples = Some(samples);
     }
 
-    fn save(&self, layout: &Layout) -> std::io::Result<()> {
+    pub(super) fn save(&self, layout: &Layout) -> std::io::Result<()> {
         let mut state = self.state.lock().clone();
         state.saved_ms = milliseconds(self.now());
         layout.replace_checked(&layout.timers(), state.encode_to_vec())
@@ -113,22 +105,6 @@ fn load(layout: &Layout) -> Option<State> {
 /// Rounds up, so that a timer never ends early.
 pub(crate) fn milliseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
-}
-
-/// Saves the timers from time to time, and when `stop` is set.
-pub(crate) async fn save_periodically(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    // The file would not share the fate of a store that the program provides.
-    let mut is_running = cluster.layout.storage.is_none();
-    while is_running {
-        let pause = cluster.now().clamp(SAVE_PAUSE_MIN, SAVE_PAUSE_MAX);
-        is_running = sleep_unless_stopped(pause, &mut stop).await;
-
-        let member = cluster.clone();
-        let save = move || member.timers.save(&member.layout);
-        if let Some(Err(error)) = cluster.writers.run_blocking(save).await {
-            tracing::warn!(%error, "failed to save the timers of compaction and integrity checks");
-        }
-    }
 }
 
 #[cfg(test)]
