@@ -75,35 +75,35 @@ pub(super) fn serve(
     let batches = batches.buffered(BATCHES_MAX);
     let mut batches = batches.fuse().boxed();
     async_stream::stream! {
-           let mut deferred = Vec::new();
-           let mut retry = FuturesUnordered::new();
-           loop {
-               if retry.is_empty() && !deferred.is_empty() {
-                   let oldest = deferred.drain(..deferred.len().min(RENEWALS_MAX)).collect();
-    let again = answer(oldest, Duration::MAX);
-                   retry.push(async {
-                       sleep(DEFERRAL).await;
-                       again.await
-                   });
-               }
-               let (header, ttls, error) = tokio::select! {
-                   Some(answered) = batches.next(), if deferred.len() < RENEWALS_MAX => answered,
-                   Some(answered) = retry.next() => answered,
-                   else => return,
-               };
+        let mut deferred = Vec::new();
+        let mut retry = FuturesUnordered::new();
+        loop {
+            if retry.is_empty() && !deferred.is_empty() {
+                let oldest = deferred.drain(..deferred.len().min(RENEWALS_MAX)).collect();
+                let again = answer(oldest, Duration::MAX);
+                retry.push(async {
+                    sleep(DEFERRAL).await;
+                    again.await
+                });
+            }
+            let (header, ttls, error) = tokio::select! {
+                Some(answered) = batches.next(), if deferred.len() < RENEWALS_MAX => answered,
+                Some(answered) = retry.next() => answered,
+                else => return,
+            };
 
-               for (id, ttl) in ttls {
-                   match ttl {
-                       Some(ttl) => yield Ok(LeaseKeepAliveResponse { header, id, ttl }),
-                       None => deferred.push(id),
-                   }
-               }
-               if let Some(error) = error {
-                   yield Err(error.into());
-                   return;
-               }
-           }
-       }
+            for (id, ttl) in ttls {
+                match ttl {
+                    Some(ttl) => yield Ok(LeaseKeepAliveResponse { header, id, ttl }),
+                    None => deferred.push(id),
+                }
+            }
+            if let Some(error) = error {
+                yield Err(error.into());
+                return;
+            }
+        }
+    }
 }
 
 /// Renews the leases up to the first that the caller may not renew. Returns their TTLs, and that denial.
