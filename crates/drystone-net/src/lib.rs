@@ -8,8 +8,9 @@
 //! * A silent address delays the next one by 300 ms at most.
 //! * The time that a lookup takes is not charged to any `timeout` around it.
 
+#![doc(hidden)]
+
 #[cfg(feature = "dns")]
-#[doc(hidden)]
 pub mod dns;
 mod names;
 mod progress;
@@ -17,13 +18,8 @@ mod race;
 mod tcp;
 mod timeout;
 
-#[doc(hidden)]
 pub use names::{look_up, look_up_blocking, look_up_or_recall};
-#[doc(hidden)]
 pub use progress::{Progress, ProgressTimer, Tracked};
-#[doc(hidden)]
 pub use race::race;
-#[doc(hidden)]
 pub use tcp::{accept, connect, connect_any, limit_unsent};
-#[doc(hidden)]
 pub use timeout::timeout;
