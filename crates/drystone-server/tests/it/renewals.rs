@@ -34,6 +34,19 @@ async fn expensive_transaction(guarded: &Guarded, lease: i64) -> TxnRequest {
     TxnRequest { compare: vec![all_done; 128], success, failure: vec![] }
 }
 
+/// Commits transactions that keep the apply thread busy.
+pub(crate) async fn build_backlog(guarded: &Guarded) {
+    // A single member applies small entries on its log's thread, and then commits nothing else meanwhile.
+    let mut expensive = expensive_transaction(guarded, 0).await;
+    let large = put("open/large", &"x".repeat(100_000), 0);
+    expensive.success.push(RequestOp { request: Some(Op::RequestPut(large)) });
+
+    for _ in 0..3 {
+        let (mut kv, request) = (guarded.kv(), by(Some(&guarded.root), expensive.clone()));
+        commit(guarded, async move { kv.txn(request).await }).await;
+    }
+}
+
 /// Starts a write, and waits until it is committed.
 async fn commit<T: Send + 'static>(
     guarded: &Guarded,
@@ -52,6 +65,18 @@ async fn commit<T: Send + 'static>(
     write
 }
 
+/// Renews leases on one stream. Returns their IDs and TTLs in the order of the responses.
+pub(crate) async fn renew(guarded: &Guarded, token: &str, ids: [i64; 4]) -> Vec<(i64, i64)> {
+    let requests = by(Some(token), tokio_stream::iter(ids.map(|id| LeaseKeepAliveRequest { id })));
+    let mut leases = LeaseClient::new(guarded.channel.clone());
+    let mut responses = leases.lease_keep_alive(requests).await.unwrap().into_inner();
+    let mut ttls = Vec::new();
+    while let Some(response) = responses.message().await.unwrap() {
+        ttls.push((response.id, response.ttl));
+    }
+    ttls
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_renewal_that_waits_for_a_revocation_holds_up_no_other_lease() {
     let guarded = Guarded::start(&[]).await;
@@ -60,20 +85,11 @@ async fn a_renewal_that_waits_for_a_revocation_holds_up_no_other_lease() {
     for id in [8, 9] {
         leases.lease_grant(by(root, LeaseGrantRequest { id, ttl: 600 })).await.unwrap();
     }
-    let expensive = expensive_transaction(&guarded, 0).await;
-    for _ in 0..3 {
-        let (mut kv, request) = (guarded.kv(), by(root, expensive.clone()));
-        commit(&guarded, async move { kv.txn(request).await }).await;
-    }
+    build_backlog(&guarded).await;
     let (mut revoker, request) = (leases.clone(), by(root, LeaseRevokeRequest { id: 9 }));
     commit(&guarded, async move { revoker.lease_revoke(request).await }).await;
 
-    let requests = tokio_stream::iter([9, 8, 9, 8].map(|id| LeaseKeepAliveRequest { id }));
-    let mut responses = leases.lease_keep_alive(by(root, requests)).await.unwrap().into_inner();
-    let mut ttls = Vec::new();
-    while let Some(response) = responses.message().await.unwrap() {
-        ttls.push((response.id, response.ttl));
-    }
+    let ttls = renew(&guarded, &guarded.root, [9, 8, 9, 8]).await;
     assert_eq!(ttls, [(8, 600), (8, 600), (9, 0), (9, 0)]);
     guarded.server.stop().await;
 }

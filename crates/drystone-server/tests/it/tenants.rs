@@ -464,3 +464,15 @@ async fn a_change_that_is_not_possible_says_why_and_changes_nothing() {
     );
     guarded.server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_renewal_of_an_ended_lease_holds_up_no_other_lease_of_the_tenant() {
+    let Site { guarded, ada, .. } = Site::start(&[], 1 << 20).await;
+    let (alive, ended) = (ada.grant(0).await.unwrap(), ada.grant(0).await.unwrap());
+    ada.leases().lease_revoke(ada.ask(LeaseRevokeRequest { id: ended })).await.unwrap();
+    crate::renewals::build_backlog(&guarded).await;
+
+    let ttls = crate::renewals::renew(&guarded, &ada.token, [ended, alive, ended, alive]).await;
+    assert_eq!(ttls, [(alive, 600), (alive, 600), (ended, 0), (ended, 0)]);
+    guarded.server.stop().await;
+}
