@@ -24,6 +24,7 @@ pub(crate) mod quarantine;
 pub(crate) mod reader;
 pub(crate) mod recent;
 pub(crate) mod restart;
+pub(crate) mod save_timers;
 pub(crate) mod settings;
 pub(crate) mod shrink;
 pub(crate) mod snapshots;

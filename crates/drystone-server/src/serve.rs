@@ -15,7 +15,7 @@ use crate::bootstrap::rejoin::regain_vote;
 use crate::http::{Endpoint, Traffic};
 use crate::integrity::{corrupt, damage, digest, start, terms};
 use crate::member::auto_compact::{auto_compact, compact_tenants};
-use crate::member::directory::{watch_for_moves, yield_to_removal};
+use crate::member::directory::{guard_files, watch_for_moves, yield_to_removal};
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
 use crate::membership::{level, removal, version};
@@ -356,9 +356,9 @@ impl Server {
                 stop(),
             )),
             tokio::spawn(crate::member::shrink::periodically(cluster.clone(), stop())),
-            tokio::spawn(crate::member::directory::save_timers(cluster.clone(), stop())),
+            tokio::spawn(crate::member::save_timers::periodically(cluster.clone(), stop())),
             tokio::spawn(watch_for_moves(cluster.layout.clone(), stop())),
-            tokio::spawn(crate::member::directory::guard_files(cluster.clone(), stop())),
+            tokio::spawn(guard_files(cluster.clone(), stop())),
             tokio::spawn(crate::membership::superseded::watch(cluster.clone(), stop())),
             tokio::spawn(crate::membership::left_out::call(cluster.clone(), stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),

@@ -17,9 +17,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const URGENT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// File times are refreshed, and missing files are reported again, once in so many checks.
 const CHECKS_PER_REFRESH: u64 = 120;
-/// The pause between two saves of the timers grows with the uptime, so even a short run that ends in a crash counts.
-const SAVE_PAUSE_MIN: Duration = Duration::from_secs(2);
-const SAVE_PAUSE_MAX: Duration = Duration::from_secs(600);
 
 /// Delays the last files of a member that began to stop at `began`. Test harnesses send SIGTERM and
 /// delete the directory right away, which fails if a file appears during the deletion.
@@ -91,22 +88,6 @@ pub(crate) async fn guard_files(cluster: Arc<Cluster>, mut stop: watch::Receiver
 
         if !sleep_unless_stopped(CHECK_INTERVAL, &mut stop).await {
             return;
-        }
-    }
-}
-
-/// Saves the timers from time to time, and when `stop` is set.
-pub(crate) async fn save_timers(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    // The file would not share the fate of a store that the program provides.
-    let mut is_running = cluster.layout.storage.is_none();
-    while is_running {
-        let pause = cluster.now().clamp(SAVE_PAUSE_MIN, SAVE_PAUSE_MAX);
-        is_running = sleep_unless_stopped(pause, &mut stop).await;
-
-        let member = cluster.clone();
-        let save = move || member.timers.save(&member.layout);
-        if let Some(Err(error)) = cluster.writers.run_blocking(save).await {
-            tracing::warn!(%error, "failed to save the timers of compaction and integrity checks");
         }
     }
 }
