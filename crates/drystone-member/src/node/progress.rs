@@ -54,6 +54,9 @@ pub(super) struct Pace {
     threshold_ticks: usize,
     /// Twice the follower's longest recent wait. It decays in the same way, but has no limit.
     repeat_ticks: usize,
+    /// Counts down one election timeout after the follower's own stall. A leader on an equally slow disk needs that
+    /// time to finish too, if the stall was longer than it is remembered.
+    grace_ticks: usize,
 }
 
 impl Pace {
@@ -68,6 +71,10 @@ impl Pace {
         let waited = self.progress.waiting_ticks.saturating_sub(1);
         self.threshold_ticks = remembered.max(SPEEDUP_MIN * waited);
         self.repeat_ticks = self.repeat_ticks.saturating_sub(1).max(2 * waited);
+        self.grace_ticks = match waited > election_ticks {
+            true => election_ticks,
+            false => self.grace_ticks.saturating_sub(1),
+        };
     }
 
     /// [`Self::tick`] for a side of this member itself.
@@ -77,7 +84,7 @@ impl Pace {
 
     /// Whether the follower is much faster than a leader that has been stalled for `stalled_ticks`.
     pub(super) fn beats(&self, stalled_ticks: usize) -> bool {
-        stalled_ticks > self.threshold_ticks
+        stalled_ticks > self.threshold_ticks && self.grace_ticks == 0
     }
 
     /// [`Self::beats`] for the apply side. An entry can keep all members busy for longer than a stall is

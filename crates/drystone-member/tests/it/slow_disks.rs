@@ -139,6 +139,13 @@ fn a_slow_leader_stays_unless_a_quorum_of_the_others_is_much_faster() {
 }
 
 #[test]
+fn a_leader_stays_if_its_followers_end_a_very_long_sync_just_before_it() {
+    let mut cluster = Cluster::slowed(0, &[133, 130, 130]);
+    cluster.write_for(200);
+    assert_eq!(cluster.leader(), Some((0, Term(1))));
+}
+
+#[test]
 fn a_leader_stays_while_every_member_applies_a_long_entry() {
     let mut cluster = Cluster::slowed(0, &[0, 0, 0]);
     cluster.0.iter_mut().for_each(|member| member.applies = false);
