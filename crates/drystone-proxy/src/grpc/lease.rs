@@ -8,9 +8,11 @@ use super::upstream::Upstream;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
 use drystone_api::etcdserverpb::lease_server::Lease;
-use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
+use futures::stream::{BoxStream, SelectAll, Stream, StreamExt as _, TryStreamExt as _};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 /// Timeout for the answer to a renewal.
@@ -18,10 +20,22 @@ const RENEW_MAX: Duration = Duration::from_secs(10);
 /// Renewals that are sent together, and such batches of one stream at the same time.
 const RENEWALS_MAX: usize = 4_096;
 const BATCHES_MAX: usize = 4;
+/// How long a batch waits for its next answer before later batches may overtake it.
+const ORDER_WAIT_MAX: Duration = Duration::from_millis(500);
+/// Batches of one stream that have been overtaken, and still wait for answers.
+const LATE_BATCHES_MAX: usize = 64;
 /// Leases of one list that are looked up at the same time.
 const LOOKUPS_MAX: usize = 16;
 
 type Answer = Result<pb::LeaseKeepAliveResponse, Status>;
+
+/// The answers to renewals that were sent together.
+#[derive(Default)]
+struct Batch {
+    answers: Vec<Answer>,
+    /// Those that did not arrive within [`ORDER_WAIT_MAX`].
+    late: Option<BoxStream<'static, Answer>>,
+}
 
 /// The service.
 #[derive(Clone, Debug)]
@@ -33,12 +47,12 @@ pub(crate) struct LeaseService {
 }
 
 impl LeaseService {
-    /// Adds an answer for each lease to `answers`, in their order, up to the first error.
+    /// Adds an answer for each lease to `batch`, up to the first error.
     async fn renew(
         &self,
         identity: &Identity,
         ids: Vec<i64>,
-        answers: &mut Vec<Answer>,
+        batch: &mut Batch,
     ) -> Result<(), Status> {
         let metadata = &identity.request(()).into_parts().0;
         let look_up = |id| async move { (id, in_time(self.owners.is_hidden(metadata, id)).await) };
@@ -50,28 +64,70 @@ impl LeaseService {
         {
             outcome = is_hidden.map(|is_hidden| leases.push((id, is_hidden)));
         }
+
         let visible = leases.iter().filter(|(_, is_hidden)| !is_hidden);
         let requests: Vec<_> = visible.map(|&(id, _)| pb::LeaseKeepAliveRequest { id }).collect();
         let mut client = LeaseClient::new(self.upstream.transport());
         let call = client.lease_keep_alive(identity.request(tokio_stream::iter(requests)));
-        let mut renewed = in_time(call).await?.into_inner();
-        let ended = || Status::unavailable("the server closed the stream");
+        let mut answers = answer_each(leases, in_time(call).await?.into_inner()).boxed();
+
+        loop {
+            match timeout(ORDER_WAIT_MAX, answers.next()).await {
+                Ok(Some(answer)) => batch.answers.push(Ok(answer?)),
+                Ok(None) => return outcome,
+                Err(_) => break,
+            }
+        }
+        batch.late = Some(answers.chain(futures::stream::iter(outcome.err().map(Err))).boxed());
+        Ok(())
+    }
+}
+
+/// Answers for the hidden leases itself, and passes on the member's responses for the others.
+fn answer_each(
+    leases: Vec<(i64, bool)>,
+    mut renewed: Streaming<pb::LeaseKeepAliveResponse>,
+) -> impl Stream<Item = Answer> {
+    let unknown = |id| pb::LeaseKeepAliveResponse { header: Some(Default::default()), id, ttl: 0 };
+    let ended = || Status::unavailable("the server closed the stream");
+    async_stream::try_stream! {
         for (id, is_hidden) in leases {
-            answers.push(Ok(match is_hidden {
-                true => pb::LeaseKeepAliveResponse { header: Some(Default::default()), id, ttl: 0 },
+            yield match is_hidden {
+                true => unknown(id),
                 false => in_time(renewed.message()).await?.ok_or_else(ended)?,
-            }));
+            };
         }
         // A stream that is dropped before its end is reset, and servers limit resets.
         let _ = in_time(renewed.message()).await;
-        outcome
+    }
+}
+
+/// Keeps the order, except for late answers. A member delays the renewal of a lease that is being revoked, and the
+/// client's other leases must not expire behind it.
+fn merge(batches: impl Stream<Item = Batch>) -> impl Stream<Item = Answer> {
+    async_stream::stream! {
+        let mut batches = pin!(batches.fuse());
+        let mut late = SelectAll::new();
+        loop {
+            let answers = tokio::select! {
+                Some(batch) = batches.next(), if late.len() < LATE_BATCHES_MAX => {
+                    late.extend(batch.late);
+                    batch.answers
+                }
+                answer = late.next(), if !late.is_empty() => Vec::from_iter(answer),
+                else => return,
+            };
+            for answer in answers {
+                yield answer;
+            }
+        }
     }
 }
 
 /// One step of a renewal, with its timeout.
 async fn in_time<T>(step: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
     let late = |_| Status::unavailable("no server renewed the lease in time");
-    tokio::time::timeout(RENEW_MAX, step).await.map_err(late)?.map_err(|status| relayed(&status))
+    timeout(RENEW_MAX, step).await.map_err(late)?.map_err(|status| relayed(&status))
 }
 
 macro_rules! passed {
@@ -120,14 +176,15 @@ impl Lease for LeaseService {
             let identity = identity.clone();
             async move {
                 let ids = requests.iter().map_while(|it| Some(it.as_ref().ok()?.id)).collect();
-                let mut answers = Vec::new();
-                let failed = service.renew(&identity, ids, &mut answers).await.err();
-                answers.extend(failed.or(requests.into_iter().find_map(Result::err)).map(Err));
-                futures::stream::iter(answers)
+                let mut batch = Batch::default();
+                let failed = service.renew(&identity, ids, &mut batch).await.err();
+                let error = failed.or(requests.into_iter().find_map(Result::err));
+                batch.answers.extend(error.map(Err));
+                batch
             }
         };
         let batches = request.into_inner().ready_chunks(RENEWALS_MAX);
-        Ok(Response::new(batches.map(renew).buffered(BATCHES_MAX).flatten().boxed()))
+        Ok(Response::new(merge(batches.map(renew).buffered(BATCHES_MAX)).boxed()))
     }
 
     async fn lease_time_to_live(

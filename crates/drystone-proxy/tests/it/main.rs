@@ -6,5 +6,6 @@ mod certificate;
 mod namespace;
 mod pipelining;
 mod proxy;
+mod renewals;
 mod streams;
 mod watches;
