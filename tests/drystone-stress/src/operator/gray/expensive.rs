@@ -9,7 +9,9 @@ use tokio::time::{Instant, sleep};
 pub(super) const CALL_MAX: Duration = Duration::from_secs(60);
 /// How long the apply thread is kept busy: more than twice the TTL of the observed leases.
 const BACKLOG: Duration = Duration::from_secs(8);
-const COMPARISONS: usize = 120;
+/// How long one transaction should take. etcd would time out with as many comparisons as Drystone needs for that.
+const TRANSACTION: Duration = Duration::from_millis(250);
+const COMPARISONS_MAX: u128 = 120;
 const TRANSACTIONS_MAX: u128 = 1_000;
 const WRITERS: usize = 128;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -17,35 +19,42 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Transactions that each compare all keys of the ballast many times.
 pub(super) struct Backlog {
     transactions: u128,
+    comparisons: u128,
 }
 
-async fn compare_ballast(client: &Client) -> anyhow::Result<()> {
+async fn compare_ballast(client: &Client, comparisons: u128) -> anyhow::Result<()> {
     let kv = client.kv();
     // Revisions are in the key index. Values would cost a member ten times more after a restart than before.
     let comparison = || kv.compare(Keys::prefix("ballast/")).mod_revision().gt(0);
-    let txn = (0..COMPARISONS).fold(kv.txn(), |txn, _| txn.when(comparison()));
+    let txn = (0..comparisons).fold(kv.txn(), |txn, _| txn.when(comparison()));
     // Without a write, it would not pass through the log.
     Ok(txn.then(kv.put("expensive", "")).await.map(drop)?)
 }
 
+/// How many transactions with so many comparisons take `span`.
+async fn count_in(span: Duration, client: &Client, comparisons: u128) -> anyhow::Result<u128> {
+    let mut fastest = Duration::MAX;
+    for _ in 0..2 {
+        let begun = Instant::now();
+        compare_ballast(client, comparisons).await?;
+        fastest = fastest.min(begun.elapsed());
+    }
+    Ok(span.as_micros().div_ceil(fastest.as_micros().max(1)))
+}
+
 impl Backlog {
-    /// Finds out how many transactions this server needs on this machine.
+    /// Finds out how much work this server needs on this machine.
     pub(super) async fn measure(client: &Client) -> anyhow::Result<Backlog> {
-        let mut fastest = Duration::MAX;
-        for _ in 0..2 {
-            let begun = Instant::now();
-            compare_ballast(client).await?;
-            fastest = fastest.min(begun.elapsed());
-        }
-        let transactions = BACKLOG.as_micros().div_ceil(fastest.as_micros().max(1));
-        Ok(Backlog { transactions: transactions.min(TRANSACTIONS_MAX) })
+        let comparisons = count_in(TRANSACTION, client, 1).await?.min(COMPARISONS_MAX);
+        let transactions = count_in(BACKLOG, client, comparisons).await?.min(TRANSACTIONS_MAX);
+        Ok(Backlog { transactions, comparisons })
     }
 
     pub(super) fn send(&self, client: &Client, tasks: &mut JoinSet<()>) {
         for _ in 0..self.transactions {
-            let client = client.clone();
+            let (client, comparisons) = (client.clone(), self.comparisons);
             // One that times out is applied all the same.
-            tasks.spawn(async move { drop(compare_ballast(&client).await) });
+            tasks.spawn(async move { drop(compare_ballast(&client, comparisons).await) });
         }
     }
 }
