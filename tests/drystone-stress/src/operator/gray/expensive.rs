@@ -9,8 +9,9 @@ use tokio::time::{Instant, sleep};
 pub(super) const CALL_MAX: Duration = Duration::from_secs(60);
 /// How long the apply thread is kept busy: more than twice the TTL of the observed leases.
 const BACKLOG: Duration = Duration::from_secs(8);
-/// How long one transaction should take. etcd would time out with as many comparisons as Drystone needs for that.
-const TRANSACTION: Duration = Duration::from_millis(250);
+/// How long one transaction should take. With much longer ones, a leader that gets less CPU time than a follower
+/// would count as stalled, and rightly hand over.
+const TRANSACTION: Duration = Duration::from_millis(100);
 const COMPARISONS_MAX: u128 = 120;
 const TRANSACTIONS_MAX: u128 = 1_000;
 const WRITERS: usize = 128;
