@@ -57,6 +57,16 @@ pub(super) struct Watchdog {
     futile_elections: u32,
     calm_ticks: usize,
     deposed_ticks: usize,
+    outage: Outage,
+}
+
+/// The time without a committed write. Unlike a leader's notice, it continues through elections.
+#[derive(Debug, Default)]
+struct Outage {
+    ticks: usize,
+    commit: LogIndex,
+    /// Ticks in a row with a leader that has reported no stalled commit.
+    quiet_ticks: usize,
 }
 
 impl Watchdog {
@@ -79,13 +89,14 @@ impl<R> Node<R> {
         self.watchdog.bytes_arrived = bytes;
     }
 
-    /// For how many ticks this member could not have completed a write: its own log has been stalled, or the leader
-    /// has committed nothing.
+    /// For how many ticks this member could not have completed a write: its own log has been stalled, or no leader
+    /// has committed one.
     #[doc(hidden)]
     #[must_use]
     pub fn blocked_ticks(&self) -> usize {
         let Notice { stalled_ticks, awaited } = self.watchdog.notice;
-        self.stall.log.waiting_ticks().max(awaited.map_or(0, |_| stalled_ticks))
+        let uncommitted = awaited.map_or(0, |_| stalled_ticks.max(self.watchdog.outage.ticks));
+        self.stall.log.waiting_ticks().max(uncommitted)
     }
 
     pub(super) fn heard_notice(&mut self, notice: Notice) {
@@ -132,6 +143,7 @@ impl<R> Node<R> {
             watchdog.futile_elections = 0;
         }
 
+        self.count_outage_tick();
         self.count_idle_tick();
         self.set_challenging(self.has_lost_patience());
     }
@@ -166,6 +178,19 @@ impl<R> Node<R> {
         let is_silent =
             mutant!("member.stall_not_announced") || mutant!("member.stalled_leader_stays");
         if notice.stalled_ticks < LAG_TICKS || is_silent { Notice::default() } else { notice }
+    }
+
+    fn count_outage_tick(&mut self) {
+        let Watchdog { notice, outage, .. } = &mut self.watchdog;
+        let is_quiet = self.replica.leader().is_some() && notice.awaited.is_none();
+        outage.quiet_ticks = if is_quiet { outage.quiet_ticks.saturating_add(1) } else { 0 };
+
+        // A term's first entry is empty, and passes where large packets do not.
+        let commit = self.replica.commit();
+        let has_written = std::mem::replace(&mut outage.commit, commit) < commit
+            && self.replica.term_at(LogIndex(commit.0 - 1)) == self.replica.term_at(commit);
+        let is_over = has_written || outage.quiet_ticks > self.replica.election_ticks();
+        outage.ticks = if is_over { 0 } else { outage.ticks.saturating_add(1) };
     }
 
     fn count_idle_tick(&mut self) {

@@ -40,6 +40,25 @@ fn a_leader_says_in_its_heartbeats_which_entry_it_cannot_commit() {
 }
 
 #[test]
+fn an_election_does_not_restart_the_time_without_writes() {
+    let mut bench = Bench::follower();
+    let challenged = ticks_until_challenge(&mut bench, 1, |_, _| {}).unwrap();
+    assert!(bench.leads());
+    bench.acknowledge = false;
+    bench.put();
+    bench.ticks(5);
+    assert_eq!(bench.node.blocked_ticks(), challenged + 5);
+
+    // After one write, only the next stall counts.
+    bench.acknowledge = true;
+    bench.ticks(2);
+    bench.acknowledge = false;
+    bench.put();
+    bench.ticks(5);
+    assert_eq!(bench.node.blocked_ticks(), 5);
+}
+
+#[test]
 fn a_healthy_follower_replaces_a_leader_that_commits_nothing() {
     let mut bench = Bench::follower();
     assert_eq!(ticks_until_challenge(&mut bench, 1, |_, _| {}), Some(ELECTION * 3 / 2 + 1));
