@@ -177,12 +177,15 @@ impl Record {
         self.affecting(span).all(|it| it.uniform_delay() == Some(Duration::ZERO))
     }
 
-    /// The periods in which a member's term rose.
+    /// The periods in which a member reached a term that no other had reported. A member reports the term of the
+    /// last entry that it has applied, so one that lags shows an old election late.
     pub(super) fn elections(&self) -> impl Iterator<Item = Span> {
         self.terms.iter().enumerate().filter_map(|(at, call)| {
             let mut earlier = self.terms[..at].iter().filter(|it| it.member == call.member);
             let before = earlier.rfind(|it| it.answer.is_some())?;
-            (call.answer > before.answer).then_some(before.span.start..call.span.end)
+            let knew = |it: &Call<u64>| it.answer >= call.answer && it.span.end < call.span.start;
+            let is_new = call.answer > before.answer && !self.terms.iter().any(knew);
+            is_new.then_some(before.span.start..call.span.end)
         })
     }
 }

@@ -129,6 +129,13 @@ fn only_a_fault_or_a_stall_excuses_an_election() {
 }
 
 #[test]
+fn a_member_that_catches_up_with_an_old_term_is_no_election() {
+    let mut record = record([FAST; 3], &[]);
+    set(&mut record.terms, &[2], &span(0, 20), Some(1));
+    assert_kept(&record);
+}
+
+#[test]
 fn a_member_that_cannot_write_must_not_stay_ready() {
     let mut record = record([FAST; 3], &[(0, 1), (0, 2)]);
     set(&mut record.writes, &[0], &span(10, END), None);
