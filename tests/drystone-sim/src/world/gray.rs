@@ -265,7 +265,10 @@ impl World {
         let recovery = RECOVERY_TIMEOUTS * self.election();
 
         let keeps_lease = ("a lease that is renewed on time never expires", !is_lost);
-        let is_prompt = ("renewals do not wait for other requests", no_renewal <= self.election());
+        // The knobs can make the leader's queue so short that it refuses a whole round of renewals.
+        let is_crowded = self.knobs.reads_max < drill.voters.len();
+        let prompt = if is_crowded { 2 * self.election() } else { self.election() };
+        let is_prompt = ("renewals do not wait for other requests", no_renewal <= prompt);
         let keeps_leader =
             ("a leader stays while no other would be faster", self.leader_term() == drill.term);
         let recovers = (
