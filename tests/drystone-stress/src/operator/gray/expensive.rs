@@ -2,6 +2,7 @@
 
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Keys};
+use futures::future::try_join_all;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -9,9 +10,10 @@ use tokio::time::{Instant, sleep};
 pub(super) const CALL_MAX: Duration = Duration::from_secs(60);
 /// How long the apply thread is kept busy: more than twice the TTL of the observed leases.
 const BACKLOG: Duration = Duration::from_secs(8);
-/// How long one transaction should take. With much longer ones, a leader that gets less CPU time than a follower
+/// How long one transaction should take, at least. With much longer ones, a leader that gets less CPU time than a follower
 /// would count as stalled, and rightly hand over.
-const TRANSACTION: Duration = Duration::from_millis(100);
+const TRANSACTION_MIN: Duration = Duration::from_millis(30);
+const SAMPLE: u32 = 10;
 const COMPARISONS_MAX: u128 = 120;
 const TRANSACTIONS_MAX: u128 = 1_000;
 const WRITERS: usize = 128;
@@ -32,23 +34,32 @@ async fn compare_ballast(client: &Client, comparisons: u128) -> anyhow::Result<(
     Ok(txn.then(kv.put("expensive", "")).await.map(drop)?)
 }
 
-/// How many transactions with so many comparisons take `span`.
-async fn count_in(span: Duration, client: &Client, comparisons: u128) -> anyhow::Result<u128> {
-    let mut fastest = Duration::MAX;
-    for _ in 0..2 {
-        let begun = Instant::now();
-        compare_ballast(client, comparisons).await?;
-        fastest = fastest.min(begun.elapsed());
-    }
-    Ok(span.as_micros().div_ceil(fastest.as_micros().max(1)))
+/// The cost of one transaction. Several are sent at once, so that the time of a round trip does not count as work.
+async fn cost(client: &Client, comparisons: u128) -> anyhow::Result<Duration> {
+    let begun = Instant::now();
+    try_join_all((0..SAMPLE).map(|_| compare_ballast(client, comparisons))).await?;
+    Ok(begun.elapsed() / SAMPLE)
 }
 
 impl Backlog {
     /// Finds out how much work this server needs on this machine.
     pub(super) async fn measure(client: &Client) -> anyhow::Result<Backlog> {
-        let comparisons = count_in(TRANSACTION, client, 1).await?.min(COMPARISONS_MAX);
-        let transactions = count_in(BACKLOG, client, comparisons).await?.min(TRANSACTIONS_MAX);
-        Ok(Backlog { transactions, comparisons })
+        let mut comparisons = 1;
+        loop {
+            let mut each = cost(client, comparisons).await?;
+            if each >= TRANSACTION_MIN {
+                // The machine may have stalled.
+                each = each.min(cost(client, comparisons).await?);
+            }
+            if each >= TRANSACTION_MIN || comparisons == COMPARISONS_MAX {
+                let transactions = BACKLOG.as_micros().div_ceil(each.as_micros().max(1));
+                return Ok(Backlog {
+                    transactions: transactions.min(TRANSACTIONS_MAX),
+                    comparisons,
+                });
+            }
+            comparisons = (3 * comparisons).min(COMPARISONS_MAX);
+        }
     }
 
     pub(super) fn send(&self, client: &Client, tasks: &mut JoinSet<()>) {
