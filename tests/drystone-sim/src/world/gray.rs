@@ -268,7 +268,11 @@ impl World {
         // The knobs can make the leader's queue so short that it refuses a whole round of renewals.
         let is_crowded = self.knobs.reads_max < drill.voters.len();
         let prompt = if is_crowded { 2 * self.election() } else { self.election() };
-        let is_prompt = ("renewals do not wait for other requests", no_renewal <= prompt);
+        // They can also make a checkpoint due before the first renewal, which then has to wait for a write.
+        let checkpoint_interval = self.knobs.checkpoint_interval_ms * MILLISECOND;
+        let may_need_write = checkpoint_interval <= 2 * self.election();
+        let is_prompt =
+            ("renewals do not wait for other requests", no_renewal <= prompt || may_need_write);
         let keeps_leader =
             ("a leader stays while no other would be faster", self.leader_term() == drill.term);
         let recovers = (
