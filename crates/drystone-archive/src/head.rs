@@ -39,7 +39,7 @@ pub struct Head {
 pub(crate) struct Anchor {
     /// The chain at the first image.
     pub(crate) chain: Chain,
-    /// The index and the id of the last request in that image.
+    /// The index and the id of the last request in that image, with any later entries hashed into the id.
     pub(crate) request: (LogIndex, u64),
 }
 

@@ -181,7 +181,11 @@ impl<S: Source> Archiver<S> {
     }
 
     /// The index and the id of the last request up to the entry `end`, which must be of `term`.
+    ///
+    /// The id proves nothing about later entries without one, such as the expiry of a lease. Two copies of a cluster
+    /// can differ in those alone, so they are hashed into it.
     pub(super) async fn last_request(&self, end: LogIndex, term: Term) -> Option<(LogIndex, u64)> {
+        let mut later = Vec::new();
         for index in (1..=end.0).rev().take(COMPARED_MAX).map(LogIndex) {
             let entry = self.own_entry(index).await?;
             if index == end && entry.term != term {
@@ -191,7 +195,10 @@ impl<S: Source> Archiver<S> {
                 && let Ok(request) = decode_request(&entry.data)
                 && let Some(header) = request.header.filter(|header| header.id != 0)
             {
-                return Some((index, header.id));
+                return Some((index, later.iter().rfold(Chain(header.id), Chain::after).0));
+            }
+            if !entry.data.is_empty() {
+                later.push(entry);
             }
         }
         None
