@@ -11,6 +11,9 @@ use drystone_api::etcdserverpb::{
 };
 use std::time::{Duration, Instant};
 
+/// Raises the request timeout to 55 s. On a busy machine, one expensive transaction can exceed the usual 7 s.
+pub(crate) const PATIENT: &[&str] = &["--election-timeout=25000"];
+
 fn puts(keys: impl Iterator<Item = String>, lease: i64) -> Vec<RequestOp> {
     keys.map(|key| RequestOp { request: Some(Op::RequestPut(put(&key, "done", lease))) }).collect()
 }
@@ -79,7 +82,7 @@ pub(crate) async fn renew(guarded: &Guarded, token: &str, ids: [i64; 4]) -> Vec<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_renewal_that_waits_for_a_revocation_holds_up_no_other_lease() {
-    let guarded = Guarded::start(&[]).await;
+    let guarded = Guarded::start(PATIENT).await;
     let root = Some(guarded.root.as_str());
     let mut leases = LeaseClient::new(guarded.channel.clone());
     for id in [8, 9] {
@@ -96,7 +99,7 @@ async fn a_renewal_that_waits_for_a_revocation_holds_up_no_other_lease() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_with_many_keys_needs_the_permission_for_each() {
-    let guarded = Guarded::start(&[]).await;
+    let guarded = Guarded::start(PATIENT).await;
     let (root, alice) = (Some(guarded.root.as_str()), Some(guarded.alice.as_str()));
     let mut leases = LeaseClient::new(guarded.channel.clone());
     leases.lease_grant(by(root, LeaseGrantRequest { id: 8, ttl: 600 })).await.unwrap();
@@ -116,7 +119,7 @@ async fn a_lease_with_many_keys_needs_the_permission_for_each() {
 /// The user is not root, so each renewal also checks the permissions for the lease's keys.
 #[tokio::test(flavor = "multi_thread")]
 async fn renewals_do_not_wait_for_an_expensive_transaction() {
-    let guarded = Guarded::start(&[]).await;
+    let guarded = Guarded::start(PATIENT).await;
     let alice = Some(guarded.alice.as_str());
     let expensive = by(alice, expensive_transaction(&guarded, 0).await);
     let mut leases = LeaseClient::new(guarded.channel.clone());

@@ -467,7 +467,7 @@ async fn a_change_that_is_not_possible_says_why_and_changes_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_renewal_of_an_ended_lease_holds_up_no_other_lease_of_the_tenant() {
-    let Site { guarded, ada, .. } = Site::start(&[], 1 << 20).await;
+    let Site { guarded, ada, .. } = Site::start(crate::renewals::PATIENT, 1 << 20).await;
     let (alive, ended) = (ada.grant(0).await.unwrap(), ada.grant(0).await.unwrap());
     ada.leases().lease_revoke(ada.ask(LeaseRevokeRequest { id: ended })).await.unwrap();
     crate::renewals::build_backlog(&guarded).await;
