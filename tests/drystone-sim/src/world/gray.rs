@@ -265,9 +265,9 @@ impl World {
         let recovery = RECOVERY_TIMEOUTS * self.election();
 
         let keeps_lease = ("a lease that is renewed on time never expires", !is_lost);
-        // The knobs can make the leader's queue so short that it refuses a whole round of renewals.
+        // The knobs can make the leader's queue so short that it refuses whole rounds of renewals.
         let is_crowded = self.knobs.reads_max < drill.voters.len();
-        let prompt = if is_crowded { 2 * self.election() } else { self.election() };
+        let prompt = if is_crowded { recovery } else { self.election() };
         // They can also make a checkpoint due before the first renewal, which then has to wait for a write.
         let checkpoint_interval = self.knobs.checkpoint_interval_ms * MILLISECOND;
         let may_need_write = checkpoint_interval <= 2 * self.election();
