@@ -105,12 +105,13 @@ impl Reader {
 
     /// The positions of the entries from `first` to `last`, for [`Reader::read`]. All of these
     /// entries must be committed, because the log keeps only the last version of each index. Empty
-    /// if `first` is no longer in the log.
+    /// if `first` is no longer in the log. Entries that a snapshot has overruled are left out.
     ///
     /// # Errors
     /// [`Error::Io`], or an error for an invalid segment header.
     pub fn positions(&self, first: LogIndex, last: LogIndex) -> Result<Vec<Marker>, Error> {
         let mut found: Vec<Marker> = Vec::new();
+        let mut commit = LogIndex(0);
         let Some((mut segment, mut place)) = self.begin(first)? else { return Ok(found) };
         loop {
             let mut cursor = Cursor::resume(&*segment.file, segment.len()?, segment.header, place);
@@ -125,14 +126,20 @@ impl Reader {
                 if is_complete && record.kind == Kind::State && at.index >= last {
                     return Ok(found);
                 }
-                if record.kind == Kind::Entry {
-                    // An entry replaces all from its index on.
-                    let kept = at.index.0.saturating_sub(first.0);
-                    found.truncate(usize::try_from(kept).unwrap_or(usize::MAX));
-                    let next = first.0 + found.len() as u64;
-                    if at.index.0 == next && at.index <= last {
-                        found.push(at);
+                match record.kind {
+                    Kind::Entry => {
+                        // An entry replaces all from its index on.
+                        let kept = at.index.0.saturating_sub(first.0);
+                        found.truncate(usize::try_from(kept).unwrap_or(usize::MAX));
+                        let next = first.0 + found.len() as u64;
+                        if at.index.0 == next && at.index <= last {
+                            found.push(at);
+                        }
                     }
+                    Kind::State => commit = at.index,
+                    // Another member's snapshot may contain other entries than the uncommitted ones here.
+                    Kind::Restart => found.retain(|it| it.index <= commit),
+                    _ => {}
                 }
             };
             if let Stop::Io(error) = stop {

@@ -3,7 +3,7 @@
 use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
 use drystone_member::{Append, LogHold, LogWriter};
 use drystone_raft::SnapshotMeta;
-use drystone_types::{ClusterId, ConfState, Entry, LogIndex, MemberId, Term};
+use drystone_types::{ClusterId, ConfState, Entry, HardState, LogIndex, MemberId, Term};
 use drystone_wal::testing::SimDisk;
 use drystone_wal::{Config, Identity, Wal};
 use std::path::Path;
@@ -34,6 +34,28 @@ fn full(entries: u64) -> (LogWriter, SimDisk) {
         log.append(append(index, None, vec![entry(index)])).unwrap();
     }
     (log, disk)
+}
+
+#[test]
+fn entries_that_a_snapshot_has_overruled_are_not_read_back_as_committed() {
+    let (mut log, _disk) = full(3);
+    let state = HardState { term: Term(1), vote: MemberId(1), commit: LogIndex(3) };
+    let uncommitted = append(4, None, vec![entry(4), entry(5)]);
+    log.append(Append { hard_state: Some(state), ..uncommitted }).unwrap();
+
+    let conf_state = ConfState { voters: vec![MemberId(1)], learners: Vec::new() };
+    let data = bytes::Bytes::new();
+    let meta = SnapshotMeta { conf_state, index: LogIndex(5), term: Term(2), data };
+    let hard_state = Some(HardState { term: Term(2), commit: LogIndex(5), ..state });
+    log.append(Append { hard_state, ..append(5, Some(meta), Vec::new()) }).unwrap();
+    let next = Entry { term: Term(2), ..entry(6) };
+    log.append(append(6, None, vec![next.clone()])).unwrap();
+    log.sync().unwrap();
+
+    let mut reader = log.reader();
+    assert_eq!(reader.committed(LogIndex(2), LogIndex(6)), [entry(2), entry(3)]);
+    assert_eq!(reader.committed(LogIndex(4), LogIndex(6)), []);
+    assert_eq!(reader.committed(LogIndex(6), LogIndex(6)), [next]);
 }
 
 #[test]
