@@ -476,7 +476,9 @@ fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {
         },
         flush_entries: config.snapshot_count,
         flush_bytes: scaled(FLUSH_BYTES) as u64,
-        lease_extend: config.election_timeout(),
+        // The lease clock may not have started when a client asks. In etcd some time has always passed, so with the
+        // default timeout it never reports more than the granted TTL.
+        lease_extend: config.election_timeout().saturating_sub(Duration::from_nanos(1)),
         expiries_max: EXPIRIES_MAX,
         checkpoints_max: CHECKPOINTS_MAX,
     }

@@ -6,8 +6,8 @@ use drystone_api::etcdserverpb::lease_client::LeaseClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_api::etcdserverpb::request_op::Request as Op;
 use drystone_api::etcdserverpb::{
-    Compare, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, RequestOp,
-    StatusRequest, TxnRequest,
+    Compare, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
+    RequestOp, StatusRequest, TxnRequest,
 };
 use std::time::{Duration, Instant};
 
@@ -144,4 +144,21 @@ async fn renewals_do_not_wait_for_an_expensive_transaction() {
     assert!(slowest < began.elapsed() * 3 / 4, "{slowest:?} of {:?}", began.elapsed());
     assert!(transaction.await.unwrap().unwrap().into_inner().succeeded);
     guarded.server.stop().await;
+}
+
+/// Long ticks keep the lease clock from starting before the request.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_adds_less_than_one_election_timeout_to_a_lease() {
+    let folder = tempfile::tempdir().unwrap();
+    let flags = ["--heartbeat-interval=1000", "--election-timeout=5000"];
+    let start = || crate::start_as(crate::config_with(folder.path(), &flags));
+    let (server, channel) = start().await;
+    LeaseClient::new(channel).lease_grant(LeaseGrantRequest { id: 8, ttl: 600 }).await.unwrap();
+    server.stop().await;
+
+    let (server, channel) = start().await;
+    let request = LeaseTimeToLiveRequest { id: 8, keys: false };
+    let ttl = LeaseClient::new(channel).lease_time_to_live(request).await.unwrap().into_inner().ttl;
+    assert!((500..605).contains(&ttl), "{ttl}");
+    server.stop().await;
 }
