@@ -7,6 +7,9 @@ use std::str::FromStr;
 
 const NAME_BYTES_MAX: usize = 48;
 
+/// A common name is a user name, and no user of this command can have a colon.
+pub(crate) const MEMBER_PREFIX: &str = "member:";
+
 /// The offsets from a member's client port.
 #[derive(Clone, Copy)]
 pub(crate) enum Port {
@@ -35,6 +38,45 @@ pub(crate) fn parse_name(name: &str) -> Result<String, String> {
     })
 }
 
+/// Who a certificate was issued for: a client's name, or `member:NAME`.
+pub(crate) fn parse_holder(holder: &str) -> Result<String, String> {
+    parse_name(holder.strip_prefix(MEMBER_PREFIX).unwrap_or(holder)).map(|_| holder.to_owned())
+}
+
+pub(crate) fn parse_server_name(text: &str) -> Result<String, String> {
+    let name = normalized(text);
+    // Clients reject a wildcard for a whole top-level domain.
+    let is_valid = match name.strip_prefix("*.") {
+        Some(domain) => is_dns_name(domain) && domain.contains('.'),
+        None => is_host(&name),
+    };
+    is_valid.then_some(name).ok_or_else(|| {
+        "expected a DNS name, a wildcard such as *.example.com, or an IP address, without a port"
+            .to_owned()
+    })
+}
+
+fn normalized(host: &str) -> String {
+    host.trim_start_matches('[').trim_end_matches([']', '.']).to_lowercase()
+}
+
+fn is_dns_name(host: &str) -> bool {
+    let is_label = |label: &str| {
+        (1..64).contains(&label.len())
+            && label.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-')
+    };
+    host.split('.').all(is_label) && host.contains(char::is_alphabetic)
+}
+
+fn is_host(host: &str) -> bool {
+    host.parse().map_or(is_dns_name(host), |ip: IpAddr| !ip.is_unspecified())
+}
+
+pub(crate) fn is_loopback(host: &str) -> bool {
+    let host = normalized(host);
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
 impl FromStr for Member {
     type Err = String;
 
@@ -57,13 +99,8 @@ impl FromStr for Member {
             .filter(|port| (1..=65_533).contains(port))
             .ok_or("the port must be between 1 and 65533")?;
 
-        let host = host.trim_start_matches('[').trim_end_matches([']', '.']).to_lowercase();
-        let is_label = |label: &str| {
-            (1..64).contains(&label.len())
-                && label.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-')
-        };
-        let is_dns_name = host.split('.').all(is_label) && host.contains(char::is_alphabetic);
-        if !host.parse().map_or(is_dns_name, |ip: IpAddr| !ip.is_unspecified()) {
+        let host = normalized(host);
+        if !is_host(&host) {
             return Err(
                 "the host must be an IP address or DNS name that the other members can reach"
                     .to_owned(),
@@ -80,13 +117,23 @@ impl fmt::Display for Member {
 }
 
 impl Member {
-    fn authority(&self, host: &str, port: Port) -> String {
+    pub(crate) fn authority(&self, host: &str, port: Port) -> String {
         let port = self.port + port as u16;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }
 
     fn is_loopback(&self) -> bool {
-        self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+        is_loopback(&self.host)
+    }
+
+    /// The common name of the member's certificates, and its name for `--revoke`.
+    pub(crate) fn holder(&self) -> String {
+        format!("{MEMBER_PREFIX}{}", self.name)
+    }
+
+    /// An address that only the member's own machine can reach.
+    pub(crate) fn local_address(&self, port: Port) -> String {
+        self.authority(if self.is_loopback() { &self.host } else { "127.0.0.1" }, port)
     }
 
     pub(crate) fn url(&self, port: Port) -> String {

@@ -1,13 +1,15 @@
 //! A certificate authority in two files.
 
-use crate::files::{read, write, write_if_missing};
+use crate::files::{read, write};
 use anyhow::{Context as _, ensure};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose,
+    BasicConstraints, Certificate, CertificateParams, CertificateRevocationListParams,
+    DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair,
+    KeyUsagePurpose, RevokedCertParams, SerialNumber,
 };
 use std::path::Path;
 use time::{Duration, OffsetDateTime};
+use x509_parser::certificate::X509Certificate;
 
 const CA_DAYS: u16 = 3650;
 /// Certificates are valid at once, also on a machine whose clock is behind.
@@ -16,13 +18,27 @@ const BACKDATING: Duration = Duration::hours(1);
 pub(crate) struct Authority {
     pub(crate) pem: String,
     issuer: Issuer<'static, KeyPair>,
+    /// In DER.
+    subject: Vec<u8>,
     expires: OffsetDateTime,
 }
 
-fn params(common_name: &str, hosts: Vec<String>, days: u16) -> anyhow::Result<CertificateParams> {
+/// The contents of a certificate.
+pub(crate) struct Request {
+    pub(crate) subject: (DnType, String),
+    /// Empty for a client.
+    pub(crate) hosts: Vec<String>,
+    pub(crate) days: u16,
+}
+
+fn params(
+    (kind, name): (DnType, String),
+    hosts: Vec<String>,
+    days: u16,
+) -> anyhow::Result<CertificateParams> {
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, common_name);
+    params.distinguished_name.push(kind, name);
     // The default follows from the key, which a renewal keeps.
     params.serial_number =
         Some((rand::random::<u128>() >> 2 | 1 << 126).to_be_bytes().to_vec().into());
@@ -31,7 +47,7 @@ fn params(common_name: &str, hosts: Vec<String>, days: u16) -> anyhow::Result<Ce
     Ok(params)
 }
 
-fn read_key(dir: &Path, name: &str) -> anyhow::Result<KeyPair> {
+pub(crate) fn read_key(dir: &Path, name: &str) -> anyhow::Result<KeyPair> {
     let path = dir.join(format!("{name}.key"));
     KeyPair::from_pem(&read(&path)?).with_context(|| {
         format!("{} is not a PKCS #8 key; restore the file from a backup", path.display())
@@ -40,8 +56,8 @@ fn read_key(dir: &Path, name: &str) -> anyhow::Result<KeyPair> {
 
 impl Authority {
     pub(crate) fn create(dir: &Path, name: &str) -> anyhow::Result<()> {
-        let mut params =
-            params(&format!("Drystone {name} {:08x}", rand::random::<u32>()), Vec::new(), CA_DAYS)?;
+        let common_name = format!("Drystone {name} {:08x}", rand::random::<u32>());
+        let mut params = params((DnType::CommonName, common_name), Vec::new(), CA_DAYS)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
 
@@ -73,34 +89,49 @@ impl Authority {
 
         Ok(Self {
             issuer: Issuer::from_ca_cert_pem(&pem, key).with_context(invalid)?,
+            subject: certificate.subject().as_raw().to_vec(),
             pem,
             expires,
         })
     }
 
-    /// Writes `name.crt`, for a server if there are `hosts`. An existing key stays, so a renewal replaces one file.
-    pub(crate) fn issue(
-        &self,
-        dir: &Path,
-        name: &str,
-        common_name: &str,
-        hosts: Vec<String>,
-        days: u16,
-    ) -> anyhow::Result<()> {
-        let for_server = (!hosts.is_empty()).then_some(ExtendedKeyUsagePurpose::ServerAuth);
-        let mut params = params(common_name, hosts, days)?;
+    pub(crate) fn sign(&self, request: &Request, key: &KeyPair) -> anyhow::Result<Certificate> {
+        let mut params = params(request.subject.clone(), request.hosts.clone(), request.days)?;
         params.not_after = params.not_after.min(self.expires);
         params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages =
-            for_server.into_iter().chain([ExtendedKeyUsagePurpose::ClientAuth]).collect();
+        if !request.hosts.is_empty() {
+            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        }
+        params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
 
-        write_if_missing(dir, &format!("{name}.key"), &KeyPair::generate()?.serialize_pem())?;
-        write(
-            dir,
-            &format!("{name}.crt"),
-            &params.signed_by(&read_key(dir, name)?, &self.issuer)?.pem(),
-        )
+        Ok(params.signed_by(key, &self.issuer)?)
+    }
+
+    /// Each CA has a random part in its name.
+    pub(crate) fn has_issued(&self, certificate: &X509Certificate<'_>) -> bool {
+        !certificate.is_ca() && certificate.issuer().as_raw() == self.subject
+    }
+
+    /// A revocation list in PEM, from serial numbers and the times of their revocation.
+    pub(crate) fn sign_list(&self, revoked: &[(&[u8], OffsetDateTime)]) -> anyhow::Result<String> {
+        let entry = |&(serial, revocation_time): &(&[u8], _)| RevokedCertParams {
+            serial_number: SerialNumber::from_slice(serial),
+            revocation_time,
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let params = CertificateRevocationListParams {
+            this_update: OffsetDateTime::now_utc() - BACKDATING,
+            // Nothing refreshes a list, so it must last as long as the CA.
+            next_update: self.expires,
+            // A list only grows.
+            crl_number: (revoked.len() as u64 + 1).into(),
+            issuing_distribution_point: None,
+            revoked_certs: revoked.iter().map(entry).collect(),
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        Ok(params.signed_by(&self.issuer)?.pem()?)
     }
 }

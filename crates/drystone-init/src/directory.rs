@@ -1,32 +1,55 @@
 //! The directory of one cluster.
 //!
 //! ```text
-//! ca/             both CAs, the cluster's token and its members
+//! ca/             both CAs, the cluster's token, members and server names, and the record
 //! NAME/           everything that one member needs
 //! clients/USER/   a client certificate, and the variables that use it
 //! ```
 
-use crate::address::{Member, check_distinct, parse_name};
-use crate::authority::Authority;
-use crate::files::{create_dir, read, write, write_if_missing};
-use crate::settings;
+mod clients;
+mod found;
+mod members;
+mod revocation;
+
+pub(crate) use clients::Login;
+
+use crate::address::{MEMBER_PREFIX, Member, parse_server_name};
+use crate::authority::{Authority, Request, read_key};
+use crate::files::{create_dir, lock, read, write, write_if_missing};
+use crate::record::{Entry, Record, Side};
 use anyhow::{Context as _, anyhow, ensure};
+use rcgen::KeyPair;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-pub(crate) const SETTINGS: &str = "drystone.yaml";
-const AUTH: &str = "auth.yaml";
-
-/// A joining member needs the role root once, so its certificate for that is short-lived.
-const JOIN_DAYS: u16 = 7;
+const SETTINGS: &str = "drystone.yaml";
+const SERVER_NAMES: &str = "server-names";
 
 pub(crate) struct Directory {
     pub(crate) members: Vec<Member>,
+    /// The members before this run.
+    earlier_members: Vec<Member>,
+    server_names: Vec<String>,
     path: PathBuf,
     days: u16,
     client_ca: Authority,
     /// With one CA for both, any client could pass for a member.
     peer_ca: Authority,
+    record: Record,
+    _lock: File,
+}
+
+/// The key of a new certificate.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Key {
+    /// The existing key unless it is revoked, so that a renewal replaces only one file.
+    Kept,
+    New,
+}
+
+fn read_words<T>(path: &Path, parse: fn(&str) -> Result<T, String>) -> anyhow::Result<Vec<T>> {
+    let parse = |word| parse(word).map_err(|why| anyhow!("{word} in {}: {why}", path.display()));
+    read(path)?.split_whitespace().map(parse).collect()
 }
 
 fn write_members(ca: &Path, members: &[Member]) -> anyhow::Result<()> {
@@ -82,134 +105,71 @@ impl Directory {
             create(path, founders.with_context(missing)?)?;
         }
 
-        let list = ca.join("members");
-        let parse = |word: &str| {
-            word.parse().map_err(|reason| anyhow!("{word} in {}: {reason}", list.display()))
-        };
-        Ok(Self {
-            members: read(&list)?.split_whitespace().map(parse).collect::<anyhow::Result<_>>()?,
+        let lock = lock(&ca)?;
+        let members = read_words(&ca.join("members"), str::parse)?;
+        let names = ca.join(SERVER_NAMES);
+        let mut directory = Self {
+            earlier_members: members.clone(),
+            members,
+            server_names: if names.exists() {
+                read_words(&names, parse_server_name)?
+            } else {
+                Vec::new()
+            },
             path: path.to_owned(),
             days,
             client_ca: Authority::open(&ca, "client-ca")?,
             peer_ca: Authority::open(&ca, "peer-ca")?,
-        })
-    }
-
-    /// A member with a known name takes that member's place.
-    pub(crate) fn add_members(&mut self, added: &[Member]) -> anyhow::Result<()> {
-        self.members.retain(|known| added.iter().all(|member| member.name != known.name));
-        ensure!(
-            !self.members.is_empty(),
-            "--join needs at least one existing member that is not being replaced. To \
-             create a new cluster with the same CAs, use --start-over"
-        );
-        self.members.extend_from_slice(added);
-        self.save_members()
-    }
-
-    pub(crate) fn start_over(&mut self, members: &[Member]) -> anyhow::Result<()> {
-        self.members = members.to_vec();
-        write_token(&self.path.join("ca"))?;
-        self.save_members()
-    }
-
-    fn save_members(&self) -> anyhow::Result<()> {
-        check_distinct(&self.members)?;
-        write_members(&self.path.join("ca"), &self.members)?;
-
-        self.clients().iter().try_for_each(|user| self.write_env(user).map(drop))
-    }
-
-    pub(crate) fn write_member(&self, member: &Member, joins: bool) -> anyhow::Result<()> {
-        let dir = self.path.join(&member.name);
-
-        self.certify(member)?;
-        let first_start = if joins {
-            self.client_ca.issue(&dir, "join", "root", Vec::new(), JOIN_DAYS)?;
-            settings::joining(member, &self.members)
-        } else {
-            write_if_missing(&dir, AUTH, settings::INITIAL_AUTH)?;
-            settings::bootstrapping(read(&self.path.join("ca/token"))?.trim())
+            record: Record::open(&ca)?,
+            _lock: lock,
         };
 
-        let shared_of = |other: &Member| {
-            Some(
-                read(&self.path.join(&other.name).join(SETTINGS))
-                    .ok()?
-                    .split_once(settings::SHARED_HEADING)?
-                    .1
-                    .to_owned(),
-            )
-        };
-        let shared = std::iter::once(member).chain(&self.members).find_map(shared_of);
-        let text = settings::of_member(
-            member,
-            &self.members,
-            &first_start,
-            shared.as_deref().unwrap_or(settings::SHARED_DEFAULTS),
-        );
-        if let Some(before) = read(&dir.join(SETTINGS)).ok().filter(|before| *before != text) {
-            write(&dir, &format!("{SETTINGS}.old"), &before)?;
-        }
-        write(&dir, SETTINGS, &text)
+        directory.record_existing_files()?;
+        Ok(directory)
     }
 
-    fn certify(&self, member: &Member) -> anyhow::Result<()> {
-        let dir = self.path.join(&member.name);
+    fn authority(&self, side: Side) -> &Authority {
+        match side {
+            Side::Client => &self.client_ca,
+            Side::Peer => &self.peer_ca,
+        }
+    }
+
+    fn dir_of(&self, holder: &str) -> PathBuf {
+        match holder.strip_prefix(MEMBER_PREFIX) {
+            Some(member) => self.path.join(member),
+            None => self.path.join("clients").join(holder),
+        }
+    }
+
+    /// Writes `name.crt`, its key and its CA to the holder's directory.
+    fn issue(
+        &mut self,
+        side: Side,
+        holder: &str,
+        name: &str,
+        request: &Request,
+        key: Key,
+    ) -> anyhow::Result<()> {
+        let dir = self.dir_of(holder);
+        let key_file = format!("{name}.key");
         create_dir(&dir)?;
-        // A common name is a user name, and no user of this command can have a colon.
-        let common_name = format!("member:{}", member.name);
+        write_if_missing(&dir, &format!("{}-ca.crt", side.name()), &self.authority(side).pem)?;
 
-        for (ca, ca_file, name) in
-            [(&self.client_ca, "client-ca.crt", "server"), (&self.peer_ca, "peer-ca.crt", "peer")]
-        {
-            write_if_missing(&dir, ca_file, &ca.pem)?;
-            ca.issue(&dir, name, &common_name, member.certificate_names(), self.days)?;
+        let has_key = key == Key::Kept && dir.join(&key_file).exists();
+        let kept = if has_key { Some(read_key(&dir, name)?) } else { None };
+        let kept = kept.filter(|pair| !self.record.is_key_revoked(pair.public_key_raw()));
+        let is_new = kept.is_none();
+        let pair = kept.map_or_else(KeyPair::generate, Ok)?;
+
+        let certificate = self.authority(side).sign(request, &pair)?;
+        let (_, parsed) = x509_parser::parse_x509_certificate(certificate.der())?;
+        self.record.add(Entry::new(side, holder, &parsed));
+        self.record.save()?;
+
+        if is_new {
+            write(&dir, &key_file, &pair.serialize_pem())?;
         }
-        Ok(())
-    }
-
-    fn client_dir(&self, user: &str) -> PathBuf {
-        self.path.join("clients").join(user)
-    }
-
-    fn clients(&self) -> Vec<String> {
-        let entries = fs::read_dir(self.path.join("clients")).into_iter().flatten().flatten();
-        entries
-            .filter(|it| it.path().join("client.key").exists())
-            .filter_map(|it| parse_name(it.file_name().to_str()?).ok())
-            .collect()
-    }
-
-    /// Returns the file with the client's variables.
-    pub(crate) fn write_client(&self, user: &str) -> anyhow::Result<PathBuf> {
-        let dir = self.client_dir(user);
-        create_dir(&dir)?;
-        write_if_missing(&dir, "client-ca.crt", &self.client_ca.pem)?;
-        self.client_ca.issue(&dir, "client", user, Vec::new(), self.days)?;
-        self.write_env(user)
-    }
-
-    fn write_env(&self, user: &str) -> anyhow::Result<PathBuf> {
-        let dir = self.client_dir(user);
-        write(&dir, "env", &settings::of_client(&dir.canonicalize()?, &self.members))
-            .map(|()| dir.join("env"))
-    }
-
-    pub(crate) fn renew(&self) -> anyhow::Result<()> {
-        for member in &self.members {
-            let dir = self.path.join(&member.name);
-            ensure!(
-                dir.join("server.key").exists() && dir.join("peer.key").exists(),
-                "the private keys of {} are missing from {}. Copy the keys back from the \
-                 member's machine. If the member no longer exists, delete its line from \
-                 ca/members",
-                member.name,
-                dir.display()
-            );
-        }
-
-        self.members.iter().try_for_each(|member| self.certify(member))?;
-        self.clients().iter().try_for_each(|user| self.write_client(user).map(drop))
+        write(&dir, &format!("{name}.crt"), &certificate.pem())
     }
 }

@@ -1,0 +1,146 @@
+//! The list of members, and their directories.
+//!
+//! A member that moves loses its keys here. That is safe, because the machine at the old address
+//! has its own copy, and the old certificates stay in the record.
+
+use super::{Directory, Key, SERVER_NAMES, SETTINGS, found, write_members, write_token};
+use crate::address::{Member, check_distinct};
+use crate::authority::Request;
+use crate::files::{read, remove, write, write_if_missing};
+use crate::record::Side;
+use crate::settings::{self, Inherited};
+use anyhow::ensure;
+use rcgen::DnType;
+
+const AUTH: &str = "auth.yaml";
+
+/// The names of a member's certificates and keys.
+pub(super) const PAIRS: [&str; 3] = ["server", "peer", "join"];
+
+/// A joining member needs the role root once, so its certificate for that is short-lived.
+const JOIN_DAYS: u16 = 7;
+
+impl Directory {
+    /// A member with a known name takes that member's place. Returns the members that moved away
+    /// from a machine that still has valid certificates.
+    pub(crate) fn add_members(&mut self, added: &[Member]) -> anyhow::Result<Vec<Member>> {
+        self.members.retain(|known| added.iter().all(|member| member.name != known.name));
+        ensure!(
+            !self.members.is_empty(),
+            "--join needs at least one existing member that is not being replaced. To \
+             create a new cluster with the same CAs, use --start-over"
+        );
+        self.members.extend_from_slice(added);
+        check_distinct(&self.members)?;
+
+        // Before the list is saved, because a repeated run would no longer see the move.
+        let mut moved = Vec::new();
+        for member in added.iter().filter(|member| !self.earlier_members.contains(member)) {
+            let dir = self.path.join(&member.name);
+            PAIRS.iter().try_for_each(|name| remove(&dir, &format!("{name}.key")))?;
+            if self.has_valid_certificate(&member.holder()) {
+                moved.push(member.clone());
+            }
+        }
+
+        self.save_members()?;
+        Ok(moved)
+    }
+
+    pub(crate) fn start_over(&mut self, members: &[Member]) -> anyhow::Result<()> {
+        self.members = members.to_vec();
+        write_token(&self.path.join("ca"))?;
+        self.save_members()
+    }
+
+    fn save_members(&self) -> anyhow::Result<()> {
+        write_members(&self.path.join("ca"), &self.members)?;
+        self.clients().iter().try_for_each(|name| self.write_env(name).map(drop))
+    }
+
+    pub(crate) fn add_server_names(&mut self, names: &[String]) -> anyhow::Result<()> {
+        for name in names {
+            if !self.server_names.contains(name) {
+                self.server_names.push(name.clone());
+            }
+        }
+        write(&self.path.join("ca"), SERVER_NAMES, &(self.server_names.join("\n") + "\n"))
+    }
+
+    pub(crate) fn has_settings(&self, member: &Member) -> bool {
+        self.path.join(&member.name).join(SETTINGS).exists()
+    }
+
+    pub(crate) fn write_member(&mut self, member: &Member, joins: bool) -> anyhow::Result<()> {
+        let dir = self.path.join(&member.name);
+        self.certify(member)?;
+        self.write_lists(member)?;
+
+        let first_start = if joins {
+            let subject = (DnType::CommonName, "root".to_owned());
+            let request = Request { subject, hosts: Vec::new(), days: JOIN_DAYS };
+            self.issue(Side::Client, &member.holder(), "join", &request, Key::Kept)?;
+            settings::joining(member, &self.members)
+        } else {
+            write_if_missing(&dir, AUTH, settings::INITIAL_AUTH)?;
+            settings::bootstrapping(read(&self.path.join("ca/token"))?.trim())
+        };
+
+        let models = std::iter::once(member).chain(&self.earlier_members).chain(&self.members);
+        let models = models.filter_map(|it| read(&self.path.join(&it.name).join(SETTINGS)).ok());
+        let inherited = Inherited::new(member, &Vec::from_iter(models));
+        let text = settings::of_member(member, &self.members, &first_start, &inherited);
+        if let Some(before) = read(&dir.join(SETTINGS)).ok().filter(|before| *before != text) {
+            write(&dir, &format!("{SETTINGS}.old"), &before)?;
+        }
+        write(&dir, SETTINGS, &text)
+    }
+
+    pub(crate) fn certify(&mut self, member: &Member) -> anyhow::Result<()> {
+        self.certify_server(member)?;
+
+        // A peer certificate with a shared name would be valid from the load balancer's address.
+        let request = self.request(member, member.certificate_names());
+        self.issue(Side::Peer, &member.holder(), "peer", &request, Key::Kept)
+    }
+
+    pub(crate) fn certify_server(&mut self, member: &Member) -> anyhow::Result<()> {
+        let mut hosts = member.certificate_names();
+        let shared = Vec::from_iter(self.server_names.iter().filter(|it| !hosts.contains(it)));
+        hosts.extend(shared.into_iter().cloned());
+
+        let request = self.request(member, hosts);
+        self.issue(Side::Client, &member.holder(), "server", &request, Key::Kept)
+    }
+
+    fn request(&self, member: &Member, hosts: Vec<String>) -> Request {
+        Request { subject: (DnType::CommonName, member.holder()), hosts, days: self.days }
+    }
+
+    pub(crate) fn lacks_server_names(&self, member: &Member) -> bool {
+        let path = self.path.join(&member.name).join("server.crt");
+        let has_all = found::with_certificate(&path, |certificate| {
+            self.server_names.iter().all(|name| found::has_host(certificate, name))
+        });
+        has_all != Some(true)
+    }
+
+    /// The members that are not revoked. Fails if one of them has no keys.
+    pub(crate) fn renewable_members(&self) -> anyhow::Result<Vec<Member>> {
+        let members = self.members.iter().filter(|member| !self.is_revoked(&member.holder()));
+        let members = Vec::from_iter(members.cloned());
+
+        for member in &members {
+            let dir = self.path.join(&member.name);
+            ensure!(
+                dir.join("server.key").exists() && dir.join("peer.key").exists(),
+                "the private keys of {} are missing from {}. Copy the keys back from the \
+                 member's machine. If the member no longer exists, delete its line from \
+                 ca/members",
+                member.name,
+                dir.display()
+            );
+        }
+        Ok(members)
+    }
+}
