@@ -2,22 +2,34 @@
 //!
 //! A key is the name of its flag, except in the blocks of [`BLOCKS`]. Null means the default, keys
 //! are case-insensitive, and the last of repeated keys counts. Durations are texts such as `30s`, or
-//! integers in nanoseconds. Unknown keys are ignored, as in etcd, with a warning.
+//! integers in nanoseconds. [`unknown`] decides what happens to any other key.
 
 mod durations;
+mod unknown;
 
 use super::flags::{Fate, Flag, OLD_NAMES, find, is_old};
 use super::kind::Kind;
 use super::note::Note;
+use super::secrets::contains_secret_key;
 use super::usage::UsageError;
 use super::values::{Given, Source, Values};
 use super::yaml::{self, Node};
 use drystone_types::text::io_error;
 use std::fs::File;
 use std::io::Read;
+use std::path::Path;
 
 /// Maximum size of a configuration file. etcd's sample with every key and comment is 1 % of it.
 const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// The flag that names a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// etcd may read the same file, so it means what it means to etcd.
+    ConfigFile,
+    /// Only Drystone reads the file, so no security setting in it is ignored.
+    SettingsDir,
+}
 
 /// The keys of a block, and the flag of each.
 type Keys = &'static [(&'static str, &'static str)];
@@ -118,6 +130,9 @@ const NOT_IN_A_FILE: &[&str] = &[
     "discovery-fallback",
 ];
 
+/// Those of [`NOT_IN_A_FILE`] that a settings directory can set.
+const REVOCATION_LISTS: &[&str] = &["client-crl-file", "peer-crl-file"];
+
 /// Flags whose value in the file is a list of strings.
 const LISTS: &[&str] = &[
     "log-outputs",
@@ -156,13 +171,17 @@ fn is_root_key(flag: &Flag) -> bool {
 ///
 /// # Errors
 /// Why it cannot be read or is invalid, with etcd's text.
-pub(super) fn read(path: &str, notes: &mut Vec<Note>) -> Result<Values, UsageError> {
+pub(super) fn read(
+    path: &str,
+    origin: Origin,
+    notes: &mut Vec<Note>,
+) -> Result<Values, UsageError> {
     let text = load(path).map_err(UsageError::config)?;
     let false_space = yaml::false_space(&text).map(|(line, found)| {
         let code = u32::from(found);
         format!("line {line} of {path} contains U+{code:04X}, which YAML does not treat as a space")
     });
-    let values = take_all(path, &text, notes);
+    let values = take_all(path, &text, origin, notes);
     let Some(false_space) = false_space else { return values };
     // It may be meant so in a value, but it can also hide a key.
     let message = "the configuration file contains an invisible character";
@@ -171,18 +190,39 @@ pub(super) fn read(path: &str, notes: &mut Vec<Note>) -> Result<Values, UsageErr
         .map_err(|error| error.with_hint(format!("{false_space}; replace it with a regular space")))
 }
 
-fn take_all(path: &str, text: &str, notes: &mut Vec<Note>) -> Result<Values, UsageError> {
+fn take_all(
+    path: &str,
+    text: &str,
+    origin: Origin,
+    notes: &mut Vec<Note>,
+) -> Result<Values, UsageError> {
     let root = yaml::read(text).map_err(|reason| {
         UsageError::config(format!("error converting YAML to JSON: yaml: {reason}"))
             .with_hint(format!("the configuration file is {path}"))
     })?;
+    if let Some(line) = yaml::later_document(text) {
+        let place = format!("line {line} of {path} is after the end of the first YAML document");
+        if origin == Origin::SettingsDir {
+            return Err(UsageError::config(format!(
+                "{place}, so it would be ignored; remove the `---` or `...` above it"
+            )));
+        }
+        notes.push(Note::warn(format!("ignored the rest of the configuration file: {place}")));
+    }
+
     let mut values = Values::default();
-    take_block("", root, &mut values, notes)?;
+    take_block("", root, origin, &mut values, notes)?;
     Ok(values)
 }
 
 pub(super) fn load(path: &str) -> Result<String, String> {
-    let failed = |verb: &str, error: &std::io::Error| format!("{verb} {path}: {}", io_error(error));
+    load_as(Path::new(path), path)
+}
+
+/// Errors call the file `shown`.
+pub(super) fn load_as(path: &Path, shown: &str) -> Result<String, String> {
+    let failed =
+        |verb: &str, error: &std::io::Error| format!("{verb} {shown}: {}", io_error(error));
     let file = File::open(path).map_err(|error| failed("open", &error))?;
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX + 1)
@@ -190,17 +230,18 @@ pub(super) fn load(path: &str) -> Result<String, String> {
         .map_err(|error| failed("read", &error))?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(format!(
-            "{path} is larger than {FILE_BYTES_MAX} bytes; check that this path points to the \
+            "{shown} is larger than {FILE_BYTES_MAX} bytes; check that this path points to the \
              configuration file"
         ));
     }
     drystone_types::text::decode(&bytes)
-        .map_err(|error| format!("error converting YAML to JSON: yaml: {error} ({path})"))
+        .map_err(|error| format!("error converting YAML to JSON: yaml: {error} ({shown})"))
 }
 
 fn take_block(
     path: &str,
     node: Node,
+    origin: Origin,
     values: &mut Values,
     notes: &mut Vec<Note>,
 ) -> Result<(), UsageError> {
@@ -209,14 +250,15 @@ fn take_block(
         Node::Map(items) => items,
         other => return Err(mismatch(path, &other, type_of_block(path))),
     };
-    let items = items.into_iter().map(|(key, node)| (key.to_lowercase(), node));
+    let items = items.into_iter().map(|(key, node)| (key.text.to_lowercase(), key.line, node));
     // Old names after all others, so that the current name of a flag takes precedence.
-    let (old, today): (Vec<_>, Vec<_>) = items.partition(|(key, _)| is_old_key(key));
-    for (key, node) in today.into_iter().chain(old) {
+    let (old, today): (Vec<_>, Vec<_>) = items.partition(|(key, ..)| is_old_key(key));
+    for (key, line, node) in today.into_iter().chain(old) {
         let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
         if BLOCKS.iter().any(|(block, _, _)| *block == path) {
-            take_block(&path, node, values, notes)?;
-        } else if let Some(flag) = flag_at(&path) {
+            take_block(&path, node, origin, values, notes)?;
+        } else if let Some(flag) = flag_at(&path).or_else(|| revocation_list(&path, origin)) {
+            check_for_secret_key(&path, line, flag, &node)?;
             if !is_old_key(&path) {
                 take_value(&path, flag, node, values, notes)?;
                 continue;
@@ -231,10 +273,36 @@ fn take_block(
                     format!("ignored a deprecated key in the configuration file: {reason}");
                 notes.push(Note::warn(message).with("key", path));
             }
-        } else if node != Node::Null {
-            let message = "ignored an unknown key in the configuration file";
-            notes.push(Note::warn(message).with("key", path));
+        } else {
+            unknown::ignore(&path, line, &node, origin, notes)?;
         }
+    }
+    Ok(())
+}
+
+fn revocation_list(path: &str, origin: Origin) -> Option<&'static Flag> {
+    if origin == Origin::SettingsDir && REVOCATION_LISTS.contains(&path) {
+        find(path)
+    } else {
+        None
+    }
+}
+
+/// A wrong indent or a missing comma makes a password part of the value before it, which errors and
+/// logs would show.
+fn check_for_secret_key(
+    path: &str,
+    line: usize,
+    flag: &Flag,
+    node: &Node,
+) -> Result<(), UsageError> {
+    let nodes = if let Node::List(items) = node { items } else { std::slice::from_ref(node) };
+    if nodes.iter().any(|it| matches!(it, Node::Text(text) if contains_secret_key(flag.name, text)))
+    {
+        return Err(UsageError::config(format!(
+            "the value of {path} in line {line} of the configuration file runs into a password \
+             or token; check the indentation, commas and quotes"
+        )));
     }
     Ok(())
 }

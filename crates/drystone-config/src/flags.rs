@@ -902,6 +902,11 @@ pub(crate) fn is_own(flag: &Flag) -> bool {
     OWN.iter().any(|own| own.name == flag.name)
 }
 
+/// Whether the flag is in the help's security group.
+pub(crate) fn is_security(flag: &Flag) -> bool {
+    SECURITY.iter().any(|it| it.name == flag.name)
+}
+
 /// Whether etcd 3.7 no longer knows this name. etcd ignores variables and keys of such names, so
 /// no value of theirs may prevent a start here.
 pub(crate) fn is_old(name: &str) -> bool {

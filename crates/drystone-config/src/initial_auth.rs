@@ -1,4 +1,6 @@
 //! Reads `--initial-auth-file` (`docs/operate/users.md`). The server checks what the names refer to.
+//!
+//! A typing mistake can put a password anywhere, so errors give the line and never quote the file.
 
 mod tree;
 
@@ -40,7 +42,7 @@ impl InitialAuth {
     pub fn read(path: &str) -> Result<Self, String> {
         let dir = Path::new(path).parent().unwrap_or(Path::new(""));
         Self::parse(&crate::file::load(path)?, &|name| {
-            crate::file::load(&dir.join(name).display().to_string())
+            crate::file::load_as(&dir.join(name), "the password file")
         })
     }
 
@@ -57,7 +59,7 @@ impl InitialAuth {
 
         let mut auth = Self::default();
         for (section, entries) in
-            tree::parse(text)?.into_map(&Text { text: "the file".to_owned(), line: 1 })?
+            tree::parse(text)?.into_map(&Text { text: String::new(), line: 1 })?
         {
             let entries = entries.into_map(&section).map(Vec::into_iter);
             let account =
@@ -76,7 +78,7 @@ impl InitialAuth {
 }
 
 fn unknown(key: &Text, known: &str) -> String {
-    key.error(format_args!("unknown key {:?}: expected {known}", key.text))
+    key.error(format_args!("unknown key: expected {known}, followed by a colon and a space"))
 }
 
 fn read_role((name, fields): (Text, Node)) -> Result<(Text, Role), String> {
@@ -130,7 +132,7 @@ fn read_account(
             ("prefix", true) => account.prefix = Some(value.into_text(&key)?),
             ("quota", true) => {
                 account.quota_bytes = drystone_go::read::size(&value.into_text(&key)?.text)
-                    .map_err(|reason| key.error(reason))?;
+                    .map_err(|_| key.error("the quota must be a size, such as 200MiB"))?;
             }
             (_, false) => return Err(unknown(&key, "password, password-file or roles")),
             (_, true) => return Err(unknown(&key, "quota, prefix, password or password-file")),
@@ -138,9 +140,7 @@ fn read_account(
     }
 
     if is_tenant && account.quota_bytes == 0 {
-        return Err(
-            name.error(format_args!("tenant {} needs a quota, such as `quota: 200MiB`", name.text))
-        );
+        return Err(name.error("this tenant needs a quota, such as `quota: 200MiB`"));
     }
     Ok((name, account))
 }
@@ -170,13 +170,13 @@ mod tests {
     #[test]
     fn errors_name_the_line() {
         for (text, error) in [
-            ("users:\n  root:\n    pasword: x", "line 3: unknown key \"pasword\""),
-            ("users:\n  root:\n  root:", "line 3: root is listed twice"),
-            ("\nusers:\n- root", "line 2: users must contain"),
-            ("users:\n  root:\n    password: #x", "line 3: password must be a string"),
+            ("users:\n  root:\n    pasword: x", "line 3: unknown key: expected password"),
+            ("users:\n  root:\n  root:", "line 3: this name is listed twice"),
+            ("\nusers:\n- root", "line 2: this entry must contain"),
+            ("users:\n  root:\n    password: #x", "line 3: the value must be a string"),
             ("users:\n  root:\n    password: !a b", "line 3: a value that starts with"),
             ("roles:\n  r:\n    read: /a/, /b/", "line 3: put a list in brackets"),
-            ("tenants:\n  shop:", "line 2: tenant shop needs a quota"),
+            ("tenants:\n  shop:", "line 2: this tenant needs a quota"),
             ("users:\n\u{a0} root:", "line 2: replace the invisible"),
             ("[[[[[[[[[[[[]]]]]]]]]]]]", "line 1: values are nested"),
         ] {

@@ -40,6 +40,7 @@
 //! * Any configuration that etcd accepts is accepted. Any configuration that etcd rejects is
 //!   rejected with etcd's message and exit code. `docs/operate/configuration.md` lists the
 //!   exceptions.
+//! * A security setting is honored or refused, unless etcd ignores it in the same place.
 //! * No secret appears in a note, an error or a report.
 //! * No input causes a panic, and the memory used to parse a configuration file is bounded.
 
@@ -48,6 +49,7 @@ mod backup;
 mod bootstrap;
 mod checks;
 mod config;
+mod config_file;
 mod deprecated;
 mod describe;
 mod environment;
@@ -68,6 +70,7 @@ mod numbers;
 mod parse;
 mod report;
 mod secrets;
+mod security;
 mod settings_dir;
 mod spans;
 mod tls;

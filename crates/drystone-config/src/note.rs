@@ -46,6 +46,7 @@ impl Note {
                     Some((name, value)) => match *name {
                         "path" => tracing::$level!(path = value, "{}", self.message),
                         "host" => tracing::$level!(host = value, "{}", self.message),
+                        "line" => tracing::$level!(line = value, "{}", self.message),
                         "key" => tracing::$level!(key = value, "{}", self.message),
                         "data-dir" => tracing::$level!("data-dir" = value, "{}", self.message),
                         "variable-name" => {

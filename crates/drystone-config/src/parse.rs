@@ -9,7 +9,7 @@ use super::urls::{default_host, parts};
 use super::usage::UsageError;
 use super::values::Values;
 use super::{AuditConfig, AutoCompaction, ClusterState, Config, ProcessConfig, RepairConfig, log};
-use super::{bootstrap, checks, environment, file, help};
+use super::{bootstrap, checks, config_file, environment, help};
 use drystone_types::auth::{COST_MAX, COST_MIN, TokenSpec};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -159,10 +159,7 @@ pub(super) fn gather(
         crate::settings_dir::merge(&mut values, notes)?;
         return Ok(Request::Run(values));
     }
-    let message = "loaded server configuration, other configuration command line flags and \
-                environment variables will be ignored if provided";
-    notes.push(Note::info(message).with("path", path));
-    file::read(path, notes).map(Request::Run)
+    config_file::read(path, &values, environment, notes).map(Request::Run)
 }
 
 /// Builds the configuration from the settings.

@@ -7,6 +7,22 @@ pub fn is_secret(name: &str) -> bool {
     ["discovery-password", "discovery-token", "join-password"].contains(&name)
 }
 
+/// Whether the value of a flag that is not secret contains the key of a secret.
+pub(crate) fn contains_secret_key(name: &str, value: &str) -> bool {
+    let is_key = |(at, word): (usize, &str)| {
+        let word = word.to_lowercase();
+        let key = word.split([':', '=']).next().unwrap_or_default();
+        let has_separator = key.len() < word.len();
+        // In `join-user: token:abc`, token is a user's name.
+        let is_user = at == 0 && name.ends_with("-user");
+        is_secret(key)
+            || ["password", "token"].contains(&key) && !is_user && (has_separator || at > 0)
+    };
+    !is_secret(name)
+        && value.contains([' ', '\t', '\n', ':', '='])
+        && value.split_whitespace().enumerate().any(is_key)
+}
+
 /// The value of a flag, with `...` for what is secret in it.
 pub(crate) fn masked(name: &str, value: &str) -> String {
     match value.split_once(':') {

@@ -1,5 +1,6 @@
 //! `--settings-dir`: a configuration file with the files that it names, which can be copied anywhere as a whole.
 
+use crate::file::{self, Origin};
 use crate::note::Note;
 use crate::usage::UsageError;
 use crate::values::Values;
@@ -13,7 +14,7 @@ pub(crate) fn merge(values: &mut Values, notes: &mut Vec<Note>) -> Result<(), Us
     }
 
     let in_dir = |name: &str| Path::new(&dir).join(name).display().to_string();
-    for (flag, given) in crate::file::read(&in_dir("drystone.yaml"), notes)?.iter() {
+    for (flag, given) in file::read(&in_dir("drystone.yaml"), Origin::SettingsDir, notes)?.iter() {
         if values.is_set(flag.name) {
             continue;
         }

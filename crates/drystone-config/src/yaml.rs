@@ -22,7 +22,14 @@ pub(super) enum Node {
     Text(String),
     List(Vec<Node>),
     /// Keys as written, in their order.
-    Map(Vec<(String, Node)>),
+    Map(Vec<(Key, Node)>),
+}
+
+/// A key of a map.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Key {
+    pub(super) text: String,
+    pub(super) line: usize,
 }
 
 impl Node {
@@ -65,6 +72,29 @@ pub(super) fn read(text: &str) -> Result<Node, String> {
     }
 }
 
+/// The line of the first value or error after the first document.
+pub(super) fn later_document(text: &str) -> Option<usize> {
+    let events = Parser::new_from_str(text);
+    let mut rest = events.skip_while(|it| !matches!(it, Ok((Event::DocumentEnd, _)) | Err(_)));
+    rest.find_map(|event| match event {
+        Ok((Event::Scalar(text, ..), span)) if resolve(&text) != Node::Null => {
+            Some(span.start.line())
+        }
+        Ok(_) => None,
+        Err(error) => Some(error.marker().line()),
+    })
+}
+
+/// The line and the reason, without the character that one reason quotes: it may begin a password.
+pub(super) fn syntax_error(error: &ScanError) -> String {
+    let reason = if error.info().starts_with("unexpected character") {
+        "unexpected character; put the value in quotes"
+    } else {
+        error.info()
+    };
+    format!("line {}: {reason}", error.marker().line())
+}
+
 struct Reader<'a, P: Iterator<Item = Result<(Event<'a>, saphyr_parser::Span), ScanError>>> {
     events: P,
     line: usize,
@@ -79,7 +109,7 @@ impl<'a, P: Iterator<Item = Result<(Event<'a>, saphyr_parser::Span), ScanError>>
                 self.line = span.start.line();
                 Ok(event)
             }
-            Some(Err(error)) => Err(format!("line {}: {}", error.marker().line(), error.info())),
+            Some(Err(error)) => Err(syntax_error(&error)),
             None => Ok(Event::StreamEnd),
         }
     }
@@ -142,7 +172,7 @@ impl<'a, P: Iterator<Item = Result<(Event<'a>, saphyr_parser::Span), ScanError>>
                     return self
                         .fail("merge keys (<<) are not supported; list each key explicitly");
                 }
-                Event::Scalar(text, _, _, _) => text.into_owned(),
+                Event::Scalar(text, _, _, _) => Key { text: text.into_owned(), line: self.line },
                 _ => return self.fail("a key must be a scalar"),
             };
             let event = self.next()?;
@@ -156,7 +186,10 @@ impl<'a, P: Iterator<Item = Result<(Event<'a>, saphyr_parser::Span), ScanError>>
             None if style == ScalarStyle::Plain => Ok(resolve(text)),
             None | Some((true, "str")) => Ok(Node::Text(text.to_owned())),
             Some((true, "int" | "float" | "bool" | "null")) => Ok(resolve(text)),
-            Some((_, suffix)) => self.fail(&format!("the tag {suffix:?} is not supported")),
+            // The tag may be a password that lacks its quotes.
+            Some(_) => {
+                self.fail("this tag is not supported; put a value that starts with ! in quotes")
+            }
         }
     }
 }
@@ -198,7 +231,7 @@ mod tests {
 
     fn map(text: &str) -> Vec<(String, Node)> {
         match read(text) {
-            Ok(Node::Map(items)) => items,
+            Ok(Node::Map(items)) => items.into_iter().map(|(key, it)| (key.text, it)).collect(),
             other => panic!("{text}: {other:?}"),
         }
     }

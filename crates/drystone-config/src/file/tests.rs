@@ -61,7 +61,7 @@ fn keys_and_values_are_read_as_etcd_reads_them() {
     assert_eq!((config.learners_max, config.initial_corrupt_check), (4, false));
     assert_eq!(config.listen_client_urls.len(), 2, "advertised URLs are not required");
     let unknown = notes.iter().find(|note| note.message.contains("unknown key"));
-    assert_eq!(unknown.and_then(|note| note.field.clone()), Some(("key", "frob".to_owned())));
+    assert_eq!(unknown.and_then(|note| note.field.clone()), Some(("line", "13".to_owned())));
 }
 
 /// The path of each duration that a file can set, as YAML up to its value.
@@ -79,11 +79,15 @@ fn every_duration_takes_a_text() {
     for (flag, yaml) in duration_keys() {
         for text in ["720h", "30d", "'29d24h'", "2592000000000000"] {
             let mut notes = Vec::new();
-            let values = take_all("f", &yaml(text), &mut notes).unwrap();
+            let values = take_all("f", &yaml(text), Origin::ConfigFile, &mut notes).unwrap();
             assert_eq!(values.duration(flag.name), Duration::from_secs(2_592_000), "{}", flag.name);
             assert_eq!(notes, []);
         }
-        assert!(take_all("f", &yaml("'30'"), &mut Vec::new()).is_err(), "{}", flag.name);
+        assert!(
+            take_all("f", &yaml("'30'"), Origin::ConfigFile, &mut Vec::new()).is_err(),
+            "{}",
+            flag.name
+        );
     }
 }
 
@@ -93,7 +97,7 @@ fn seconds_and_milliseconds_as_numbers_are_refused_for_own_keys_and_warned_of_fo
     for (flag, yaml) in duration_keys() {
         for number in [5, 30, 5_000, 86_400, 2_592_000, 86_400_000, 604_800_000] {
             let mut notes = Vec::new();
-            let taken = take_all("f", &yaml(&number.to_string()), &mut notes);
+            let taken = take_all("f", &yaml(&number.to_string()), Origin::ConfigFile, &mut notes);
             let said = if flag.name.starts_with("backup-") || flag.name == "damage-scan-interval" {
                 taken.unwrap_err().message
             } else {

@@ -32,24 +32,20 @@ pub(super) enum Node {
     Map(Vec<(Text, Node)>),
 }
 
-/// Each method takes the node's key, for its errors.
+/// Each method takes the node's key, for the line in its errors.
 impl Node {
     pub(super) fn into_map(self, key: &Text) -> Result<Vec<(Text, Self)>, String> {
         match self {
             Self::Null => Ok(Vec::new()),
             Self::Map(entries) => Ok(entries),
-            _ => Err(key
-                .error(format_args!("{} must contain lines of the form `name: value`", key.text))),
+            _ => Err(key.error("this entry must contain lines of the form `name: value`")),
         }
     }
 
     pub(super) fn into_text(self, key: &Text) -> Result<Text, String> {
         match self {
             Self::Text(text) => Ok(text),
-            _ => {
-                Err(key
-                    .error(format_args!("{} must be a string; put the value in quotes", key.text)))
-            }
+            _ => Err(key.error("the value must be a string; put it in quotes")),
         }
     }
 
@@ -82,8 +78,7 @@ fn next_node<'a>(
     depth: usize,
 ) -> Result<Option<Node>, String> {
     while let Some(event) = events.next() {
-        let (event, span) =
-            event.map_err(|error| format!("line {}: {}", error.marker().line(), error.info()))?;
+        let (event, span) = event.map_err(|error| crate::yaml::syntax_error(&error))?;
         let line = span.start.line();
         if depth > DEPTH_MAX {
             return Err(format!("line {line}: values are nested too deeply"));
@@ -122,7 +117,7 @@ fn into_map(children: Vec<Node>, line: usize) -> Result<Node, String> {
             return Err(format!("line {line}: an entry in this block has no name"));
         };
         if !seen.insert(key.text.clone()) {
-            return Err(key.error(format_args!("{} is listed twice", key.text)));
+            return Err(key.error("this name is listed twice"));
         }
         entries.push((key, value));
     }

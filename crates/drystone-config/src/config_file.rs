@@ -1,0 +1,52 @@
+//! `--config-file`: as in etcd, the file replaces all flags and variables.
+
+use crate::file::{self, Origin};
+use crate::flags::{all, variable};
+use crate::note::Note;
+use crate::security::is_own_security;
+use crate::usage::UsageError;
+use crate::values::Values;
+use std::collections::BTreeMap;
+
+/// Reads the file, and names the flags and variables that it displaces.
+///
+/// # Errors
+/// The file is invalid, or it displaces a security setting that etcd does not have.
+pub(crate) fn read(
+    path: &str,
+    flags: &Values,
+    environment: &BTreeMap<String, String>,
+    notes: &mut Vec<Note>,
+) -> Result<Values, UsageError> {
+    let message = "loaded server configuration, other configuration command line flags and \
+                environment variables will be ignored if provided";
+    notes.push(Note::info(message).with("path", path));
+    let values = file::read(path, Origin::ConfigFile, notes)?;
+
+    let mut ignored = Vec::new();
+    let mut refused = Vec::new();
+    for flag in all().filter(|flag| flag.name != "config-file") {
+        let variable = variable(flag.name);
+        let by_flag = flags.given(flag.name).map(|given| (&given.spelled, &given.text));
+        let by_variable = environment.get_key_value(&variable).filter(|(_, it)| !it.is_empty());
+        let is_in_file = values.given(flag.name).is_some_and(|given| !given.text.is_empty());
+
+        for (spelled, text) in by_flag.into_iter().chain(by_variable) {
+            let is_lost = !is_in_file && text != flag.default;
+            let list = if is_lost && is_own_security(flag) { &mut refused } else { &mut ignored };
+            list.push(spelled.clone());
+        }
+    }
+
+    if !ignored.is_empty() {
+        notes.push(Note::warn(format!("ignored because of --config-file: {}", ignored.join(", "))));
+    }
+    if !refused.is_empty() {
+        return Err(UsageError::config(format!(
+            "cannot use {} with --config-file, which ignores all flags and environment variables. \
+             Move these security settings into {path}, or do not use --config-file",
+            refused.join(", ")
+        )));
+    }
+    Ok(values)
+}

@@ -1,0 +1,147 @@
+//! Keys that set nothing: ignored with a warning, or refused if they concern security.
+//!
+//! A typing mistake can turn a password into a key, so messages show only names that Drystone knows.
+
+use super::{BLOCKS, Origin, REVOCATION_LISTS, key_of};
+use crate::flags::{Flag, all, find};
+use crate::note::Note;
+use crate::security::{concerns_security, sounds_like_security};
+use crate::usage::UsageError;
+use crate::yaml::Node;
+
+/// etcd enforces this key, although it has no flag.
+const CLIENT_ALLOWED_CN: &str = "client-transport-security.allowed-cn";
+
+/// A name may have one mistake for this many characters.
+const CHARS_PER_MISTAKE: usize = 6;
+const MISTAKES_MAX: usize = 2;
+
+/// Warns about the key at `path`.
+///
+/// # Errors
+/// Ignoring the key could weaken security.
+pub(super) fn ignore(
+    path: &str,
+    line: usize,
+    node: &Node,
+    origin: Origin,
+    notes: &mut Vec<Note>,
+) -> Result<(), UsageError> {
+    // In braces, `key:value` without a space is a key that has no value.
+    if *node == Node::Null && !path.contains([':', '=', ' ']) {
+        return Ok(());
+    }
+    let is_empty = matches!(node, Node::List(items) if items.is_empty());
+    if path == CLIENT_ALLOWED_CN && !is_empty {
+        return Err(UsageError::config(format!(
+            "{path} is not supported, so Drystone would accept clients that this key excludes. \
+             Remove the key, and restrict clients with allowed-hostname or with authentication"
+        )));
+    }
+
+    let is_known = is_known(path);
+    let note = Note::warn("ignored an unknown key in the configuration file");
+    let note = if is_known { note.with("key", path) } else { note.with("line", line.to_string()) };
+    if !is_security(path, node) {
+        notes.push(note);
+        return Ok(());
+    }
+
+    let key = if is_known { path } else { "the unknown key" };
+    let advice = advice(path, origin);
+    match origin {
+        Origin::SettingsDir => Err(UsageError::config(format!(
+            "{key} in line {line} of drystone.yaml looks like a security setting, but would be \
+             ignored; {advice}"
+        ))),
+        Origin::ConfigFile => {
+            let warning = format!("{key} in line {line} has no effect, as in etcd; {advice}");
+            notes.extend([note, Note::warn(warning)]);
+            Ok(())
+        }
+    }
+}
+
+/// The block and the key of a path.
+fn split(path: &str) -> (&str, &str) {
+    let blocks = BLOCKS.iter().rev().map(|(block, ..)| *block);
+    blocks
+        .filter_map(|block| Some((block, path.strip_prefix(block)?.strip_prefix('.')?)))
+        .next()
+        .unwrap_or(("", path))
+}
+
+fn is_known(path: &str) -> bool {
+    let (_, key) = split(path);
+    find(key).is_some() || BLOCKS.iter().any(|(.., keys)| keys.iter().any(|(it, _)| *it == key))
+}
+
+/// The paths of the security blocks contain "secur" or "auth", so all their keys count.
+fn is_security(path: &str, node: &Node) -> bool {
+    let has_security_key = |node: &Node| match node {
+        Node::Map(items) => items.iter().any(|(key, it)| is_security(&key.text.to_lowercase(), it)),
+        _ => false,
+    };
+    let children = if let Node::List(items) = node { items } else { std::slice::from_ref(node) };
+    sounds_like_security(path)
+        || intended(path).is_some_and(concerns_security)
+        || children.iter().any(has_security_key)
+}
+
+fn advice(path: &str, origin: Origin) -> String {
+    let Some(flag) = intended(path) else { return "correct or remove the key".to_owned() };
+    let name = flag.name;
+
+    match (key_of(flag), origin) {
+        (Some(key), _) => match key.rsplit_once('.') {
+            Some((block, key)) => format!("use the key {key} in the block {block}"),
+            None => format!("use the top-level key {key}"),
+        },
+        (None, Origin::SettingsDir) if REVOCATION_LISTS.contains(&name) => {
+            format!("use the top-level key {name}")
+        }
+        (None, Origin::ConfigFile) if REVOCATION_LISTS.contains(&name) => format!(
+            "revoked certificates are still accepted. To reject them, replace --config-file with \
+             --settings-dir or with flags, and set {name} there"
+        ),
+        (None, _) => format!("a file cannot set --{name}"),
+    }
+}
+
+/// The flag that a misplaced or misspelled key was probably meant for.
+fn intended(path: &str) -> Option<&'static Flag> {
+    let path = path.split([':', '=', ' ']).next()?.replace('_', "-");
+    let (block, key) = split(&path);
+    let side = block.split('-').next()?;
+
+    // On a tie the first spelling wins, because it keeps the most of the context.
+    let spellings = [path.clone(), format!("{side}-{key}"), key.to_owned()];
+    let candidates = spellings.iter().flat_map(|spelling| {
+        all().filter_map(move |flag| {
+            let names = [Some(flag.name.to_owned()), key_of(flag)].into_iter().flatten();
+            Some((names.filter_map(|name| mistakes(spelling, &name)).min()?, flag))
+        })
+    });
+    candidates.min_by_key(|(mistakes, _)| *mistakes).map(|(_, flag)| flag)
+}
+
+/// The Levenshtein distance, if it is small enough for a typing mistake, and then the difference
+/// in length, which favors swapped letters.
+fn mistakes(typed: &str, name: &str) -> Option<(usize, usize)> {
+    let allowed = MISTAKES_MAX.min(name.len() / CHARS_PER_MISTAKE);
+    let length_difference = typed.len().abs_diff(name.len());
+    if length_difference > allowed {
+        return None;
+    }
+
+    let mut row = Vec::from_iter(0..=name.len());
+    for a in typed.bytes() {
+        let mut diagonal = row[0];
+        row[0] += 1;
+        for (at, b) in name.bytes().enumerate() {
+            let best = (diagonal + usize::from(a != b)).min(row[at] + 1).min(row[at + 1] + 1);
+            diagonal = std::mem::replace(&mut row[at + 1], best);
+        }
+    }
+    row.pop().filter(|distance| *distance <= allowed).map(|distance| (distance, length_difference))
+}
