@@ -1,4 +1,6 @@
 //! Turns the declared accounts into log commands, and tries those on an empty store.
+//!
+//! A typing mistake can turn a password into a name, so errors give the line and never quote the file.
 
 use drystone_api::authpb::{Permission, permission::Type};
 use drystone_api::drystonepb::{Tenant, TenantSettings};
@@ -8,6 +10,7 @@ use drystone_backend::own::OwnRecord;
 use drystone_backend::{Backend as _, Batch, MemBackend, Table};
 use drystone_config::initial_auth::{InitialAuth, Role, Text};
 use drystone_machine::command::{AuthCommand, Command, TenancyChange};
+use drystone_machine::tenancy::Refusal;
 use drystone_machine::{FeatureLevel, Machine, MachineConfig, header};
 use drystone_types::{Entry, LogIndex, Term};
 use prost::Message as _;
@@ -65,10 +68,7 @@ pub(super) fn commands(
             if role.text != ROOT
                 && !file.roles.iter().any(|(declared, _)| declared.text == role.text)
             {
-                return Err(role.error(format_args!(
-                    "unknown role {:?}: declare it under `roles:`",
-                    role.text
-                )));
+                return Err(role.error("unknown role: declare it under `roles:`"));
             }
             all.push((role.line, grant(&name.text, &role.text)));
         }
@@ -147,7 +147,10 @@ fn add_role(name: &Text, role: &Role, all: &mut Commands) -> Result<(), String> 
         }
     }
     for given in &role.privileges {
-        let privilege: Privilege = given.text.parse().map_err(|reason| given.error(reason))?;
+        let privilege: Privilege = given
+            .text
+            .parse()
+            .map_err(|_| given.error("unknown privilege: use snapshot, maintenance or monitor"))?;
         permit(given.line, Type::Read, privilege.key().into(), Vec::new());
     }
     Ok(())
@@ -178,7 +181,7 @@ pub(super) fn rehearse(file: &InitialAuth) -> Result<(), String> {
                 machine.auth(),
                 &machine.reader().snapshot(),
             )
-            .map_err(|refusal| format!("line {line}: {refusal}"))?;
+            .map_err(|refusal| format!("line {line}: {}", without_names(&refusal)))?;
         }
 
         let mut request = pb::InternalRaftRequest {
@@ -194,4 +197,12 @@ pub(super) fn rehearse(file: &InitialAuth) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+fn without_names(refusal: &Refusal) -> String {
+    match refusal {
+        Refusal::Name | Refusal::Prefix | Refusal::Zero | Refusal::Invalid(_) => refusal.to_string(),
+        Refusal::Exists(kind, _) => format!("a {kind} with this name already exists: choose a different name"),
+        _ => "the tenant's prefix is too long or overlaps another tenant's prefix: choose a different prefix".to_owned(),
+    }
 }
