@@ -197,6 +197,10 @@ jobs:
           python3 -m venv "$RUNNER_TEMP/patroni"
           "$RUNNER_TEMP/patroni/bin/pip" install 'patroni[etcd3]==4.1.6' psycopg2-binary
           PATH="$RUNNER_TEMP/patroni/bin:$PATH" go run -C tests/drystone-cluster/go ./tenants patroni
+      - name: Use a cluster from `drystone init` with grpcio, an API server and Patroni
+        run: |
+          "$RUNNER_TEMP/patroni/bin/pip" install grpcio idna
+          PATH="$RUNNER_TEMP/patroni/bin:$PATH" tests/drystone-conformance/interop/init-cluster target/release/drystone
       - name: Measure how long a move holds writes
         run: go run -C tests/drystone-cluster/go ./tenants move
       - name: Measure a tenant's latency beside noisy neighbors

@@ -1,9 +1,11 @@
 //! The operator commands, on clusters from `drystone init`.
 
+mod clients;
 mod erase;
 mod members;
 mod recover;
 mod restore;
+mod revocation;
 mod setup;
 
 use crate::DRYSTONE;
@@ -27,11 +29,16 @@ struct Site {
     host: String,
 }
 
+/// A loopback address that no other test uses.
+fn unused_host() -> String {
+    static HOSTS: AtomicU8 = AtomicU8::new(100);
+    let [.., high, low] = std::process::id().to_be_bytes();
+    format!("127.{}.{high}.{low}", HOSTS.fetch_add(1, Ordering::Relaxed))
+}
+
 impl Site {
     fn init(members: u8) -> Self {
-        static SITES: AtomicU8 = AtomicU8::new(100);
-        let [.., high, low] = std::process::id().to_be_bytes();
-        let host = format!("127.{}.{high}.{low}", SITES.fetch_add(1, Ordering::Relaxed));
+        let host = unused_host();
         let site = Self { running: BTreeMap::new(), dir: tempfile::tempdir().unwrap(), host };
 
         site.ok(&format!(

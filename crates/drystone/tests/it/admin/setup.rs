@@ -68,13 +68,29 @@ fn an_invalid_file_is_refused_with_its_line_before_any_data_exists() {
     for (from, to, message) in [
         ("[backup]", "[backups]", "line 4: unknown role"),
         ("[snapshot]", "[all]", "line 10: unknown privilege"),
-        ("shop:", "app:", "line 12: "),
+        ("shop:", "app:", "line 12: a user with this name already exists"),
         ("root:", "admin:", "requires a root user"),
     ] {
         std::fs::write(site.path("drystone-cluster/m1/auth.yaml"), AUTH.replace(from, to)).unwrap();
         site.fails("drystone config check --settings-dir drystone-cluster/m1", message);
         site.fails("timeout 20 drystone --settings-dir drystone-cluster/m1 --data-dir d1", message);
         assert!(!site.path("d1/member").exists());
+    }
+}
+
+#[test]
+fn a_password_in_place_of_a_name_is_not_shown() {
+    let site = Site::init(1);
+    for text in [
+        "users: {root: {roles: [root, hunter2]}}",
+        "users: {root: }\nroles: {r: {privileges: [hunter2]}}",
+        "users: {root: , hunter2: }\ntenants: {hunter2: {quota: 1MiB}}",
+        "users: {root: }\ntenants: {a: {quota: 1MiB, prefix: hunter2/}, b: {quota: 1MiB, prefix: hunter2/}}",
+    ] {
+        std::fs::write(site.path("drystone-cluster/m1/auth.yaml"), text).unwrap();
+        let report =
+            site.ok("drystone config check --settings-dir drystone-cluster/m1 2>&1 || true");
+        assert!(report.contains("auth.yaml: line ") && !report.contains("hunter2"), "{report}");
     }
 }
 
