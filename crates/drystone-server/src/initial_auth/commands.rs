@@ -201,8 +201,14 @@ pub(super) fn rehearse(file: &InitialAuth) -> Result<(), String> {
 
 fn without_names(refusal: &Refusal) -> String {
     match refusal {
-        Refusal::Name | Refusal::Prefix | Refusal::Zero | Refusal::Invalid(_) => refusal.to_string(),
-        Refusal::Exists(kind, _) => format!("a {kind} with this name already exists: choose a different name"),
-        _ => "the tenant's prefix is too long or overlaps another tenant's prefix: choose a different prefix".to_owned(),
+        Refusal::Name | Refusal::Prefix | Refusal::Zero | Refusal::Invalid(_) => {
+            refusal.to_string()
+        }
+        Refusal::Exists(kind, _) => {
+            format!("a {kind} with this name already exists: choose a different name")
+        }
+        _ => "the tenant's prefix is too long or overlaps another tenant's prefix: choose a \
+              different prefix"
+            .to_owned(),
     }
 }
