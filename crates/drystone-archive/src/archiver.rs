@@ -16,6 +16,7 @@ mod position;
 mod recent;
 mod round;
 mod schedule;
+mod secrets;
 #[cfg(test)]
 mod tests;
 mod write;

@@ -2,6 +2,7 @@
 
 use super::jobs::TIMELINES_MAX;
 use super::position::{COMPARED_MAX, Position};
+use super::secrets::without_token;
 use super::{Source, round::Archiver};
 use crate::chain::Chain;
 use crate::{Archive, BaseName, Batch, Error, Head, Invalid, Listing, LogName, Point};
@@ -167,7 +168,8 @@ impl<S: Source> Archiver<S> {
                 if mutant!("archive.continued_by_index_and_term") {
                     return Ok((own.term == entry.term).then_some(found));
                 }
-                if own != *entry {
+                // Version 0.3 archived logins with their tokens.
+                if without_token(&own) != without_token(entry) {
                     mark!("archive.log_differs");
                     return Ok(None);
                 }

@@ -163,9 +163,12 @@ impl<S: Source> Archiver<S> {
     /// Archives the entries up to `last`, if there is a position.
     pub(super) async fn write_up_to(&mut self, last: LogIndex) -> Result<Written, Error> {
         while let Some(position) = self.position.filter(|position| position.index < last) {
-            let Some(next) = self.next(position.index.next(), last).await else {
+            let Some(mut next) = self.next(position.index.next(), last).await else {
                 return Ok(Written::Gap);
             };
+            for logged in &mut next.entries {
+                logged.entry = super::secrets::without_token(&logged.entry);
+            }
 
             let history = self.source.history();
             // The cluster was opened to etcd and closed again since the last batch. A restore would
