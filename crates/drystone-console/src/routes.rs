@@ -26,13 +26,19 @@ use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
 
 /// The client's 2 MiB for a value, with each byte as `%5Cx00`.
 const FORM_BYTES_MAX: usize = 13 << 20;
 const FORM_TIME_MAX: Duration = Duration::from_secs(60);
 /// Pages that are made at the same time. Others wait.
 const PAGES_MAX: usize = 16;
+/// Visitors without a session have their own turns, and take one only when their short form is complete.
+const LOGINS_MAX: usize = 8;
+const LOGIN_FORM_BYTES_MAX: usize = 16 << 10;
+const LOGIN_FORM_TIME_MAX: Duration = Duration::from_secs(10);
+const TURN_WAIT_MAX: Duration = Duration::from_secs(120);
 /// What the log has of a text that anybody can send.
 const LOGGED_BYTES_MAX: usize = 256;
 
@@ -50,6 +56,7 @@ pub(crate) struct Console {
     settings: Arc<Settings>,
     uploads: Arc<Uploads>,
     turns: Arc<Semaphore>,
+    logins: Arc<Semaphore>,
 }
 
 impl Console {
@@ -60,6 +67,7 @@ impl Console {
             settings: Arc::new(settings),
             uploads: Arc::default(),
             turns: Arc::new(Semaphore::new(PAGES_MAX)),
+            logins: Arc::new(Semaphore::new(LOGINS_MAX)),
         }
     }
 
@@ -118,17 +126,20 @@ async fn respond(
     if let (Some(session), "progress") = (&session, &*page) {
         return Ok(session.inspector.progress().text().into_response());
     }
-    let turn = console.turns.clone().acquire_owned().await;
-    let here = format!("./{page}?{}", request.uri().query().unwrap_or_default());
-    let is_upload = is_post && page == "upload" && session.is_some() && console.settings.may_write;
-    let params =
-        tokio::time::timeout(FORM_TIME_MAX, read_params(&console, request, is_upload)).await;
-    let params = params.or(Err(StatusCode::REQUEST_TIMEOUT))??;
     let Some(session) = session else {
-        return Ok(
-            log_in(&console, visitor, if is_post { params } else { Params::new() }, &here).await
-        );
+        let here = format!("./{page}?{}", request.uri().query().unwrap_or_default());
+        if !is_post {
+            return Ok(login_page(None));
+        }
+        let form = read_login_form(request).await?;
+        let _turn = take_turn(&console.logins).await?;
+        return Ok(log_in(&console, visitor, form, &here).await);
     };
+
+    let turn = take_turn(&console.turns).await?;
+    let is_upload = is_post && page == "upload" && console.settings.may_write;
+    let params = timeout(FORM_TIME_MAX, read_params(&console, request, is_upload)).await;
+    let params = params.or(Err(StatusCode::REQUEST_TIMEOUT))??;
     if session.is_login
         && let Some(user) = session.user()
     {
@@ -159,6 +170,19 @@ async fn respond(
         render(&console, &visit, post(&visit).await).await
     });
     Ok(posting.await.or(Err(StatusCode::INTERNAL_SERVER_ERROR))?)
+}
+
+async fn take_turn(turns: &Arc<Semaphore>) -> axum::response::Result<OwnedSemaphorePermit> {
+    let busy = (StatusCode::SERVICE_UNAVAILABLE, "The console is busy. Try again in a minute.");
+    let turn = timeout(TURN_WAIT_MAX, turns.clone().acquire_owned()).await;
+    Ok(turn.ok().and_then(std::result::Result::ok).ok_or(busy)?)
+}
+
+/// A longer form counts as empty: it is an edit whose session has ended.
+async fn read_login_form(request: Request) -> axum::response::Result<Params> {
+    let body = axum::body::to_bytes(request.into_body(), LOGIN_FORM_BYTES_MAX);
+    let body = timeout(LOGIN_FORM_TIME_MAX, body).await.or(Err(StatusCode::REQUEST_TIMEOUT))?;
+    Ok(form_urlencoded::parse(&body.unwrap_or_default()).into_owned().collect())
 }
 
 /// The body of an upload is a file. It is kept, and its ID becomes the parameter `import`.
