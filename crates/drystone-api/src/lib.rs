@@ -138,6 +138,8 @@ generated!(
 
 mod accessors;
 pub mod errors;
+#[doc(hidden)]
+pub mod frames;
 pub mod limits;
 #[doc(hidden)]
 pub mod methods;

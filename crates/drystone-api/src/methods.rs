@@ -9,8 +9,31 @@ pub enum Form {
     BidiStream,
 }
 
+/// The type of a request, or of a message inside one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shape(usize);
+
+impl Shape {
+    /// The fields whose size the client chooses, with their numbers.
+    #[inline]
+    pub fn fields(self) -> &'static [(u64, Field)] {
+        SHAPES[self.0]
+    }
+}
+
+/// The type of a field. The plural forms are repeated fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Field {
+    /// A string or bytes.
+    Text,
+    Texts,
+    Numbers,
+    Message(Shape),
+    Messages(Shape),
+}
+
 macro_rules! services {
-    ($($service:ident = $full_name:literal { $($method:ident: $form:ident,)* })*) => {
+    ($($service:ident = $full_name:literal { $($method:ident: $form:ident($request:literal),)* })*) => {
         $(
             #[derive(Clone, Copy, Debug, PartialEq, Eq)]
             pub enum $service { $($method),* }
@@ -51,6 +74,11 @@ macro_rules! services {
             #[inline]
             pub fn form(self) -> Form {
                 match self { $($(Self::$service($service::$method) => Form::$form,)*)* }
+            }
+
+            #[inline]
+            pub fn request(self) -> Shape {
+                match self { $($(Self::$service($service::$method) => Shape($request),)*)* }
             }
 
             #[inline]
