@@ -4,6 +4,7 @@ use crate::scan::{Progress, Scanner, SyntaxError};
 use bytes::{Buf, Bytes};
 use http_body::Body;
 use http_body_util::BodyExt;
+use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
 use tonic::Status;
@@ -14,6 +15,17 @@ pub const BODY_GROWTH: usize = 2;
 
 const DISCARDED_BYTES_MAX: u64 = 256 << 20;
 const DISCARD_MAX: Duration = Duration::from_secs(5);
+
+/// A request extension that is told how many bytes the gateway holds of a request's body. It may refuse them.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct Meter(pub Arc<dyn Fn(usize) -> Result<(), Status> + Send + Sync>);
+
+impl std::fmt::Debug for Meter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Meter")
+    }
+}
 
 /// Why there is no value.
 #[derive(Debug, Error)]
@@ -50,6 +62,7 @@ pub(crate) struct Values<B> {
     /// The received part of the current value.
     value: Vec<u8>,
     bytes_max: usize,
+    meter: Option<Meter>,
 }
 
 impl<B> Values<B>
@@ -58,14 +71,24 @@ where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     /// Values of at most this many bytes.
-    pub(crate) fn new(body: B, bytes_max: usize) -> Self {
-        Self { body, scanner: Scanner::new(), rest: Bytes::new(), value: Vec::new(), bytes_max }
+    pub(crate) fn new(body: B, bytes_max: usize, meter: Option<Meter>) -> Self {
+        let (rest, value) = (Bytes::new(), Vec::new());
+        Self { body, scanner: Scanner::new(), rest, value, bytes_max, meter }
+    }
+
+    /// Reports the memory of the received bytes, and `more`.
+    pub(crate) fn report(&self, more: usize) -> Result<(), Status> {
+        let bytes = self.value.capacity() + self.rest.len() + more;
+        self.meter.as_ref().map_or(Ok(()), |Meter(report)| report(bytes))
     }
 
     /// The next value; none at the end of the body.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<u8>>, ReadError> {
         loop {
             if self.rest.is_empty() {
+                // An empty remainder would keep the whole frame.
+                self.rest = Bytes::new();
+                self.report(0).map_err(|refusal| ReadError::Broken(refusal.into()))?;
                 let Some(frame) = self.body.frame().await else {
                     let ends = self.scanner.finish()?;
                     return Ok(ends.then(|| std::mem::take(&mut self.value)));
@@ -132,7 +155,7 @@ mod tests {
     }
 
     async fn values(pieces: &[&str], bytes_max: usize) -> (Vec<String>, Option<String>) {
-        let mut values = Values::new(body(pieces), bytes_max);
+        let mut values = Values::new(body(pieces), bytes_max, None);
         let mut found = Vec::new();
         loop {
             match values.next().await {

@@ -1,32 +1,26 @@
 //! One call of the gRPC service, from decoded requests to encoded answers.
 
-use crate::codec::{DynamicCodec, Part};
+use crate::answers::{Answers, Part};
 use crate::encode;
 use crate::metadata;
 use crate::routes::Binding;
-use crate::split::{ANSWER_BYTES_MAX, Splitting};
+use crate::split::Split;
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
-use http::header::CONTENT_TYPE;
-use http::uri::PathAndQuery;
-use http::{HeaderMap, HeaderValue, Response, StatusCode};
+use futures::stream::{self, StreamExt, TryStreamExt};
+use http::header::{CONTENT_TYPE, TE};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri, Version};
 use http_body::Frame;
 use http_body_util::{Full, StreamBody};
 use prost_reflect::DynamicMessage;
 use std::convert::Infallible;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use tokio::time::{Instant, timeout_at};
 use tonic::body::Body;
-use tonic::client::{Grpc, GrpcService};
-use tonic::{Code, Request, Status, Streaming};
+use tonic::client::GrpcService;
+use tonic::metadata::MetadataMap;
+use tonic::{Code, Request, Status};
 
 pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
-
-/// The beginning of tonic's error for a larger one.
-const TOO_LARGE: &str = "Error, decoded message length too large";
-
-/// The requests of a call, which end with the body.
-pub(crate) type Requests = BoxStream<'static, DynamicMessage>;
 
 /// The deadline of the caller, if it sent one.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +43,7 @@ impl Deadline {
 pub(crate) async fn call<S>(
     grpc: S,
     binding: &'static Binding,
-    request: Request<Requests>,
+    request: Request<Body>,
     deadline: Deadline,
 ) -> Result<Response<Body>, Status>
 where
@@ -57,50 +51,53 @@ where
     S::ResponseBody: http_body::Body<Data = Bytes> + Send + 'static,
     <S::ResponseBody as http_body::Body>::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
+    let opened = deadline.hold(open(grpc, binding, request)).await;
     if binding.answers_stream {
-        lines(deadline.hold(open(grpc, binding, request)).await, deadline).await
+        lines(opened, deadline).await
     } else {
-        let grpc = Splitting(grpc, binding.output.clone());
-        single(deadline.hold(open(grpc, binding, request)).await?, deadline).await
+        single(opened?, deadline).await
     }
 }
 
 /// A response whose head has been received.
 struct Opened {
     headers: HeaderMap,
-    answers: Streaming<Part>,
+    answers: Answers,
 }
 
+/// This does without tonic's client, which keeps its largest buffers for as long as a stream is open.
 async fn open<S>(
-    grpc: S,
+    mut grpc: S,
     binding: &'static Binding,
-    request: Request<Requests>,
+    request: Request<Body>,
 ) -> Result<Opened, Status>
 where
     S: GrpcService<Body>,
     S::ResponseBody: http_body::Body<Data = Bytes> + Send + 'static,
     <S::ResponseBody as http_body::Body>::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let mut client = Grpc::new(grpc).max_decoding_message_size(ANSWER_BYTES_MAX);
-    client.ready().await.map_err(|error| Status::from_error(error.into()))?;
-    let codec = DynamicCodec::new(binding.output.clone());
-    let path = PathAndQuery::from_static(binding.method);
-    let answer = client.streaming(request, path, codec).await?;
-    let (metadata, answers, _) = answer.into_parts();
-    Ok(Opened { headers: metadata::of_answer(metadata), answers })
-}
+    let (metadata, extensions, body) = request.into_parts();
+    let mut request = http::Request::new(body);
+    *request.method_mut() = Method::POST;
+    *request.version_mut() = Version::HTTP_2;
+    *request.uri_mut() = Uri::from_static(binding.method);
+    *request.extensions_mut() = extensions;
+    *request.headers_mut() = metadata.into_headers();
+    request.headers_mut().insert(TE, HeaderValue::from_static("trailers"));
+    request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
 
-/// The next message. For one that is too large, the error explains what to do.
-async fn next(answers: &mut Streaming<Part>) -> Result<Option<Part>, Status> {
-    answers.message().await.map_err(|status| {
-        if status.code() != Code::OutOfRange || !status.message().starts_with(TOO_LARGE) {
-            return status;
-        }
-        Status::resource_exhausted(format!(
-            "the response is larger than {ANSWER_BYTES_MAX} bytes: request fewer keys at a time \
-             with `limit`, or use gRPC"
-        ))
-    })
+    let failed = |error: S::Error| Status::from_error(error.into());
+    poll_fn(|context| grpc.poll_ready(context).map_err(failed)).await?;
+    let (head, body) = grpc.call(request).await.map_err(failed)?.into_parts();
+
+    let body = match Status::from_header_map(&head.headers) {
+        Some(status) if status.code() != Code::Ok => return Err(status),
+        Some(_) => None,
+        None if binding.answers_stream => Some(Body::new(body)),
+        None => Some(Body::new(Split::new(body, binding.output.clone()))),
+    };
+    let headers = metadata::of_answer(MetadataMap::from_headers(head.headers));
+    Ok(Opened { headers, answers: Answers::new(body, binding.output.clone()) })
 }
 
 /// A response that was not split.
@@ -113,18 +110,18 @@ fn whole(part: Part) -> Result<DynamicMessage, Status> {
     }
 }
 
-async fn next_whole(answers: &mut Streaming<Part>) -> Result<Option<DynamicMessage>, Status> {
-    next(answers).await?.map(whole).transpose()
+async fn next_whole(answers: &mut Answers) -> Result<Option<DynamicMessage>, Status> {
+    answers.next().await?.map(whole).transpose()
 }
 
 /// The response of a unary call: its one message, once the service has reported success. A long one
 /// is converted in parts, and sent as they arrive.
 async fn single(opened: Opened, deadline: Deadline) -> Result<Response<Body>, Status> {
     let Opened { headers, mut answers } = opened;
-    let first = deadline.hold(next(&mut answers)).await?;
+    let first = deadline.hold(answers.next()).await?;
     let first =
         first.ok_or_else(|| Status::internal("the service ended the call without a response"))?;
-    let body = match deadline.hold(next(&mut answers)).await? {
+    let body = match deadline.hold(answers.next()).await? {
         None => Body::new(Full::new(Bytes::from(encode::message(&whole(first)?)))),
         Some(second) => Body::new(StreamBody::new(joined([first, second], answers, deadline))),
     };
@@ -135,11 +132,11 @@ async fn single(opened: Opened, deadline: Deadline) -> Result<Response<Body>, St
 /// aborted.
 fn joined(
     first: [Part; 2],
-    answers: Streaming<Part>,
+    answers: Answers,
     deadline: Deadline,
 ) -> impl stream::Stream<Item = Result<Frame<Bytes>, Status>> + Send {
     let rest = stream::try_unfold(answers, move |mut answers| async move {
-        let part = deadline.hold(next(&mut answers)).await?;
+        let part = deadline.hold(answers.next()).await?;
         Ok(part.map(|part| (part, answers)))
     });
     // The end of the object follows the last part.
@@ -183,10 +180,7 @@ async fn lines(
 }
 
 /// The lines after the first. An error is the last one.
-fn more_lines(
-    answers: Streaming<Part>,
-    deadline: Deadline,
-) -> impl stream::Stream<Item = Bytes> + Send {
+fn more_lines(answers: Answers, deadline: Deadline) -> impl stream::Stream<Item = Bytes> + Send {
     stream::unfold(Some(answers), move |answers| async move {
         let mut answers = answers?;
         match deadline.hold(next_whole(&mut answers)).await {

@@ -5,10 +5,12 @@ use crate::number;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, Engine, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
+use prost::Message as _;
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, Value,
 };
-use std::collections::HashSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashSet};
 use thiserror::Error;
 
 /// The JSON is no request of the expected type. The position is a line and a column, both from one.
@@ -34,12 +36,11 @@ const PADDED: GeneralPurposeConfig =
 const UNPADDED: GeneralPurposeConfig =
     LENIENT.with_decode_padding_mode(DecodePaddingMode::RequireNone);
 
-/// Parses one JSON value as a message. `json` is a complete value, as delimited by [`crate::scan`],
-/// so that its nesting is bounded.
-pub(crate) fn decode(
-    input: &MessageDescriptor,
-    json: &[u8],
-) -> Result<DynamicMessage, DecodeError> {
+/// Converts one JSON value to an encoded message. `json` is a complete value, as delimited by
+/// [`crate::scan`], so that its nesting is bounded.
+///
+/// Each value is encoded at once, because a decoded list of empty objects is many times larger than its JSON.
+pub(crate) fn to_protobuf(input: &MessageDescriptor, json: &[u8]) -> Result<Vec<u8>, DecodeError> {
     Cursor { json, at: 0 }.message(input)
 }
 
@@ -137,18 +138,18 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    fn message(&mut self, kind: &MessageDescriptor) -> Result<DynamicMessage, DecodeError> {
+    fn message(&mut self, kind: &MessageDescriptor) -> Result<Vec<u8>, DecodeError> {
         let open = self.next();
         if !open.is("{") {
             return Err(self.unexpected(open));
         }
-        let mut message = DynamicMessage::new(kind.clone());
-        let mut seen = HashSet::new();
+        // In the order of their numbers, so that the key comes first for the access log.
+        let mut fields = BTreeMap::<u32, Vec<u8>>::new();
         let mut chosen = HashSet::new();
         loop {
             let token = self.next();
             if token.is("}") {
-                return Ok(message);
+                return Ok(Vec::from_iter(fields.into_values()).concat());
             }
             let name = self.string(token)?;
             let field = kind.get_field_by_json_name(&name);
@@ -156,10 +157,11 @@ impl<'a> Cursor<'a> {
                 self.skip_value()?;
                 continue;
             };
-            if !seen.insert(field.number()) {
+            let Entry::Vacant(encoded) = fields.entry(field.number()) else {
                 let at = self.place(token.at);
                 return Err(DecodeError::DuplicateField { at, name: token.text() });
-            }
+            };
+            let encoded = encoded.insert(Vec::new());
             self.skip_gap();
             // Only `null` can begin like this, because the scanner has validated it.
             if self.peek() == b'n' {
@@ -175,48 +177,55 @@ impl<'a> Cursor<'a> {
                     choice: choice.full_name().to_owned(),
                 });
             }
-            if let Some(value) = self.field(&field)? {
-                message.set_field(&field, value);
-            }
+            self.field(&field, encoded)?;
         }
     }
 
-    /// The value of a field; `None` for an unknown name of an enum.
-    fn field(&mut self, field: &FieldDescriptor) -> Result<Option<Value>, DecodeError> {
+    /// Appends the value of a field.
+    fn field(&mut self, field: &FieldDescriptor, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         if !field.is_list() {
-            return self.single(field);
+            return self.single(field, out);
         }
         let open = self.next();
         if !open.is("[") {
             return Err(self.unexpected(open));
         }
-        let mut values = Vec::new();
         loop {
             self.skip_gap();
             if self.peek() == b']' {
                 self.next();
-                return Ok(Some(Value::List(values)));
+                return Ok(());
             }
-            values.extend(self.single(field)?);
+            self.single(field, out)?;
         }
     }
 
-    fn single(&mut self, field: &FieldDescriptor) -> Result<Option<Value>, DecodeError> {
+    /// Appends one value, or nothing for an unknown name of an enum.
+    fn single(&mut self, field: &FieldDescriptor, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         let kind = field.kind();
         if let Kind::Message(message) = &kind {
-            return Ok(Some(Value::Message(self.message(message)?)));
+            prost::encoding::bytes::encode(field.number(), &self.message(message)?, out);
+            return Ok(());
         }
+
         let token = self.next();
         let text = match token.first() {
             b'"' => Some(self.string(token)?),
             _ => None,
         };
-        scalar(&kind, token, text).ok_or_else(|| DecodeError::InvalidValue {
+        let value = scalar(&kind, token, text).ok_or_else(|| DecodeError::InvalidValue {
             at: self.place(token.at),
             kind: kind_name(&kind),
             field: field.json_name().to_owned(),
             token: token.text(),
-        })
+        })?;
+
+        if let Some(value) = value {
+            let mut only = DynamicMessage::new(field.parent_message().clone());
+            only.set_field(field, if field.is_list() { Value::List(vec![value]) } else { value });
+            only.encode_raw(out);
+        }
+        Ok(())
     }
 }
 

@@ -13,8 +13,8 @@
 //!
 //! # The model
 //! A table (`routes`) maps paths to methods. `scan` splits a body into JSON values as it arrives,
-//! and `decode` converts each value to a message using the descriptors in [`drystone_api`]. A codec
-//! writes the message as gRPC frames, and `encode` converts the response. A unary request body is
+//! and `decode` converts each value to a message using the descriptors in [`drystone_api`]. `answers`
+//! reads the response, and `encode` converts it to JSON. A unary request body is
 //! read up to the end of its first value, and the rest is discarded, as in etcd. Streams are
 //! bidirectional, with one line per message.
 //!
@@ -54,9 +54,9 @@
 //!   memory for its response by a small multiple of [`ANSWER_BYTES_MAX`]. A stream buffers one
 //!   message in each direction, and a list needs as much memory as its largest key-value pair.
 
+mod answers;
 mod body;
 mod call;
-mod codec;
 mod decode;
 mod encode;
 mod metadata;
@@ -66,7 +66,7 @@ mod scan;
 mod service;
 mod split;
 
-pub use body::BODY_GROWTH;
+pub use body::{BODY_GROWTH, Meter};
 pub use routes::{Binding, bindings};
 pub use scan::JSON_DEPTH_MAX;
 pub use service::{Config, Gateway};

@@ -1,20 +1,20 @@
 //! The gateway service: converts an HTTP request to a call and its result to a response.
 
 use crate::body::{BODY_GROWTH, Values};
-use crate::call::{self, Deadline, JSON, Requests};
-use crate::decode::decode;
+use crate::call::{self, Deadline, JSON};
+use crate::decode::to_protobuf;
 use crate::encode;
 use crate::metadata;
 use crate::routes::{self, Binding};
 use bytes::Bytes;
+use drystone_api::frames::framed;
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
 use http::header::{HOST, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, Method, Request, Response};
-use http_body::Body as HttpBody;
-use http_body_util::Full;
+use http_body::{Body as HttpBody, Frame};
+use http_body_util::{Full, StreamBody};
 use percent_encoding::percent_decode_str;
-use prost_reflect::DynamicMessage;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -97,26 +97,27 @@ where
     B: HttpBody<Data = Bytes> + Send + 'static,
     B::Error: Into<BoxError>,
 {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
     let named = parts.headers.get(HOST).and_then(|host| host.to_str().ok());
     let host = named.or_else(|| parts.uri.authority().map(|authority| authority.as_str()));
     let metadata = metadata::of_request(&parts.headers, host)?;
     let timeout = metadata::deadline(&parts.headers)?;
     let deadline = Deadline(timeout.and_then(|timeout| Instant::now().checked_add(timeout)));
 
-    let mut values = Values::new(Box::pin(body), value_bytes_max);
+    let mut values = Values::new(Box::pin(body), value_bytes_max, parts.extensions.remove());
     let requests = if binding.requests_stream {
         let first = next_request(binding, &mut values).await?;
         stream_of(binding, first, values)
     } else {
         let only = next_request(binding, &mut values).await;
-        if only.as_ref().is_err_and(|status| status.code() == Code::ResourceExhausted) {
+        let is_for_size = |code| code == Code::ResourceExhausted || is_for_memory(code);
+        if only.as_ref().is_err_and(|status| is_for_size(status.code())) {
             values.discard_rest().await;
         }
-        let only = only?;
+        // The service counts the message.
+        let only = only.and_then(|only| values.report(0).map(|()| only))?;
         // An empty body is treated like an empty object.
-        let only = only.unwrap_or_else(|| DynamicMessage::new(binding.input.clone()));
-        stream::iter([only]).boxed()
+        Body::new(Full::new(only.unwrap_or_else(|| framed(&[]))))
     };
     let mut request = tonic::Request::from_parts(metadata, parts.extensions, requests);
     if let Some(timeout) = timeout {
@@ -125,29 +126,38 @@ where
     call::call(grpc, binding, request, deadline).await
 }
 
+/// Whether reading a body fails with this code when there is no memory for it.
+fn is_for_memory(code: Code) -> bool {
+    matches!(code, Code::Unavailable | Code::Unauthenticated)
+}
+
 /// The requests after the first one. An invalid one ends them, as in etcd: earlier requests are
 /// still processed.
 fn stream_of<B>(
     binding: &'static Binding,
-    first: Option<DynamicMessage>,
+    first: Option<Bytes>,
     values: Values<Pin<Box<B>>>,
-) -> Requests
+) -> Body
 where
     B: HttpBody<Data = Bytes> + Send + 'static,
     B::Error: Into<BoxError>,
 {
-    let Some(first) = first else { return stream::empty().boxed() };
-    let rest = stream::unfold(values, move |mut values| async move {
-        let request = next_request(binding, &mut values).await.ok().flatten()?;
-        Some((request, values))
+    let Some(first) = first else { return Body::empty() };
+    let rest = stream::try_unfold(values, move |mut values| async move {
+        match next_request(binding, &mut values).await {
+            Ok(request) => Ok(request.map(|request| (Frame::data(request), values))),
+            Err(status) if is_for_memory(status.code()) => Err(status),
+            Err(_) => Ok(None),
+        }
     });
-    stream::iter([first]).chain(rest).boxed()
+    Body::new(StreamBody::new(stream::iter([Ok(Frame::data(first))]).chain(rest)))
 }
 
+/// The next request as a gRPC frame.
 async fn next_request<B>(
     binding: &'static Binding,
     values: &mut Values<Pin<Box<B>>>,
-) -> Result<Option<DynamicMessage>, Status>
+) -> Result<Option<Bytes>, Status>
 where
     B: HttpBody<Data = Bytes>,
     B::Error: Into<BoxError>,
@@ -155,8 +165,10 @@ where
     let Some(json) = values.next().await.map_err(|error| error.into_status())? else {
         return Ok(None);
     };
-    let request = decode(&binding.input, &json);
-    request.map(Some).map_err(|error| Status::invalid_argument(error.to_string()))
+    let request = to_protobuf(&binding.input, &json);
+    let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    values.report(request.len())?;
+    Ok(Some(framed(&request)))
 }
 
 /// A single error response.

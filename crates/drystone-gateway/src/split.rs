@@ -6,17 +6,11 @@
 //! two markers: [`MARKER`] with its field number, and [`MARKER`] alone.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use futures::TryFutureExt as _;
-use futures::future::MapOk;
-use http::{Request, Response};
 use http_body::{Body as HttpBody, Frame};
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_reflect::MessageDescriptor;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use tonic::body::Body;
-use tonic::client::GrpcService;
-use tower::Service;
 
 /// The largest message of a stream that is converted to JSON, and the largest field of another
 /// response, such as a pair of a list, in bytes. Each is held in memory as a whole, a few times.
@@ -30,29 +24,6 @@ const HEAD_BYTES: usize = 5;
 const WHOLE_BYTES_MAX: usize = 1 << 20;
 /// Approximate size of a part with short fields.
 const PART_BYTES: usize = 64 << 10;
-
-/// A service with split responses of the given type.
-#[derive(Clone, Debug)]
-pub(crate) struct Splitting<S>(pub(crate) S, pub(crate) MessageDescriptor);
-
-type Mapping<B> = Box<dyn FnOnce(Response<B>) -> Response<Split<B>> + Send>;
-
-impl<S: GrpcService<Body>> Service<Request<Body>> for Splitting<S> {
-    type Response = Response<Split<S::ResponseBody>>;
-    type Error = S::Error;
-    type Future = MapOk<S::Future, Mapping<S::ResponseBody>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.0.poll_ready(context)
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let output = self.1.clone();
-        let split: Mapping<S::ResponseBody> =
-            Box::new(|answer| answer.map(|body| Split::new(body, output)));
-        self.0.call(request).map_ok(split)
-    }
-}
 
 /// The position in a response's body.
 #[derive(Clone, Copy, Debug)]
@@ -79,7 +50,7 @@ pub(crate) struct Split<B> {
 }
 
 impl<B> Split<B> {
-    fn new(body: B, message: MessageDescriptor) -> Self {
+    pub(crate) fn new(body: B, message: MessageDescriptor) -> Self {
         let held = BytesMut::new();
         let part = BytesMut::new();
         Self {

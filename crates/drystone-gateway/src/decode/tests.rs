@@ -5,10 +5,14 @@ use crate::routes::find;
 use crate::scan::{Progress, Scanner};
 use drystone_api::etcdserverpb::{RangeRequest, TxnRequest, request_op};
 use proptest::prelude::*;
-use prost::Message;
 
 fn input(path: &str) -> MessageDescriptor {
     find(path).unwrap().input.clone()
+}
+
+fn decode(input: &MessageDescriptor, json: &[u8]) -> Result<DynamicMessage, DecodeError> {
+    let encoded = to_protobuf(input, json)?;
+    Ok(DynamicMessage::decode(input.clone(), &*encoded).unwrap())
 }
 
 fn range(json: &str) -> Result<RangeRequest, String> {
