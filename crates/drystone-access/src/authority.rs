@@ -2,7 +2,7 @@
 
 use crate::caller::Caller;
 use crate::request::{Access, ClientRequest};
-use crate::tokens::TokenOwner;
+use crate::tokens::{TokenOwner, password_tag};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_auth::{Auth, Identity, Need};
@@ -41,8 +41,10 @@ pub struct Authority {
 struct OnBehalf {
     user: String,
     kind: AuthorKind,
-    /// Set for a call that another member has forwarded.
+    /// Set for a call that another member has forwarded, and for a summary of failed logins.
     origin: Option<Origin>,
+    /// The number of failed logins in a summary, or 0.
+    count: u64,
 }
 
 /// Does not print the hash.
@@ -87,8 +89,21 @@ impl Authority {
 
     /// For the entry that records a caller's login as `user`.
     pub fn of_login(caller: &Caller, user: &str, kind: AuthorKind) -> Self {
-        let on_behalf = Some(Box::new(OnBehalf { user: user.to_owned(), kind, origin: None }));
+        let on_behalf =
+            Some(Box::new(OnBehalf { user: user.to_owned(), kind, origin: None, count: 0 }));
         Self { record: caller.record.clone(), on_behalf, ..Self::of_this_member() }
+    }
+
+    /// For the entry that stands for `count` failed logins.
+    pub fn of_failed_logins(user: String, origin: Origin, count: u64) -> Self {
+        let on_behalf =
+            OnBehalf { user, kind: AuthorKind::FailedLogin, origin: Some(origin), count };
+        Self { on_behalf: Some(Box::new(on_behalf)), ..Self::of_this_member() }
+    }
+
+    /// See [`Self::of_failed_logins`]. 0 for any other entry.
+    pub fn count(&self) -> u64 {
+        self.on_behalf.as_ref().map_or(0, |it| it.count)
     }
 
     /// What an entry with a header says of its author. The header has the user.
@@ -111,7 +126,8 @@ impl Authority {
 
     /// The same permission for a call that another member has received from `origin`.
     pub fn forwarded_from(self, origin: Option<Origin>) -> Self {
-        let on_behalf = OnBehalf { user: String::new(), kind: AuthorKind::Client, origin };
+        let on_behalf =
+            OnBehalf { user: String::new(), kind: AuthorKind::Client, origin, count: 0 };
         Self { on_behalf: Some(Box::new(on_behalf)), ..self }
     }
 
@@ -139,7 +155,8 @@ impl Authority {
     /// The same permission, but acting as the member itself.
     pub fn in_own_name(self) -> Self {
         let user = self.who.map(|who| who.user).unwrap_or_default();
-        let on_behalf = Some(Box::new(OnBehalf { user, kind: AuthorKind::Client, origin: None }));
+        let on_behalf =
+            Some(Box::new(OnBehalf { user, kind: AuthorKind::Client, origin: None, count: 0 }));
         Self { who: Some(Identity::server()), on_behalf, ..self }
     }
 
@@ -304,7 +321,13 @@ fn identify(
     let auth_revision = auth.revision();
     if let Some(token) = &caller.token {
         let owner = read(token).ok_or(EtcdError::InvalidAuthToken)?;
-        if !owner.is_signed && has_ended(auth, &owner.user, owner.revision) {
+        let has_ended_by_revision = || has_ended(auth, &owner.user, owner.revision);
+        // A restore takes the revision back, so it does not reveal a token from after the snapshot.
+        let is_of_other_password = owner.password_tag.as_ref().is_some_and(|tag| {
+            auth.user(&owner.user).is_some_and(|user| *tag != password_tag(user.password_hash()))
+                && !has_ended_by_revision()
+        });
+        if is_of_other_password || !owner.is_signed && has_ended_by_revision() {
             return Err(EtcdError::InvalidAuthToken);
         }
         // As in etcd, any change of users outdates a signed token. A tenant must not notice the others.

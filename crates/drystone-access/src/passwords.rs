@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_auth::{
-    COMPARE_COST_MAX, PASSWORD_BYTES_MAX, PasswordError, encode_hash, hash_password,
+    COMPARE_COST_MAX, PASSWORD_BYTES_MAX, PasswordError, encode_hash, hash_password, is_comparable,
     password_matches,
 };
 use drystone_limits::account::{Account, LOGINS_MAX};
@@ -23,16 +23,23 @@ const ADVISED_CHARS_MIN: usize = 8;
 #[derive(Debug)]
 pub struct Passwords {
     cost: u32,
-    pool: Pool,
-    /// A hash to compare with when the user does not exist, so that the response time does not
-    /// reveal that.
+    /// Anyone can start a login, so logins must not delay the users who set passwords.
+    logins: Pool,
+    changes: Pool,
+    /// A hash to compare with when the user does not exist or has no password, so that the response
+    /// time does not reveal that.
     decoy: Arc<OnceLock<Vec<u8>>>,
 }
 
 impl Passwords {
     /// `cost` is bcrypt's, from 4 to 31.
     pub fn new(cost: u32) -> Self {
-        Self { cost, pool: Pool::new(THREADS), decoy: Arc::default() }
+        Self {
+            cost,
+            logins: Pool::new(THREADS),
+            changes: Pool::new(THREADS),
+            decoy: Arc::default(),
+        }
     }
 
     /// Hashes a password for a proposal.
@@ -46,7 +53,7 @@ impl Passwords {
         }
         let cost = self.cost;
         let hash = self
-            .pool
+            .changes
             .run(client, 1, move || hash_password(password.as_bytes(), cost, rand::random()));
         match hash.await? {
             Ok(hash) => Ok(encode_hash(&hash)),
@@ -58,7 +65,7 @@ impl Passwords {
         }
     }
 
-    /// Whether `password` matches `hash`. Without a hash the result is false after the same time.
+    /// Whether `password` matches `hash`. Without a usable hash the result is false after the same time.
     ///
     /// # Errors
     /// [`EtcdError::Stopped`].
@@ -71,8 +78,8 @@ impl Passwords {
         let cost = self.cost;
         let cost_max = cost.max(COMPARE_COST_MAX);
         let decoy = self.decoy.clone();
-        self.pool
-            .run(client, 1, move || match hash {
+        self.logins
+            .run(client, 1, move || match hash.filter(|hash| is_comparable(hash, cost_max)) {
                 Some(hash) => password_matches(password.as_bytes(), &hash, cost_max),
                 None => {
                     let decoy = decoy.get_or_init(|| {
@@ -137,6 +144,16 @@ mod tests {
         assert_eq!(long, Err(EtcdError::PasswordTooLong));
     }
 
+    #[tokio::test]
+    async fn every_user_without_a_usable_hash_is_compared_with_the_decoy() {
+        for hash in [None, Some(""), Some("not a hash"), Some("$2a$31$")] {
+            let passwords = Passwords::new(4);
+            let matches =
+                passwords.matches(ClientId::default(), String::new(), hash.map(Bytes::from));
+            assert_eq!((matches.await, passwords.decoy.get().is_some()), (Ok(false), true));
+        }
+    }
+
     /// CVE-2020-15115: etcd accepts passwords of one character without a warning.
     #[tokio::test]
     async fn cve_2020_15115_short_passwords_are_accepted_and_recognised() {
@@ -165,7 +182,7 @@ mod tests {
             let _ = login.as_mut().poll(&mut Context::from_waker(Waker::noop()));
             logins.push(login);
         }
-        let (running, waiting) = passwords.pool.load();
+        let (running, waiting) = passwords.logins.load();
         assert!(running + waiting <= LOGINS_MAX, "{running} + {waiting}");
     }
 

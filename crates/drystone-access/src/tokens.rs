@@ -7,6 +7,7 @@ use drystone_auth::{
 };
 use drystone_machine::TokenChange;
 use parking_lot::{Mutex, RwLock};
+use std::borrow::Cow;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
@@ -43,6 +44,13 @@ pub struct TokenOwner {
     pub revision: u64,
     /// Whether the token is a JWT, whose revision is that of its login.
     pub is_signed: bool,
+    /// The [`password_tag`] at the login, if the token has it.
+    pub password_tag: Option<String>,
+}
+
+/// Identifies a password: the last 48 bits of its bcrypt hash. Without the salt, they cannot be used to guess it.
+pub fn password_tag(hash: &[u8]) -> Cow<'_, str> {
+    String::from_utf8_lossy(&hash[hash.len().saturating_sub(8)..])
 }
 
 impl Tokens {
@@ -71,11 +79,16 @@ impl Tokens {
             Self::Simple(issued) => {
                 let mut issued = issued.lock();
                 let user = issued.tokens.user(token, now)?.to_owned();
-                Some(TokenOwner { user, revision: issued.revision, is_signed: false })
+                Some(TokenOwner {
+                    user,
+                    revision: issued.revision,
+                    is_signed: false,
+                    password_tag: None,
+                })
             }
-            Self::Jwt(keys) => match keys.jwt().verify(token, since_1970()) {
-                Ok(Claims { user, revision }) => {
-                    Some(TokenOwner { user, revision, is_signed: true })
+            Self::Jwt(keys) => match keys.jwt().verify_login(token, since_1970()) {
+                Ok((Claims { user, revision }, password_tag)) => {
+                    Some(TokenOwner { user, revision, is_signed: true, password_tag })
                 }
                 Err(error) => {
                     tracing::debug!(%error, "rejected an invalid token");
@@ -92,9 +105,17 @@ impl Tokens {
     }
 
     /// A signed token; `None` when tokens are not signed here.
-    pub fn sign(&self, user: &str, revision: u64) -> Option<Result<String, JwtError>> {
+    pub fn sign(
+        &self,
+        user: &str,
+        revision: u64,
+        password_hash: &[u8],
+    ) -> Option<Result<String, JwtError>> {
         match self {
-            Self::Jwt(keys) => Some(keys.jwt().sign(user, revision, since_1970())),
+            Self::Jwt(keys) => {
+                let tag = password_tag(password_hash);
+                Some(keys.jwt().sign_login(user, revision, Some(&tag), since_1970()))
+            }
             Self::Off | Self::Simple(_) => None,
         }
     }
@@ -226,9 +247,14 @@ mod tests {
         });
         let tokens = Tokens::open(&spec, Duration::ZERO).unwrap();
         let read = |token: &str| tokens.read(token, Duration::ZERO);
-        let sign = || tokens.sign("alice", 7).unwrap().unwrap();
+        let sign = || tokens.sign("alice", 7, b"a hash").unwrap().unwrap();
         let first = sign();
-        let alice = TokenOwner { user: "alice".into(), revision: 7, is_signed: true };
+        let alice = TokenOwner {
+            user: "alice".into(),
+            revision: 7,
+            is_signed: true,
+            password_tag: Some("a hash".into()),
+        };
         assert_eq!(read(&first), Some(alice));
         tokens.follow_keys();
         assert!(read(&first).is_some());

@@ -84,6 +84,9 @@ struct Payload {
     exp: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     nbf: Option<f64>,
+    /// Identifies the password of the login. Tokens from etcd and other issuers lack it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    drystone_login: Option<String>,
 }
 
 /// Creates and verifies signed tokens.
@@ -141,10 +144,26 @@ impl Jwt {
     /// # Errors
     /// [`JwtError::VerifyOnly`] without a private key.
     pub fn sign(&self, user: &str, revision: u64, now: Duration) -> Result<String, JwtError> {
+        self.sign_login(user, revision, None, now)
+    }
+
+    /// [`Jwt::sign`] with a claim that identifies the password of the login.
+    #[doc(hidden)]
+    pub fn sign_login(
+        &self,
+        user: &str,
+        revision: u64,
+        login: Option<&str>,
+        now: Duration,
+    ) -> Result<String, JwtError> {
         let key = self.signing.as_ref().ok_or(JwtError::VerifyOnly)?;
         let header = Written { alg: self.algorithm.name(), typ: "JWT" };
         let ends = now.saturating_add(self.ttl).as_secs();
-        let payload = serde_json::json!({ "username": user, "revision": revision, "exp": ends });
+        let mut payload =
+            serde_json::json!({ "username": user, "revision": revision, "exp": ends });
+        if let Some(login) = login {
+            payload["drystone_login"] = login.into();
+        }
         let header = serde_json::to_vec(&header).map_err(|_| JwtError::Sign)?;
         let mut token = URL_SAFE_NO_PAD.encode(header);
         token.push('.');
@@ -161,6 +180,16 @@ impl Jwt {
     /// # Errors
     /// [`JwtError::Invalid`], whose text contains nothing of the token.
     pub fn verify(&self, token: &str, now: Duration) -> Result<Claims, JwtError> {
+        self.verify_login(token, now).map(|(claims, _)| claims)
+    }
+
+    /// [`Jwt::verify`] with the claim of [`Jwt::sign_login`].
+    #[doc(hidden)]
+    pub fn verify_login(
+        &self,
+        token: &str,
+        now: Duration,
+    ) -> Result<(Claims, Option<String>), JwtError> {
         if token.len() > JWT_BYTES_MAX {
             return Err(JwtError::Invalid("the token is too long"));
         }
@@ -189,7 +218,7 @@ impl Jwt {
         if payload.nbf.is_some_and(|begins| now < begins) {
             return Err(JwtError::Invalid("the token is not valid yet"));
         }
-        Ok(Claims { user: payload.username, revision: payload.revision })
+        Ok((Claims { user: payload.username, revision: payload.revision }, payload.drystone_login))
     }
 }
 

@@ -83,7 +83,7 @@ pub use error::Error;
 pub use jwt::{Claims, JWT_BYTES_MAX, Jwt, JwtError};
 pub use password::{
     COMPARE_COST_MAX, COST_MAX, COST_MIN, PASSWORD_BYTES_MAX, PasswordError, decode_hash,
-    encode_hash, hash_password, password_matches,
+    encode_hash, hash_password, is_comparable, password_matches,
 };
 pub use record::{Permission, PermissionKind, Role, User};
 pub use simple::{SIMPLE_TOKENS_MAX, SimpleTokens, WORD_LETTERS, random_word, token_index};

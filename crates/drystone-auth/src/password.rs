@@ -44,12 +44,17 @@ pub fn hash_password(password: &[u8], cost: u32, salt: [u8; 16]) -> Result<Vec<u
 /// 2^`cost_max` rounds, and invalid bytes, match nothing.
 #[must_use]
 pub fn password_matches(password: &[u8], hash: &[u8], cost_max: u32) -> bool {
-    let Ok(hash) = std::str::from_utf8(hash) else { return false };
-    let allowed = hash
-        .parse::<bcrypt::HashParts>()
-        .is_ok_and(|parts| (COST_MIN..=cost_max.min(COST_MAX)).contains(&parts.get_cost()));
     // A password longer than bcrypt uses was never hashed here, but may have been elsewhere.
-    allowed && bcrypt::verify(password, hash).unwrap_or(false)
+    is_comparable(hash, cost_max)
+        && bcrypt::verify(password, &String::from_utf8_lossy(hash)).unwrap_or(false)
+}
+
+/// False if [`password_matches`] returns at once, without running bcrypt.
+#[doc(hidden)]
+#[must_use]
+pub fn is_comparable(hash: &[u8], cost_max: u32) -> bool {
+    let parts = std::str::from_utf8(hash).ok().and_then(|it| it.parse::<bcrypt::HashParts>().ok());
+    parts.is_some_and(|parts| (COST_MIN..=cost_max.min(COST_MAX)).contains(&parts.get_cost()))
 }
 
 /// A hash as contained in a proposal: base64 of the bcrypt string.

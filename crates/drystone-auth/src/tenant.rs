@@ -74,6 +74,14 @@ impl Tenant {
         if id == 0 || id == self.id { id } else { id ^ self.id }
     }
 
+    /// What a tenant may know of its ID. With the ID itself, it could choose the IDs that its leases have in the store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn public_id(id: i64) -> i64 {
+        let hash = ring::digest::digest(&ring::digest::SHA256, &id.to_le_bytes());
+        u64::from_le_bytes(hash.as_ref().as_chunks().0[0]).max(1).cast_signed()
+    }
+
     /// The tenant's key range in the store.
     #[must_use]
     pub fn range(&self) -> KeyRange {

@@ -1,6 +1,7 @@
-//! What one tenant uses on a member, over all its connections.
+//! What one tenant uses on a member, over all its connections. Callers without valid credentials count as one.
 
 use crate::fair::{ClientId, FairQueue, Permit};
+use drystone_api::errors::EtcdError;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use tonic::Code;
@@ -18,6 +19,9 @@ const REFUSALS: [Code; 4] =
 pub struct Account {
     pub(crate) requests: Usage,
     pub(crate) responses: Usage,
+    pub(crate) charged: AtomicUsize,
+    /// Set if it is for anonymous callers: the error for a request body that has no room.
+    pub(crate) anonymous: Option<EtcdError>,
     is_alone: AtomicBool,
     logins: Arc<FairQueue>,
     login_client: ClientId,
@@ -33,6 +37,8 @@ impl Default for Account {
             is_alone: AtomicBool::new(false),
             requests: Usage::default(),
             responses: Usage::default(),
+            charged: AtomicUsize::new(0),
+            anonymous: None,
             logins: FairQueue::new(logins),
             login_client: ClientId::anonymous(),
             started: AtomicU64::new(0),
@@ -42,9 +48,20 @@ impl Default for Account {
 }
 
 impl Account {
+    /// An account for callers without valid credentials. A request that exceeds its memory fails with `refusal`.
+    pub fn anonymous(refusal: EtcdError) -> Self {
+        // It has a fixed limit instead of a tenant's share.
+        Self { anonymous: Some(refusal), is_alone: AtomicBool::new(true), ..Self::default() }
+    }
+
     /// The memory of its requests and responses.
     pub fn bytes(&self) -> usize {
-        self.requests.total() + self.responses.total()
+        self.held() + self.responses.total()
+    }
+
+    /// The same without responses.
+    pub(crate) fn held(&self) -> usize {
+        self.requests.total() + self.charged.load(Ordering::Acquire)
     }
 
     /// Waits for a login's turn, and returns the client that all logins of the tenant count as. Anyone can

@@ -120,6 +120,10 @@ impl Admission {
         self.room.clone().acquire_owned().await.expect("the semaphore is never closed")
     }
 
+    pub fn is_full(&self) -> bool {
+        self.room.available_permits() == 0
+    }
+
     /// How many connections a tenant may have and still add one. There is no limit until the last sixteenth
     /// is in use, which is for tenants with few connections.
     pub fn tenant_share(&self) -> Option<usize> {

@@ -87,7 +87,7 @@ impl ConnectionInfo {
     /// The account of [`Self::for_tenant`].
     #[inline]
     pub fn account(&self) -> Option<&Arc<Account>> {
-        self.memory.tenant.as_ref().map(|tenant| &tenant.account)
+        self.memory.account()
     }
 
     /// The memory that its calls hold.
@@ -106,6 +106,8 @@ impl ConnectionInfo {
 pub(crate) struct ConnectionMemory {
     pub(super) requests: AtomicUsize,
     pub(super) responses: AtomicUsize,
+    /// The sum of its [`Charge`](crate::memory::Charge)s.
+    pub(super) charged: AtomicUsize,
     /// The part of `responses` that streams hold.
     pub(super) streams: AtomicUsize,
     /// `requests` may reach this, even if the share has shrunk below it.
@@ -117,6 +119,10 @@ pub(crate) struct ConnectionMemory {
 }
 
 impl ConnectionMemory {
+    pub(super) fn account(&self) -> Option<&Arc<Account>> {
+        self.tenant.as_ref().map(|tenant| &tenant.account)
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.requests.load(Ordering::Acquire) + self.responses.load(Ordering::Acquire)
     }

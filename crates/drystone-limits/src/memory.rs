@@ -2,9 +2,9 @@
 //!
 //! A call is counted from its headers until the client has read the whole response. Each call also
 //! has a fixed cost, since a client may open calls without sending anything on them. Of a response,
-//! the bytes count that the transport holds and those that are ready to follow. Unread bytes of
-//! requests are limited by HTTP/2's flow control. Of streaming requests (watch, keep-alive) only
-//! the headers count: they are read one message at a time.
+//! the bytes count that the transport holds and those that are ready to follow. Of streaming requests
+//! (watch, keep-alive) only the headers count here. Their current message is a [`Charge`], like everything
+//! else that a client makes the member hold. Requests and charges together have a ceiling (`memory/ceiling.rs`).
 //!
 //! A connection may use a quarter of the memory that is still free. So something is always left for
 //! new connections, however many take all they can. Responses get only a part of that share, large
@@ -21,12 +21,18 @@
 //! (the server's `http/http2/backpressure.rs`). One that arrives beyond it fails with [`EtcdError::Busy`], after
 //! which clients retry. A response that the client has begun to read is never cut off here.
 
+mod bodies;
+mod ceiling;
+
+pub use ceiling::Charge;
+
 use crate::account::SMALL_BYTES_MAX;
 use crate::connection::{ConnectionInfo, ConnectionMemory, Queue, TenantPart};
-use bytes::Bytes;
+use bodies::{CountedBody, CountedRequest, buffered_bytes};
+use ceiling::{Ceiling, Priority};
 use drystone_api::errors::EtcdError;
 use http::{Request, Response};
-use http_body::{Body as HttpBody, Frame, SizeHint};
+use http_body::Body as _;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
@@ -91,22 +97,39 @@ struct Budget {
     /// May exceed `bytes_max`, since responses that have begun are not cut off, and since threads
     /// may find room at the same time.
     used: AtomicUsize,
+    /// The part of `used` that responses hold.
+    responses: AtomicUsize,
+    ceiling: Ceiling,
     /// Set when a client that holds little has found no room.
     has_shortage: AtomicBool,
 }
 
 impl Budget {
+    #[cfg(test)]
     fn of(bytes_max: usize) -> Arc<Self> {
-        Self::new(bytes_max, drystone_config::scaled(bytes_max))
+        Self::new(bytes_max, bytes_max)
     }
 
+    #[cfg(test)]
     fn new(bytes_max: usize, soft_max: usize) -> Arc<Self> {
+        Self::under(Ceiling::none(), bytes_max, soft_max)
+    }
+
+    fn under(ceiling: Ceiling, bytes_max: usize, soft_max: usize) -> Arc<Self> {
         Arc::new(Self {
             bytes_max,
             soft_max,
             used: AtomicUsize::new(0),
+            responses: AtomicUsize::new(0),
+            ceiling,
             has_shortage: AtomicBool::new(false),
         })
+    }
+
+    /// The memory of requests, and that of responses.
+    fn usage(&self) -> (usize, usize) {
+        let responses = self.responses.load(Ordering::Acquire);
+        (self.used().saturating_sub(responses), responses)
     }
 
     fn used(&self) -> usize {
@@ -143,6 +166,10 @@ impl Uploads {
 #[derive(Debug)]
 pub struct Reservation {
     request: AtomicUsize,
+    /// See [`Reservation::set_buffered`].
+    buffered: AtomicUsize,
+    /// See [`Reservation::keep_for_call`].
+    kept: AtomicUsize,
     response: AtomicUsize,
     /// What the response holds at least, until the call ends.
     expected: AtomicUsize,
@@ -160,9 +187,10 @@ impl Reservation {
         bytes: usize,
         is_stream: bool,
     ) -> Option<Arc<Self>> {
-        let [request, response, expected] = [0; 3].map(AtomicUsize::new);
+        let [request, buffered, kept, response, expected] = [0; 5].map(AtomicUsize::new);
+        let all = all.clone();
         let reservation =
-            Self { request, response, expected, is_stream, connection, all: all.clone() };
+            Self { request, buffered, kept, response, expected, is_stream, connection, all };
         reservation.add_request(bytes).then(|| Arc::new(reservation))
     }
 
@@ -176,8 +204,10 @@ impl Reservation {
     /// Reserves a part of the request, if the connection's share allows it.
     fn add_request(&self, bytes: usize) -> bool {
         // One response that exceeds the share must not make the other calls fail.
-        let has_room =
-            self.is_within_share(bytes, self.all.left() / SMALL_SHARE) || self.is_promised(bytes);
+        let has_room = self.all.is_guaranteed(&self.connection, bytes)
+            || (self.is_within_share(bytes, self.all.left() / SMALL_SHARE)
+                || self.is_promised(bytes))
+                && self.all.fits(&self.connection, bytes, Priority::Request);
         if !has_room
             || self.connection.tenant.as_ref().is_some_and(|it| !self.charge_request(it, bytes))
         {
@@ -189,6 +219,35 @@ impl Reservation {
             counter.fetch_add(bytes, Ordering::AcqRel);
         }
         true
+    }
+
+    /// Sets the memory that the reader of the request holds beside the counted bytes: the current message of a
+    /// stream, spare capacity, and what decoding adds.
+    pub fn set_buffered(&self, bytes: usize) -> Result<(), EtcdError> {
+        let before = self.buffered.load(Ordering::Acquire);
+        self.all.recharge(&self.connection, before, bytes, Priority::Request)?;
+        self.buffered.store(bytes, Ordering::Release);
+        Ok(())
+    }
+
+    /// The most that [`Self::set_buffered`] accepts on an otherwise idle member.
+    pub fn buffered_max(&self) -> usize {
+        self.all.ceiling.request_max()
+    }
+
+    /// Charges the caller for buffers and tasks that last as long as the call.
+    pub fn keep_for_call(&self, bytes: usize) -> Result<(), EtcdError> {
+        self.all
+            .recharge(&self.connection, 0, bytes, Priority::Request)
+            .or(Err(EtcdError::Busy))?;
+        self.kept.fetch_add(bytes, Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// Charges the caller for state that has its own lifetime, such as a watcher.
+    pub fn keep(&self, bytes: usize) -> Result<Charge, EtcdError> {
+        let mut charge = Charge::new(self.all.clone(), self.connection.clone(), Priority::State);
+        charge.resize(bytes).map(|()| charge).or(Err(EtcdError::Busy))
     }
 
     /// Charges a part of the request to the tenant, if its share allows it. Promises do not count here, since
@@ -230,13 +289,24 @@ impl Reservation {
             return true;
         }
         let Budget { bytes_max, soft_max, .. } = *self.all;
-        let (all, spared, share) = match bytes <= SMALL_BYTES_MAX {
-            true => (bytes_max, 0, SMALL_SHARE),
+        let is_small = bytes <= SMALL_BYTES_MAX;
+        let (all, spared, share) = match is_small {
+            true => (bytes_max.min(self.all.ceiling.responses_max()), 0, SMALL_SHARE),
             false => (soft_max, soft_max / SPARED, LARGE_SHARE),
         };
         let ignored =
             if self.is_stream { 0 } else { self.connection.streams.load(Ordering::Acquire) };
-        let used = self.all.used().saturating_sub(ignored);
+        let responses = self.connection.responses.load(Ordering::Acquire).saturating_sub(ignored);
+        let others = responses.saturating_sub(own);
+        if let Some(account) = self.connection.account().filter(|it| it.anonymous.is_some()) {
+            return is_small && others == 0
+                || account.bytes() + more <= self.all.ceiling.anonymous_max();
+        }
+
+        // Under a memory limit, requests may take more than `all`, and must not stop all reads then.
+        let (all_requests, all_responses) = self.all.usage();
+        let all_requests = if all < bytes_max { all_requests.min(all / 4) } else { all_requests };
+        let used = (all_requests + all_responses).saturating_sub(ignored);
         let left = all.saturating_sub(used + spared);
         if let Some(tenant) = &self.connection.tenant
             && used > all / 2
@@ -247,8 +317,9 @@ impl Reservation {
             }
         }
 
-        let responses = self.connection.responses.load(Ordering::Acquire).saturating_sub(ignored);
-        let others = responses.saturating_sub(own);
+        if is_small && others == 0 {
+            return true;
+        }
         let share_bytes = left / share;
         if others == 0 || (more > share_bytes && others <= share_bytes / 2) {
             // One response may exceed the connection's share, or no client could ever read it.
@@ -306,11 +377,12 @@ impl Reservation {
     }
 
     /// Counts a response that is made, in place of what was expected. False if it has no room.
-    fn answer(&self, bytes: usize) -> bool {
+    pub fn answer(&self, bytes: usize) -> bool {
         let expected = self.expected.swap(0, Ordering::AcqRel);
         let has_room = bytes / 2 <= expected
             || self.has_room(bytes)
-            || self.is_within_share(bytes, usize::MAX);
+            || self.is_within_share(bytes, usize::MAX)
+                && self.all.fits_response(&self.connection, bytes);
         self.hold(if has_room { bytes } else { 0 });
         if !has_room {
             self.note_shortage();
@@ -331,7 +403,7 @@ impl Reservation {
             return;
         }
         let before = self.response.swap(held, Ordering::AcqRel);
-        for counter in [&self.connection.responses, &self.all.used] {
+        for counter in [&self.connection.responses, &self.all.used, &self.all.responses] {
             counter.fetch_add(held.wrapping_sub(before), Ordering::AcqRel);
         }
         if let Some(tenant) = &self.connection.tenant {
@@ -351,6 +423,9 @@ impl Drop for Reservation {
     fn drop(&mut self) {
         *self.expected.get_mut() = 0;
         self.hold(0);
+        let charged = *self.buffered.get_mut() + *self.kept.get_mut();
+        self.all.move_charge(&self.connection, charged, 0);
+
         let request = *self.request.get_mut();
         if let Some(tenant) = &self.connection.tenant {
             tenant.resize_request(request, 0);
@@ -370,7 +445,8 @@ pub struct MemoryLimitLayer {
 impl Default for MemoryLimitLayer {
     /// One limit that all listeners of a server share.
     fn default() -> Self {
-        Self { all: Budget::of(ALL_BYTES_MAX) }
+        let ceiling = Ceiling::of(drystone_config::hard_memory_limit());
+        Self { all: Budget::under(ceiling, ALL_BYTES_MAX, drystone_config::scaled(ALL_BYTES_MAX)) }
     }
 }
 
@@ -378,6 +454,16 @@ impl MemoryLimitLayer {
     /// The memory that calls take, and the limit.
     pub fn bytes(&self) -> (usize, usize) {
         (self.all.used(), self.all.bytes_max)
+    }
+
+    /// The memory that counts toward the ceiling, and the ceiling.
+    pub fn client_bytes(&self) -> (usize, usize) {
+        (self.all.below_ceiling(), self.all.ceiling.bytes)
+    }
+
+    /// An empty charge for a buffer with received data.
+    pub fn buffer(&self, connection: &ConnectionInfo) -> Charge {
+        Charge::new(self.all.clone(), connection.memory.clone(), Priority::Request)
     }
 
     /// If a client that holds little has lacked memory since this was last asked: the bytes from which
@@ -439,13 +525,9 @@ where
             return Box::pin(std::future::ready(Ok(refusal)));
         };
         request.extensions_mut().insert(reservation.clone());
-        // A stream of requests may last for days: its messages are not added up.
-        let request = if REQUEST_STREAMS.contains(&request.uri().path()) {
-            request
-        } else {
-            let reservation = reservation.clone();
-            request.map(|body| Body::new(CountedRequest { body, reservation }))
-        };
+        let is_summed = !REQUEST_STREAMS.contains(&request.uri().path());
+        let request = request
+            .map(|body| Body::new(CountedRequest::new(body, reservation.clone(), is_summed)));
         let answer = self.inner.call(request);
         Box::pin(async move {
             let Ok(answer) = answer.await;
@@ -465,12 +547,7 @@ pub fn counted_response(answer: Response<Body>, reservation: Arc<Reservation>) -
     if buffered > 0 && !reservation.answer(buffered) {
         return Status::unavailable(UNREAD_RESPONSES).into_http();
     }
-    Response::from_parts(parts, Body::new(CountedBody { body, reservation, last: 0 }))
-}
-
-/// Bytes of a response that are already in memory.
-fn buffered_bytes(body: &Body) -> usize {
-    usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX)
+    Response::from_parts(parts, Body::new(CountedBody::new(body, reservation)))
 }
 
 /// The cost of a call before its body arrives.
@@ -480,83 +557,6 @@ pub fn head_bytes(request: &Request<Body>) -> usize {
         .map(|(name, value)| name.as_str().len() + value.len() + HEADER_OVERHEAD_BYTES)
         .sum();
     CALL_BYTES + request.uri().path().len() + headers
-}
-
-/// The body of a request. Reserves memory for each frame.
-struct CountedRequest {
-    body: Body,
-    reservation: Arc<Reservation>,
-}
-
-impl HttpBody for CountedRequest {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = std::task::ready!(Pin::new(&mut self.body).poll_frame(context));
-        if let Some(Ok(frame)) = &frame
-            && let Some(data) = frame.data_ref()
-            && !self.reservation.add_request(data.len())
-        {
-            return Poll::Ready(Some(Err(EtcdError::Busy.into())));
-        }
-        Poll::Ready(frame)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
-}
-
-/// The body of a response. Counts what the transport holds of it and what is ready to follow.
-struct CountedBody {
-    body: Body,
-    reservation: Arc<Reservation>,
-    /// Size of the previous frame. The transport requests the next frame before it has written the
-    /// previous one, so both are in memory.
-    last: usize,
-}
-
-impl HttpBody for CountedBody {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
-            // The transport has room for more. An idle watch must neither use up its tenant's share nor look hung.
-            if self.reservation.connection.tenant.is_some() && std::mem::take(&mut self.last) > 0 {
-                self.reservation.hold(buffered_bytes(&self.body));
-            }
-            return Poll::Pending;
-        };
-        if let Some(Ok(frame)) = &frame
-            && let Some(data) = frame.data_ref()
-        {
-            let before = std::mem::replace(&mut self.last, data.len());
-            let bytes = before + data.len();
-            let bytes = bytes.saturating_add(buffered_bytes(&self.body));
-            self.reservation.hold(bytes);
-        }
-        Poll::Ready(frame)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ const ADDRESS: u64 = 2;
 const NAME: u64 = 3;
 const KIND: u64 = 4;
 const PROXY: u64 = 5;
+const COUNT: u64 = 6;
 /// A longer name is cut, so that a failed login cannot make a large entry.
 const NAME_BYTES_MAX: usize = 256;
 
@@ -56,12 +57,18 @@ impl<'a> Author<'a> {
 
     /// Adds the field to an encoded request or change of membership.
     pub fn append_to(&self, data: &mut Vec<u8>) {
+        self.append_with_count(data, 0);
+    }
+
+    /// [`Author::append_to`] for an entry that stands for `count` failed logins.
+    #[doc(hidden)]
+    pub fn append_with_count(&self, data: &mut Vec<u8>, count: u64) {
         let [address, proxy] = &mut [[0; 18]; 2];
         let address = self.address.map_or(&[][..], |it| encode_address(it, address));
         let proxy = self.proxy.map_or(&[][..], |it| encode_address(it, proxy));
         let name = &self.name[..self.name.len().min(NAME_BYTES_MAX)];
 
-        let numbers = [(TIME, self.time_ms), (KIND, self.kind as u64)];
+        let numbers = [(TIME, self.time_ms), (KIND, self.kind as u64), (COUNT, count)];
         let numbers = numbers.iter().filter(|(_, number)| *number != 0);
         let texts = [(ADDRESS, address), (NAME, name), (PROXY, proxy)];
         let texts = texts.iter().filter(|(_, text)| !text.is_empty());
@@ -113,6 +120,20 @@ impl<'a> Author<'a> {
             author.name = user;
         }
         author
+    }
+
+    /// The count of [`Author::append_with_count`] in the data of an entry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn count_of(data: &[u8]) -> Option<u64> {
+        let author = field::iter(data).find_map(|field| match field {
+            Ok((AUTHOR, Value::Bytes(fields))) => Some(fields),
+            _ => None,
+        });
+        field::iter(author?).find_map(|field| match field {
+            Ok((COUNT, Value::Number(count))) => Some(count),
+            _ => None,
+        })
     }
 
     fn decode(mut fields: &'a [u8]) -> Self {

@@ -7,7 +7,7 @@ use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
 use crate::member::reader::Reader;
 use crate::member::threads::OnAppend;
-use drystone_access::Authority;
+use crate::member::view::ThisMember;
 use drystone_archive::{
     Applied, Archive, BaseName, Cause, Export, ImageWriter, Key, Now, Recent, Report, Settings,
     Source,
@@ -172,7 +172,7 @@ impl Source for Backup {
         let (view, version) = {
             let member = cluster.view();
             let version = drystone_datadir::version::storage(&member.membership);
-            (member.backend(&Authority::of_this_member())?.view()?, version)
+            (member.backend(ThisMember)?.view()?, version)
         };
         let applied = applied_of(&*view)?;
         // The name must not have an older revision than the image. Revisions are published shortly

@@ -473,6 +473,8 @@ impl Server {
             if removed { GRACE_MAX } else { self.services.cluster.config.request_timeout() };
         end(self.client_task.take().into_iter(), limit).await;
 
+        let failed_logins = self.services.failed_logins.flush(&self.services.proposer);
+        let _ = tokio::time::timeout(GRACE_MAX, failed_logins).await;
         if let Some(backup) = &self.backup
             && self.is_leader()
         {

@@ -9,6 +9,7 @@ pub(crate) mod checks;
 pub(crate) mod cluster;
 pub(crate) mod downgrade;
 pub(crate) mod election;
+pub(crate) mod failed_logins;
 pub(crate) mod framing;
 pub(crate) mod gzip;
 pub(crate) mod health;
@@ -20,7 +21,9 @@ pub(crate) mod lock;
 pub(crate) mod maintenance;
 pub(crate) mod migration;
 pub(crate) mod recipe;
+mod request_cost;
 pub(crate) mod shutdown;
+pub(crate) mod slots;
 pub(crate) mod snapshot;
 pub(crate) mod stack;
 pub(crate) mod tenancy;
@@ -36,9 +39,12 @@ use crate::membership::reconfigure::Reconfigurer;
 use crate::migration::agreement::Comparer;
 use crate::services::accounts::Accounts;
 use crate::services::authorizer::Authorizer;
+use crate::services::failed_logins::FailedLogins;
+use crate::services::snapshot::Downloads;
 use drystone_audit::AuditLog;
 use drystone_config::Listeners;
 use drystone_limits::memory::MemoryLimitLayer;
+use drystone_limits::pool::Pool;
 use drystone_observability::calls::Observers;
 use std::sync::{Arc, OnceLock};
 
@@ -58,6 +64,10 @@ pub(crate) struct Services {
     pub(crate) received: Received,
     /// Limits the memory that requests and responses take.
     pub(crate) memory_limit: MemoryLimitLayer,
+    /// Renders `/metrics` for other clients, and for operators.
+    pub(crate) scrapes: [Pool; 2],
+    pub(crate) downloads: Arc<Downloads>,
+    pub(crate) failed_logins: Arc<FailedLogins>,
     /// What each tenant uses.
     pub(crate) accounts: Arc<Accounts>,
     /// Access log, traces and metrics of calls.

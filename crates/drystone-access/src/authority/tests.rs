@@ -66,7 +66,7 @@ fn by_certificate(pairs: &[(&'static str, &'static str)]) -> Caller {
 }
 
 fn bob(_: &str) -> Option<TokenOwner> {
-    Some(TokenOwner { user: "bob".into(), revision: 7, is_signed: false })
+    Some(TokenOwner { user: "bob".into(), revision: 7, is_signed: false, password_tag: None })
 }
 
 /// Users at revision 7, at which bob got his password.
@@ -101,8 +101,9 @@ fn a_token_counts_before_a_certificate() {
 /// A watcher that was created in this moment would pass as one of the new login.
 #[test]
 fn a_simple_token_ends_as_soon_as_the_new_password_is_published() {
-    let not_ended_yet =
-        |_: &str| Some(TokenOwner { user: "bob".into(), revision: 6, is_signed: false });
+    let not_ended_yet = |_: &str| {
+        Some(TokenOwner { user: "bob".into(), revision: 6, is_signed: false, password_tag: None })
+    };
     let refused = identify(&auth(true), &by_certificate(&[("token", "t")]), not_ended_yet);
     assert_eq!(refused, Err(EtcdError::InvalidAuthToken));
 }

@@ -14,7 +14,7 @@ const KEY: &[u8] = b"exportedTenant";
 pub struct Origin {
     /// The tenant's name.
     pub tenant: String,
-    /// Distinguishes tenants of the same name.
+    /// Distinguishes tenants of the same name. It is a hash of the ID, except in files from version 0.3.
     pub tenant_id: i64,
     /// 0 if the export was made without a cluster.
     pub cluster_id: u64,
@@ -26,6 +26,13 @@ pub struct Origin {
 }
 
 impl Origin {
+    /// Whether the file is from the tenant with this ID.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_of(&self, id: i64) -> bool {
+        [super::Tenant::public_id(id), id].contains(&self.tenant_id)
+    }
+
     /// Adds the record to an export.
     pub fn store(&self, out: &mut Batch) {
         out.put(Table::Meta, KEY, serde_json::to_vec(self).expect("its fields are JSON"));

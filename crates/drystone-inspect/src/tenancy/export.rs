@@ -154,7 +154,7 @@ async fn origin(view: &View, tenant: &Tenant, purpose: Purpose<'_>) -> Result<Or
     };
     Ok(Origin {
         tenant: tenant.name.clone(),
-        tenant_id: tenant.id,
+        tenant_id: Tenant::public_id(tenant.id),
         cluster_id,
         is_fenced: matches!(purpose, Purpose::Leave(..)),
         restore_point: if let Purpose::Restore(point) = purpose {

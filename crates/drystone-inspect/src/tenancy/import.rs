@@ -61,7 +61,7 @@ impl Import {
 
         let found = site.describe(false).await?;
         let is_own = |it: &Origin| {
-            it.tenant_id == site.tenant.id && (!it.is_fenced || it.cluster_id == header.cluster_id)
+            it.is_of(site.tenant.id) && (!it.is_fenced || it.cluster_id == header.cluster_id)
         };
         let is_own = contents.origin.as_ref().is_some_and(is_own);
         // After half an import, the leases are no longer those of the tenant's clients.

@@ -3,7 +3,9 @@
 use super::*;
 use crate::account::Account;
 use crate::connection::PeerIdentity;
+use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, stream};
+use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 
 const LIST_BYTES: usize = 3 << 20;

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::connection::PeerIdentity;
+use bytes::Bytes;
 use futures::FutureExt as _;
 use http_body_util::{BodyExt as _, Full};
 use tokio::sync::Notify;

@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 73] = of(
+pub(super) const FAMILIES: [Family; 75] = of(
     Section::Own,
     [
         gauge(
@@ -44,6 +44,12 @@ pub(super) const FAMILIES: [Family; 73] = of(
             "Bytes of memory held by in-flight requests and unsent responses.",
         ),
         gauge("drystone_request_bytes_max", NONE, "Upper limit for drystone_request_bytes."),
+        gauge(
+            "drystone_client_bytes",
+            NONE,
+            "Bytes of memory that clients hold in requests, open streams and watchers.",
+        ),
+        gauge("drystone_client_bytes_max", NONE, "Upper limit for drystone_client_bytes."),
         gauge(
             "drystone_lists_reading",
             NONE,

@@ -1,15 +1,16 @@
 //! The accept loop. Each connection runs in a task of its own.
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, Traffic};
 use super::session::serve_connection;
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::{Accept, Connection};
 use futures::StreamExt as _;
+use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, watch};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 /// Pause after a connection could not be accepted, as when descriptors ran out.
@@ -42,6 +43,7 @@ async fn accept_all<C: Connection>(
     let for_sessions = stop.clone();
     let mut failing = false;
     let mut warned: Option<Instant> = None;
+    let mut probes = VecDeque::<AbortHandle>::new();
 
     loop {
         let accepted = async {
@@ -89,6 +91,15 @@ async fn accept_all<C: Connection>(
             continue;
         };
 
+        // Idle connections must not lock out health checks, so the oldest makes room for the next one.
+        let is_probe = endpoint.traffic == Traffic::Probes;
+        probes.retain(|session| !session.is_finished());
+        if admission.is_full()
+            && let Some(oldest) = probes.pop_front()
+        {
+            oldest.abort();
+        }
+
         let endpoint = endpoint.clone();
         let serving = serve_connection(
             endpoint.clone(),
@@ -97,11 +108,12 @@ async fn accept_all<C: Connection>(
             begin,
             for_sessions.clone(),
         );
-        sessions.spawn(async move {
+        let session = sessions.spawn(async move {
             if let Err(reason) = serving.await {
                 endpoint.ended(reason);
             }
             drop(slot);
         });
+        probes.extend(is_probe.then_some(session));
     }
 }

@@ -1,8 +1,9 @@
 //! Plain text responses, as Go's HTTP library writes them.
 
 use bytes::Bytes;
+use drystone_api::errors::EtcdError;
 use http::header::{ALLOW, CONTENT_TYPE, HeaderName};
-use http::{HeaderValue, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use http_body_util::Full;
 use tonic::Status;
 use tonic::body::Body;
@@ -28,6 +29,15 @@ pub(crate) fn of_type(
 pub(crate) fn text(status: StatusCode, body: impl Into<Bytes>) -> Response<Body> {
     let mut answer = of_type(status, PLAIN_TEXT, body);
     answer.headers_mut().insert(NO_SNIFFING.0, NO_SNIFFING.1);
+    answer
+}
+
+/// The refusal of a request with these headers for lack of memory. It has no body, which the client might not read.
+pub(super) fn busy(request: &HeaderMap) -> Response<Body> {
+    let mut answer = Status::from(EtcdError::Busy).into_http();
+    if !request.get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"application/grpc")) {
+        *answer.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+    }
     answer
 }
 

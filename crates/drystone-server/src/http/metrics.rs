@@ -4,9 +4,11 @@ mod sample;
 mod tenants;
 
 use crate::services::Services;
+use drystone_limits::connection::ConnectionInfo;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
+use http::request::Parts;
 use http::{HeaderMap, Response, StatusCode};
 use http_body_util::Full;
 use sample::sample;
@@ -20,18 +22,26 @@ const TEXT: HeaderValue =
     HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8; escaping=underscores");
 
 /// Responds to a scrape, compressed if the client accepts that. Samples and renders on a blocking
-/// thread. `with_prefixes` adds the metrics of quotas and tenants, which have the names of tenants.
+/// thread. An operator has a thread that other clients cannot occupy, and also gets the metrics of
+/// quotas and tenants, which have the names of tenants.
 pub(crate) async fn respond(
     services: Arc<Services>,
-    headers: &HeaderMap,
-    with_prefixes: bool,
+    head: &Parts,
+    is_operator: bool,
 ) -> Response<Body> {
-    let compressed = accepts_gzip(headers);
+    let compressed = accepts_gzip(&head.headers);
+    let client = head.extensions.get::<ConnectionInfo>().map(|it| it.client).unwrap_or_default();
     let scrapes = services.cluster.metrics.clone();
-    scrapes.scrapes.in_flight.increment(1.0);
-    let rendered =
-        tokio::task::spawn_blocking(move || render(&services, compressed, with_prefixes)).await;
-    scrapes.scrapes.in_flight.decrement(1.0);
+    let own = services.clone();
+    let work = move || {
+        let in_flight = &own.cluster.metrics.scrapes.in_flight;
+        in_flight.increment(1.0);
+        let body = render(&own, compressed, is_operator);
+        in_flight.decrement(1.0);
+        body
+    };
+
+    let rendered = services.scrapes[usize::from(is_operator)].run(client, 1, work).await;
     let Ok(body) = rendered else {
         scrapes.scrapes.failed.increment(1);
         let mut answer =

@@ -11,9 +11,12 @@ use crate::member::cluster::Cluster;
 use crate::services::Services;
 use drystone_access::Caller;
 use drystone_auth::Need;
+use drystone_limits::connection::ConnectionInfo;
+use drystone_limits::memory::counted_response;
 use http::request::Parts;
-use http::{HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use std::sync::Arc;
+use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 use tower::ServiceExt as _;
@@ -57,8 +60,8 @@ async fn shared_paths(
 ) -> Option<Response<Body>> {
     match head.uri.path() {
         "/metrics" => {
-            let with_prefixes = visitor == Visitor::Operator;
-            Some(super::metrics::respond(services.clone(), &head.headers, with_prefixes).await)
+            let is_operator = visitor == Visitor::Operator;
+            Some(super::metrics::respond(services.clone(), head, is_operator).await)
         }
         "/health" => Some(health(&services.reader, head).await),
         path if path.starts_with("/livez") => LIVEZ.answer(&services.reader, head).await,
@@ -72,9 +75,21 @@ pub(crate) async fn for_probes(services: Arc<Services>, request: Request<Body>) 
     // No path here has a request body.
     let (head, _) = request.into_parts();
     if let Some(answer) = redirect(&head.method, &head.uri, &[]) {
-        return answer;
+        return counted(&services, &head, answer);
     }
-    shared_paths(&services, &head, Visitor::Operator).await.unwrap_or_else(not_found)
+    let page = shared_paths(&services, &head, Visitor::Operator).await;
+    counted(&services, &head, page.unwrap_or_else(not_found))
+}
+
+/// Counts a page until the client has read it. An HTTP/1 connection can leave only one unread.
+fn counted(services: &Services, head: &Parts, page: Response<Body>) -> Response<Body> {
+    let connection = head.extensions.get::<ConnectionInfo>();
+    let Some(connection) = connection.filter(|_| head.version == Version::HTTP_2) else {
+        return page;
+    };
+    let counted = services.memory_limit.reserve(connection, 0).map(|it| counted_response(page, it));
+    let is_admitted = |page: &Response<Body>| !page.headers().contains_key(Status::GRPC_STATUS);
+    counted.filter(is_admitted).unwrap_or_else(|| answers::busy(&head.headers))
 }
 
 /// Serves a request on a port for clients.
@@ -88,28 +103,32 @@ pub(crate) async fn for_clients(
     let folders: Vec<&str> =
         folders.into_iter().filter_map(|(served, folder)| served.then_some(folder)).collect();
     if let Some(answer) = redirect(request.method(), request.uri(), &folders) {
-        return answer;
+        return counted(&services, &request.into_parts().0, answer);
     }
     if let Some(gateway) = gateway
         && request.uri().path().starts_with(PREFIX)
     {
         if socket::is_upgrade(&request) {
-            return socket::open(&services.cluster, gateway, request);
+            return socket::open(&services, gateway, request);
         }
         let Ok(answer) = gateway.oneshot(request).await;
         return answer;
     }
     let (head, _) = request.into_parts();
+    counted(&services, &head, page(&services, &head).await)
+}
+
+async fn page(services: &Arc<Services>, head: &Parts) -> Response<Body> {
     let is_about_all = head.uri.path() == "/metrics" || head.uri.path().starts_with("/debug/");
-    let visitor = if is_about_all { Visitor::of(&services, &head).await } else { Visitor::Other };
+    let visitor = if is_about_all { Visitor::of(services, head).await } else { Visitor::Other };
     if visitor == Visitor::PossibleTenant {
         return answers::of_type(StatusCode::FORBIDDEN, PLAIN_TEXT, NOT_FOR_TENANTS);
     }
-    if let Some(answer) = shared_paths(&services, &head, visitor).await {
+    if let Some(answer) = shared_paths(services, head, visitor).await {
         return answer;
     }
-    if profiled && head.uri.path().starts_with(profiles::PREFIX) {
-        return profiles::answer(&head).await;
+    if services.cluster.config.pprof && head.uri.path().starts_with(profiles::PREFIX) {
+        return profiles::answer(head).await;
     }
     let reads: fn(&Cluster) -> Response<Body> = match head.uri.path() {
         "/version" => version,

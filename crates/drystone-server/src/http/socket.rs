@@ -5,10 +5,13 @@
 //! (`Bearer, TOKEN`) or the cookie `token`, since a page cannot set headers for WebSocket. Browsers
 //! do not apply CORS to WebSocket; pages that are not in `--cors` were refused before.
 
+mod charged;
+
 use super::answers;
 use super::gateway::JsonGateway;
-use crate::member::cluster::Cluster;
+use crate::services::Services;
 use bytes::{Bytes, BytesMut};
+use charged::ChargedSocket;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_gateway::BODY_GROWTH;
 use drystone_limits::connection::ConnectionInfo;
@@ -48,6 +51,8 @@ const BEARER: &str = "Bearer";
 const TOKEN_COOKIE: &str = "token";
 /// Requests that are buffered for the call. More stay in the connection.
 const REQUESTS_MAX: usize = 1;
+/// Requests are short, and the library's default takes 128 KiB per socket.
+const READ_BUFFER_BYTES: usize = 4 << 10;
 
 /// The task that serves a connection after its upgrade from HTTP. The connection's own task runs
 /// it, so that the connection is counted until it ends.
@@ -79,7 +84,7 @@ pub(super) fn is_upgrade(request: &Request<Body>) -> bool {
 
 /// Answers the handshake. The connection's task serves the socket afterwards.
 pub(super) fn open(
-    cluster: &Cluster,
+    services: &Services,
     gateway: JsonGateway,
     mut request: Request<Body>,
 ) -> Response<Body> {
@@ -93,7 +98,8 @@ pub(super) fn open(
     let is_supported = is_known && request.version() == Version::HTTP_11;
     let accepted = if is_supported { accepted } else { None };
     let accepted = accepted.and_then(|accepted| HeaderValue::from_str(&accepted).ok());
-    let (Some(accepted), Some(upgraded)) = (accepted, upgraded) else {
+    let memory = request.extensions().get().map(|info| services.memory_limit.buffer(info));
+    let (Some(accepted), Some(upgraded), Some(memory)) = (accepted, upgraded, memory) else {
         let mut refusal = answers::text(StatusCode::BAD_REQUEST, "Bad Request\n");
         refusal.headers_mut().insert(SEC_WEBSOCKET_VERSION, VERSION);
         return refusal;
@@ -107,7 +113,7 @@ pub(super) fn open(
     if text(request.headers(), &SEC_WEBSOCKET_PROTOCOL).is_some_and(|p| p.starts_with(BEARER)) {
         headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
     }
-    let config = &cluster.config;
+    let config = &services.cluster.config;
     let bounds = Bounds {
         message_bytes_max: (config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES)
             .saturating_mul(BODY_GROWTH),
@@ -118,7 +124,7 @@ pub(super) fn open(
     let (asked, _) = request.into_parts();
     let served = async move {
         let Ok(connection) = ready.await else { return };
-        serve(TokioIo::new(connection), gateway, asked, bounds).await;
+        serve(ChargedSocket::new(TokioIo::new(connection), memory), gateway, asked, bounds).await;
     };
     *upgraded.0.lock() = Some(served.boxed());
     answer
@@ -132,15 +138,24 @@ struct Bounds {
 }
 
 /// Serves one call until either side ends it.
-async fn serve<C>(connection: C, gateway: JsonGateway, asked: Parts, bounds: Bounds)
+async fn serve<C>(connection: ChargedSocket<C>, gateway: JsonGateway, asked: Parts, bounds: Bounds)
 where
     C: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
 {
+    let unparsed = connection.unparsed_bytes();
     let config = WebSocketConfig::default()
+        .read_buffer_size(READ_BUFFER_BYTES)
         .max_message_size(Some(bounds.message_bytes_max))
         .max_frame_size(Some(bounds.message_bytes_max));
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
     let (out, incoming) = socket.split();
+    let incoming = incoming.inspect(|message| {
+        // A ping may arrive between the fragments of a message.
+        if message.as_ref().is_ok_and(|it| it.is_text() || it.is_binary()) {
+            unparsed.store(0, Ordering::Relaxed);
+        }
+    });
+
     let (sender, requests) = mpsc::channel(REQUESTS_MAX);
     let is_alive = AtomicBool::new(true);
     let responses = async {
@@ -230,6 +245,9 @@ async fn send_lines(
             let whole = line.split_to(searched + end + 1).freeze();
             out.send(message(whole.slice(..whole.len() - 1))).await?;
             searched = 0;
+        }
+        if line.is_empty() {
+            line = BytesMut::new();
         }
     }
     if !line.is_empty() {

@@ -1,4 +1,5 @@
-//! Finds the tenant of each request from its headers, so that even an unfinished upload is charged to it.
+//! Finds the caller of each request from its headers, so that even an unfinished upload is charged to its tenant, or
+//! to the anonymous callers.
 //!
 //! This grants nothing: the services authenticate every request themselves.
 
@@ -36,6 +37,8 @@ struct State {
     login: Option<(Box<str>, Arc<str>)>,
     /// By tenant ID.
     groups: BTreeMap<i64, Arc<CallGroup>>,
+    /// For calls without a token, and with an invalid one.
+    anonymous: [Option<Arc<CallGroup>>; 2],
     /// In HTTP/1, the group of the latest request.
     current: Option<Arc<CallGroup>>,
 }
@@ -56,23 +59,38 @@ impl ConnectionTenants {
         }
     }
 
-    /// The group of a new request, if it is a tenant's.
+    /// The group of a new request, if it is a tenant's, or anonymous while authentication is enabled.
     #[inline]
     pub(super) fn group_of(&self, uri: &Uri, headers: &HeaderMap) -> Option<Arc<CallGroup>> {
-        if self.services.cluster.applied.has_tenants() { self.find(uri, headers) } else { None }
+        let cluster = &self.services.cluster;
+        if cluster.applied.is_auth_enabled() { self.find(uri, headers) } else { None }
     }
 
     fn find(&self, uri: &Uri, headers: &HeaderMap) -> Option<Arc<CallGroup>> {
         let mut state = self.state.lock();
-        let is_json = ["/v3/", "/v3beta/"].iter().any(|prefix| uri.path().starts_with(prefix));
+        let path = uri.path();
+        let is_json = ["/v3/", "/v3beta/"].iter().any(|prefix| path.starts_with(prefix));
         let names = if is_json { JSON_TOKENS } else { GRPC_TOKENS };
+        let token = names.iter().find_map(|name| headers.get(*name));
+        // A client may log in with an expired token, or over a connection whose certificate names another user.
+        let is_login = path.ends_with("/Authenticate") || path.ends_with("/authenticate");
+
         let auth = self.services.cluster.auth();
-        let user = match names.iter().find_map(|name| headers.get(*name)) {
-            Some(token) => self.user_of(token, &mut state)?,
-            // A client may log in over a connection whose certificate names another user, or none.
-            None if is_json || uri.path().ends_with("/Authenticate") => return None,
-            None => self.info.peer.common_name.clone().filter(|name| auth.user(name).is_some())?,
+        let user = match token {
+            Some(token) => self.user_of(token, &mut state),
+            None if is_json || is_login => None,
+            None => self.info.peer.common_name.clone(),
         };
+        let Some(user) = user.filter(|name| auth.user(name).is_some()) else {
+            let has_token = token.is_some() && !is_login;
+            let group = state.anonymous[usize::from(has_token)]
+                .get_or_insert_with(|| self.services.accounts.anonymous(&self.info, has_token));
+            return Some(group.clone());
+        };
+        if !auth.has_tenants() {
+            return None;
+        }
+
         let is_first_user = *state.first_user.get_or_insert_with(|| user.clone()) == user;
         if !is_first_user || self.info.peer.origin(headers).proxy.is_some() {
             self.signal.set_shared();

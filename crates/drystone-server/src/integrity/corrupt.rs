@@ -6,6 +6,7 @@ use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::member::timers::Timer;
 use crate::member::transport::parse_urls;
+use crate::member::view::ThisMember;
 use crate::periodic::sleep_unless_stopped;
 use anyhow::Context;
 use drystone_access::Authority;
@@ -112,8 +113,7 @@ async fn hash_with(
     revision: i64,
     hasher: Hasher,
 ) -> Result<Result<HashKv, OpError>, EtcdError> {
-    let remembered =
-        reader.cluster.view().reader_or_empty(&Authority::of_this_member()).compaction_hashes();
+    let remembered = compaction_hashes(&reader.cluster);
     if let Some(hash) = remembered.into_iter().find(|hash| hash.revision == revision) {
         return Ok(Ok(hash));
     }
@@ -160,11 +160,11 @@ pub(crate) async fn check_periodically(proposer: Arc<Proposer>, mut stop: watch:
 }
 
 async fn check_peers(proposer: &Proposer) -> anyhow::Result<()> {
-    let first = own_hash(&proposer.reader, frozen(&proposer.cluster)).await?;
+    let first = own_hash(&proposer.reader, frozen(&proposer.cluster)?).await?;
     let answers = ask(&proposer.cluster, first.revision).await;
     // After this, everything is applied here that the others had applied when they responded.
     proposer.reader.confirm_read().await.context("cannot catch up with the cluster")?;
-    let second = own_hash(&proposer.reader, frozen(&proposer.cluster)).await?;
+    let second = own_hash(&proposer.reader, frozen(&proposer.cluster)?).await?;
     let answer = |(member, answer): &(MemberId, PeerHash)| {
         let answer = answer.as_ref().ok()?;
         let revision = answer.revision;
@@ -193,11 +193,7 @@ pub(crate) async fn check_compactions(proposer: Arc<Proposer>, mut stop: watch::
     while sleep_unless_stopped(proposer.cluster.config.compact_hash_check_interval, &mut stop).await
     {
         if is_checking(&proposer.cluster) {
-            let mut hashes = proposer
-                .cluster
-                .view()
-                .reader_or_empty(&Authority::of_this_member())
-                .compaction_hashes();
+            let mut hashes = compaction_hashes(&proposer.cluster);
             if checks_to_skip > 0 {
                 checks_to_skip -= 1;
             } else if let Some(hash) = hash_for_prefixes(&proposer, &hashes, checked).await {
@@ -215,7 +211,7 @@ pub(crate) async fn check_compactions(proposer: Arc<Proposer>, mut stop: watch::
 /// takes no hash, and neither does the next compaction of the store.
 async fn hash_for_prefixes(proposer: &Proposer, hashes: &[HashKv], checked: i64) -> Option<HashKv> {
     let own = Authority::of_this_member();
-    let quotas = proposer.cluster.view().reader_or_empty(&own).quotas();
+    let quotas = proposer.cluster.own_keys()?.quotas();
     if quotas.is_empty() || proposer.cluster.membership().members().count() == 1 {
         return None;
     }
@@ -299,8 +295,13 @@ async fn compare_compaction(cluster: &Cluster, own: HashKv) -> Option<Compaction
 }
 
 /// A snapshot of the current keys.
-pub(crate) fn frozen(cluster: &Cluster) -> Snapshot {
-    cluster.view().reader_or_empty(&Authority::of_this_member()).snapshot()
+pub(crate) fn frozen(cluster: &Cluster) -> Result<Snapshot, EtcdError> {
+    Ok(cluster.view().reader(ThisMember)?.snapshot())
+}
+
+/// The hashes that were taken at the latest compactions.
+pub(crate) fn compaction_hashes(cluster: &Cluster) -> Vec<HashKv> {
+    cluster.own_keys().map(|keys| keys.compaction_hashes()).unwrap_or_default()
 }
 
 /// Raises the CORRUPT alarm, which stops writes. Only an operator clears it.

@@ -6,7 +6,6 @@
 use crate::integrity::corrupt::raise;
 use crate::member::proposer::Proposer;
 use crate::periodic::sleep_unless_stopped;
-use drystone_access::Authority;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -18,7 +17,7 @@ pub(crate) async fn check_periodically(proposer: Arc<Proposer>, mut stop: watch:
     let mut reported = None;
     while sleep_unless_stopped(INTERVAL, &mut stop).await {
         let store = proposer.cluster.quarantine.store();
-        let damage = proposer.cluster.view().reader_or_empty(&Authority::of_this_member()).damage();
+        let damage = proposer.cluster.own_keys().and_then(|keys| keys.damage());
         let Some(error) = damage else { continue };
         if reported.replace(store) != Some(store) {
             tracing::error!(%error, "the store is damaged: if this member does not repair itself, replace it or \

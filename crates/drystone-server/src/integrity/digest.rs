@@ -8,7 +8,6 @@
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use crate::periodic::sleep_unless_stopped;
-use drystone_access::Authority;
 use drystone_member::{Comparison, DigestStatus, Digests, Position, compare};
 use drystone_mvcc::DigestMark;
 use drystone_types::{LogIndex, MemberId};
@@ -100,12 +99,12 @@ async fn compare_once(cluster: &Cluster) -> (Option<DigestStatus>, bool) {
 }
 
 fn own_marks(cluster: &Cluster) -> Vec<DigestMark> {
-    cluster.view().reader_or_empty(&Authority::of_this_member()).digest_marks()
+    cluster.own_keys().map(|keys| keys.digest_marks()).unwrap_or_default()
 }
 
 /// This member's digests at `revisions`, as far as they are still kept.
 pub(crate) fn marks_at(cluster: &Cluster, revisions: &[i64]) -> Vec<DigestMark> {
-    cluster.view().reader_or_empty(&Authority::of_this_member()).digests_at(revisions)
+    cluster.own_keys().map(|keys| keys.digests_at(revisions)).unwrap_or_default()
 }
 
 /// The digests of another member at `revisions`; empty if it does not respond.

@@ -6,7 +6,6 @@ use crate::member::cluster::Cluster;
 use crate::member::reader::Reader;
 use crate::membership::reconfigure::contact;
 use anyhow::Context;
-use drystone_access::Authority;
 use drystone_member::reconfigure::Contact;
 use drystone_member::{PeriodicAnswer, StartVerdict};
 use drystone_mvcc::{HashKv, Snapshot};
@@ -103,7 +102,7 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
 
 /// Quarantines this member if a read has found damage in `store`, and others can take over.
 fn quarantine_if_damaged(cluster: &Cluster, store: LogIndex) -> bool {
-    let damage = cluster.view().reader_or_empty(&Authority::of_this_member()).damage();
+    let damage = cluster.own_keys().and_then(|keys| keys.damage());
     if damage.is_none() || cluster.is_only_voter() {
         return false;
     }
@@ -188,7 +187,7 @@ impl Recheck {
 
 /// The verdict, and the revision that was compared.
 async fn compare(reader: &Reader) -> anyhow::Result<(StartVerdict, i64)> {
-    let own = own_hash(reader, frozen(&reader.cluster)).await?;
+    let own = own_hash(reader, frozen(&reader.cluster)?).await?;
     let mut answers = Vec::new();
     let mut compacted_by = Vec::new();
     for (member, answer) in ask_until_agreed(&reader.cluster, own).await {
@@ -206,7 +205,7 @@ async fn compare(reader: &Reader) -> anyhow::Result<(StartVerdict, i64)> {
     }
     // After this, everything is applied here that the others had applied when they responded.
     reader.confirm_read().await.context("cannot catch up with the cluster")?;
-    let now = frozen(&reader.cluster);
+    let now = frozen(&reader.cluster)?;
     let now = (now.revision(), now.newest_compacted());
     Ok((StartVerdict::after_catching_up(own, now, &answers, &compacted_by), own.revision))
 }

@@ -23,11 +23,10 @@ pub(crate) async fn compact_tenants(proposer: Arc<Proposer>, mut stop: watch::Re
     let cluster = &proposer.cluster;
     let mut grace = Grace::new(TENANT_GRACE);
     while cluster.applied.wait_for_tenants(&mut stop).await {
-        let due = {
-            let store = cluster.view().reader_or_empty(&Authority::of_this_member()).clone();
+        let due = cluster.own_keys().and_then(|store| {
             let leads = cluster.raft.is_leader() && proposer.can_compact_tenants();
             grace.turn(cluster.now(), &cluster.auth(), &store, leads)
-        };
+        });
         if let Some(compaction) = due
             && let Err(error) = proposer.compact_tenant(compaction).await
         {

@@ -27,9 +27,8 @@ pub(crate) use writers::BackgroundWriters;
 use crate::member::quarantine::QuarantineState;
 use crate::member::timers::Timers;
 use crate::member::times::Times;
-use crate::member::view::View;
+use crate::member::view::{ThisMember, View};
 use dashmap::DashMap;
-use drystone_access::Authority;
 use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_auth::Auth;
@@ -170,14 +169,19 @@ impl Cluster {
 
     /// The whole store, for the member's own work. `None` while a snapshot is installed.
     pub(crate) fn own_store(&self) -> Option<Arc<dyn Backend>> {
-        self.view().backend(&Authority::of_this_member()).ok()
+        self.view().backend(ThisMember).ok()
     }
 
-    /// The whole store. Waits while a snapshot is installed.
-    pub(crate) async fn await_store(&self, authority: &Authority) -> Arc<dyn Backend> {
+    /// The same for the keys.
+    pub(crate) fn own_keys(&self) -> Option<drystone_mvcc::Reader> {
+        self.view().reader(ThisMember).ok().cloned()
+    }
+
+    /// [`Self::own_store`] that waits while a snapshot is installed.
+    pub(crate) async fn await_own_store(&self) -> Arc<dyn Backend> {
         loop {
             let changed = self.view_changed.notified();
-            if let Ok(store) = self.view().backend(authority) {
+            if let Some(store) = self.own_store() {
                 return store;
             }
             changed.await;

@@ -66,8 +66,7 @@ pub(crate) async fn check_compaction(
     if revision > reader.cluster.revision() {
         return Err(EtcdError::FutureRev.into());
     }
-    let store = reader.cluster.view().backend(authority)?;
-    let scan = move || {
+    let scan = move |store: &dyn drystone_backend::Backend| {
         let [from, to] = [revision, revision + 1].map(|main| Revision::first(main).to_key(false));
         let mut deleted = BTreeSet::new();
         let mut is_recreated = false;
@@ -83,7 +82,7 @@ pub(crate) async fn check_compaction(
         });
         scanned.map(|()| is_recreated)
     };
-    if blocking(scan).await?.map_err(|error| Status::internal(error.to_string()))? {
+    if reader.take_from_store(authority, scan).await? {
         return Err(Status::failed_precondition(format!(
             "revision {revision} deletes and recreates a key, so compacting at that revision \
              would crash the members that run etcd: compact at a different revision"

@@ -7,10 +7,10 @@ mod unsent;
 
 use crate::member::cluster::Cluster;
 use crate::member::idle::IdleSlot;
-use crate::member::view::View;
+use crate::member::view::{ThisMember, View};
 use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, Sender, TrySendError};
-use drystone_access::{Authority, Authorized, cancel_reason};
+use drystone_access::{Authorized, cancel_reason};
 use drystone_api::drystonepb::WatchStream;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
@@ -306,6 +306,22 @@ impl HubThread {
     }
 
     fn take(&mut self, command: Command) {
+        let answered = match command {
+            Command::Create(stream, _) | Command::Refuse(stream, _) => Some(stream),
+            Command::Cancel(stream, _) | Command::Progress(stream) => Some(stream),
+            _ => None,
+        };
+        self.execute(command);
+
+        // These responses cannot be read from history later, so only holding back requests bounds the queue.
+        if let Some(stream) = answered.filter(|stream| !self.watches.hub().accepts(*stream))
+            && let Some(outlet) = self.watches.outlet(stream)
+        {
+            outlet.flags.is_full.store(true, Ordering::Release);
+        }
+    }
+
+    fn execute(&mut self, command: Command) {
         let Self { watches, driver, .. } = self;
         match command {
             Command::Open(responses, reply) => {
@@ -386,7 +402,7 @@ impl WatchDriver for HubDriver {
     /// created.
     fn history(&self) -> Option<impl History> {
         let view = self.view.read();
-        let reader = view.reader(&Authority::of_this_member()).ok()?.clone();
+        let reader = view.reader(ThisMember).ok()?.clone();
         Some(LazyHistory::new(move || reader.snapshot()))
     }
 
@@ -430,6 +446,7 @@ impl WatchDriver for HubDriver {
         self.responses += with_events;
         let charge = outlet.account.get().map(|account| account.charge(bytes));
         let held = (self.metrics.watches.held(with_events, bytes), charge);
+        outlet.flags.is_full.store(false, Ordering::Release);
         // The channel has capacity, since only the hub sends to it. If the task has ended, the
         // responses are not needed.
         let _ = outlet.pieces.try_send(Box::new(Piece { responses, held }));
@@ -449,6 +466,8 @@ impl WatchDriver for HubDriver {
 struct Flags {
     /// Set when the hub has found no room.
     is_awaited: AtomicBool,
+    /// Set while the stream's queue is full. The hub clears it before it sends the next piece.
+    is_full: AtomicBool,
     /// Set before the hub closes the channel for this reason.
     login_ended: AtomicBool,
 }
@@ -480,6 +499,11 @@ impl PieceReceiver {
     /// Whether [`Command::Drained`] must be sent now. Call it after each piece.
     pub(crate) fn is_awaited(&self) -> bool {
         self.pieces.is_empty() && self.flags.is_awaited.swap(false, Ordering::AcqRel)
+    }
+
+    /// Whether the stream's requests must wait until the next piece has arrived.
+    pub(crate) fn is_full(&self) -> bool {
+        self.flags.is_full.load(Ordering::Acquire)
     }
 
     /// Whether the channel was closed because the stream's login has ended.

@@ -157,7 +157,7 @@ impl Proposer {
 
         // The checksum and the author do not count, since etcd has neither.
         let is_too_large = data.len() - seal::BYTES > self.cluster.config.max_request_bytes;
-        author.append_to(&mut data);
+        author.append_with_count(&mut data, authority.count());
         seal::finish(&mut data);
         Encoded { data, is_too_large, has_room: true }
     }
@@ -306,13 +306,13 @@ impl Proposer {
     /// Sends a request to the apply thread and waits for its reply.
     pub(crate) async fn ask<T>(
         &self,
-        _: &Authority,
+        authority: &Authority,
         question: impl FnOnce(oneshot::Sender<T>) -> ApplyInput,
     ) -> Result<T, EtcdError> {
         let (reply, answer) = oneshot::channel();
         self.consensus.apply.send(question(reply)).map_err(|_| EtcdError::Stopped)?;
         match tokio::time::timeout(self.cluster.config.request_timeout(), answer).await {
-            Ok(Ok(answer)) => Ok(answer),
+            Ok(Ok(answer)) => authority.holds(&self.cluster.auth()).map(|()| answer),
             Ok(Err(_)) => Err(EtcdError::Stopped),
             Err(_) => Err(EtcdError::Timeout),
         }
@@ -378,7 +378,7 @@ impl Proposer {
     /// Whether all keys that a command puts are under quotas of prefixes.
     #[cold]
     fn is_limited(&self, request: &InternalRaftRequest) -> bool {
-        let store = self.cluster.view().reader_or_empty(&Authority::of_this_member()).clone();
+        let Some(store) = self.cluster.own_keys() else { return false };
         quota::puts_only(request, &|key| store.prefix_use(key).is_some())
     }
 

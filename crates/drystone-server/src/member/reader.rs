@@ -4,8 +4,10 @@ use crate::member::cluster::Cluster;
 use crate::member::inbox::{self, Class};
 use crate::member::inputs::{Input, ReadToken};
 use crate::member::threads::Consensus;
+use crate::member::view::ThisMember;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
+use drystone_backend::{Backend, BackendError};
 use drystone_limits::pool::Pool;
 use drystone_limits::read_batch::ReadBatch;
 use drystone_mvcc::Snapshot;
@@ -13,11 +15,10 @@ use drystone_types::LeaseId;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::Instant;
+use tonic::Status;
 
 /// Upper bound on concurrent large reads, for machines with many processors.
 const READING_THREADS_MAX: usize = 8;
-/// Concurrent downloads. Each one occupies a blocking thread until its client is done.
-pub(crate) const DOWNLOADS_MAX: usize = 2;
 
 /// Reads the store of this member.
 #[derive(Debug)]
@@ -28,8 +29,6 @@ pub(crate) struct Reader {
     pub(crate) range_pool: Pool,
     /// Held while the whole store is hashed: one hash at a time.
     pub(crate) hashing: Arc<Semaphore>,
-    /// Limits how many clients may download a snapshot at a time.
-    pub(crate) downloads: Arc<Semaphore>,
 }
 
 impl Reader {
@@ -39,7 +38,6 @@ impl Reader {
             consensus,
             range_pool: Pool::new(1..=READING_THREADS_MAX),
             hashing: Arc::new(Semaphore::new(1)),
-            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
         }
     }
 
@@ -112,7 +110,7 @@ impl Reader {
         }
         // The state machine publishes permissions before keys, so they are checked after the
         // snapshot was taken.
-        let snapshot = self.cluster.view().reader(authority)?.snapshot();
+        let snapshot = self.cluster.view().reader(ThisMember)?.snapshot();
         authority.holds(&self.cluster.auth())?;
         Ok(match authority.tenant() {
             Some(tenant) => snapshot.for_tenant(tenant.prefix.as_bytes()),
@@ -121,7 +119,33 @@ impl Reader {
     }
 
     /// A snapshot for the rest of a read whose revision the caller was allowed to read.
-    pub(crate) fn snapshot_for_rest(&self, authority: &Authority) -> Snapshot {
-        self.cluster.view().reader_or_empty(authority).snapshot()
+    pub(crate) fn snapshot_for_rest(&self, _: &Authority) -> Result<Snapshot, EtcdError> {
+        Ok(self.cluster.view().reader(ThisMember)?.snapshot())
+    }
+
+    /// Reads sizes and quotas for a caller who still has its permission afterwards.
+    pub(crate) fn with_keys<T>(
+        &self,
+        authority: &Authority,
+        read: impl FnOnce(&drystone_mvcc::Reader) -> T,
+    ) -> Result<T, EtcdError> {
+        let keys = self.cluster.view().reader(ThisMember)?.clone();
+        let found = read(&keys);
+        authority.holds(&self.cluster.auth()).map(|()| found)
+    }
+
+    /// Takes something that no longer changes, such as a view or a checkpoint, from the whole store. The caller gets it
+    /// only if it still has its permission afterwards. It waits while a snapshot is installed.
+    pub(crate) async fn take_from_store<T: Send + 'static>(
+        &self,
+        authority: &Authority,
+        take: impl FnOnce(&dyn Backend) -> Result<T, BackendError> + Send + 'static,
+    ) -> Result<T, Status> {
+        let store = self.cluster.await_own_store().await;
+        let taken = tokio::task::spawn_blocking(move || take(&*store)).await;
+        let taken = taken.or(Err(EtcdError::Stopped))?;
+
+        authority.holds(&self.cluster.auth())?;
+        taken.map_err(|error| Status::internal(error.to_string()))
     }
 }

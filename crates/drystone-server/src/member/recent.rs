@@ -3,7 +3,6 @@
 use crate::member::cluster::Cluster;
 use crate::member::times::Times;
 use crate::periodic::sleep_unless_stopped;
-use drystone_access::Authority;
 use drystone_api::activitypb::{Interval, RecentResponse};
 use drystone_datadir::Layout;
 use drystone_observability::calls::Sampler;
@@ -62,8 +61,7 @@ pub(crate) fn until_now(
 }
 
 fn state(cluster: &Cluster) -> Interval {
-    let compact_revision =
-        cluster.view().reader_or_empty(&Authority::of_this_member()).snapshot().compacted();
+    let compact_revision = cluster.own_keys().map_or(-1, |keys| keys.snapshot().compacted());
     Interval {
         end_ms: Times::now_ms(),
         term: cluster.raft.term(),

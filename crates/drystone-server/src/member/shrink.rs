@@ -3,7 +3,6 @@
 use crate::member::cluster::Cluster;
 use crate::member::threads::flush;
 use crate::periodic::sleep_unless_stopped;
-use drystone_access::Authority;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -30,8 +29,9 @@ pub(crate) async fn periodically(cluster: Arc<Cluster>, mut stop: watch::Receive
 }
 
 fn shrink(cluster: &Cluster, is_idle: bool) {
-    let reader = cluster.view().reader_or_empty(&Authority::of_this_member()).clone();
-    reader.shrink_cache();
+    if let Some(keys) = cluster.own_keys() {
+        keys.shrink_cache();
+    }
     // This empties the write buffers, and lets the log drop its entries.
     if cluster.applied.index()
         >= cluster.durable.flushed() + if is_idle { 1 } else { UNFLUSHED_ENTRIES_MIN }

@@ -56,10 +56,9 @@ pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
         join_all(membership.members().map(|member| supported(&proposer.cluster, fetch, member)))
             .await;
     let Some(level) = from.next(published) else { return false };
-    let own = Authority::of_this_member();
     // A cluster that was restored with quotas skips the lower levels, at which 0.1 would accept its store.
     if level < FeatureLevel::TENANTS
-        && !proposer.cluster.view().reader(&own).is_ok_and(|it| it.quotas().is_empty())
+        && !proposer.cluster.own_keys().is_some_and(|it| it.quotas().is_empty())
     {
         return false;
     }
@@ -67,7 +66,10 @@ pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
     let supported_by = membership.members().map(|member| member.id).collect();
     let history = ClusterChange::InitHistory(HistoryId(rand::random()));
     let changes = vec![ClusterChange::RaiseLevel { level, supported_by }, history];
-    if let Err(error) = proposer.propose(&own, proposer.cluster.publish_command(changes)).await {
+    if let Err(error) = proposer
+        .propose(&Authority::of_this_member(), proposer.cluster.publish_command(changes))
+        .await
+    {
         tracing::debug!(%error, "failed to raise the cluster's feature level; retrying");
     }
     let to = proposer.cluster.membership().feature_level();

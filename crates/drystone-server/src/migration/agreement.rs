@@ -10,7 +10,6 @@ use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
-use drystone_access::Authority;
 use drystone_api::drystonepb::Comparison;
 use drystone_machine::{Member, Membership};
 use drystone_member::open_cluster::{Compared, Decision, decide};
@@ -382,7 +381,7 @@ impl Comparer {
         let is_etcd = matches!(cluster.fetch.program(url).await?, Program::Etcd(_));
         let store = cluster.quarantine.store();
         let members = in_raft(cluster.members());
-        let snapshot = frozen(cluster);
+        let snapshot = frozen(cluster)?;
         // It answers this after a linearizable read, and so has all that the snapshot has.
         cluster.fetch.downgrade_enabled(url).await?;
         let its_members = cluster.fetch.members(url).await?.members.into_iter().map(member_of);
@@ -415,8 +414,7 @@ impl Comparer {
         snapshot: Snapshot,
     ) -> anyhow::Result<Hashed> {
         let cluster = &self.reader.cluster;
-        let hashes =
-            cluster.view().reader_or_empty(&Authority::of_this_member()).compaction_hashes();
+        let hashes = crate::integrity::corrupt::compaction_hashes(cluster);
         let mut verdict = HashVerdict::Unknown;
         let mut revision = snapshot.revision();
         if let Some(own) =
@@ -460,7 +458,7 @@ impl Comparer {
         };
         let own = own_hash(&self.reader, snapshot).await?;
         self.reader.confirm_read().await?;
-        let now = frozen(cluster);
+        let now = frozen(cluster)?;
         let verdict = match HashVerdict::of(own, answer, (now.revision(), now.compacted())) {
             // Without a key, etcd's hash includes the compacted records that it has not removed yet.
             HashVerdict::Differs(Difference::Hash) if !has_keys && own.compact_revision > 0 => {

@@ -141,14 +141,14 @@ pub(crate) struct Pages {
 impl Pages {
     /// The response must still exist, since it protects its pairs from compactions until now.
     pub(crate) fn new(reader: Arc<Reader>, authority: Authority) -> Result<Self, Status> {
-        let snapshot = reader.snapshot_for_rest(&authority).detach().map_err(read_error)?;
+        let snapshot = reader.snapshot_for_rest(&authority)?.detach().map_err(read_error)?;
         Ok(Self { reader, authority, held: ExpiringSnapshot::new(snapshot) })
     }
 
     /// The next pairs as they are stored. Blocks.
     pub(crate) fn stored(&self, rest: &mut DeferredPairs) -> Result<Vec<Bytes>, Status> {
         let snapshot =
-            self.held.get().unwrap_or_else(|| self.reader.snapshot_for_rest(&self.authority));
+            self.held.get().map_or_else(|| self.reader.snapshot_for_rest(&self.authority), Ok)?;
         snapshot.read_deferred(rest, PAGE_BYTES).map_err(read_error)
     }
 

@@ -227,7 +227,7 @@ impl RemainingPages {
         if self.authority.tenant().is_some() || self.query.keys_only {
             return Ok(Some(self));
         }
-        let snapshot = self.snapshot();
+        let snapshot = self.snapshot()?;
         let pairs_max = self.left.min(COPY_PAIRS_MAX);
         let next = snapshot.visit_cached(&self.query, pairs_max, bytes_max, &mut |pair| {
             self.left -= 1;
@@ -236,10 +236,10 @@ impl RemainingPages {
         Ok(self.continue_at(next.map_err(read_error)?))
     }
 
-    fn snapshot(&self) -> Snapshot {
+    fn snapshot(&self) -> Result<Snapshot, Status> {
         // All pages have the same revision, which the caller was allowed to read. So its
         // permissions are not checked again.
-        self.held.get().unwrap_or_else(|| self.reader.snapshot_for_rest(&self.authority))
+        Ok(self.held.get().map_or_else(|| self.reader.snapshot_for_rest(&self.authority), Ok)?)
     }
 
     fn continue_at(mut self, next: Option<Bytes>) -> Option<Self> {
@@ -251,7 +251,8 @@ impl RemainingPages {
     }
 
     fn read(mut self) -> Result<(Option<Self>, Vec<Bytes>), Status> {
-        let page = page_for(&self.authority, &self.snapshot(), &self.query, self.left, PAGE_BYTES)?;
+        let page =
+            page_for(&self.authority, &self.snapshot()?, &self.query, self.left, PAGE_BYTES)?;
         self.left -= page.kvs.len();
         Ok((self.continue_at(page.next), page.kvs))
     }

@@ -57,7 +57,7 @@ async fn check_files(cluster: &Cluster) {
 async fn scan_revisions(cluster: &Cluster) {
     let mut next = Some(Revision::default());
     while let Some(from) = next {
-        let snapshot = frozen(cluster);
+        let Ok(snapshot) = frozen(cluster) else { return };
         let Ok(read) = spawn_blocking(move || snapshot.verify(from, PIECE_BYTES as u64)).await
         else {
             return;

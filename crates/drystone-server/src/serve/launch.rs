@@ -22,6 +22,7 @@ use crossbeam_channel::{Receiver, Sender};
 use drystone_audit::AuditLog;
 use drystone_config::{Config, scaled};
 use drystone_limits::memory::MemoryLimitLayer;
+use drystone_limits::pool::Pool;
 use drystone_machine::Membership;
 use drystone_observability::calls::Observers;
 use drystone_observability::metrics::Metrics;
@@ -134,6 +135,9 @@ fn make_services(
         audit,
         received: Arc::default(),
         memory_limit: MemoryLimitLayer::default(),
+        scrapes: [1..=2, 1..=2].map(Pool::new),
+        downloads: Arc::default(),
+        failed_logins: Arc::default(),
         accounts: Arc::default(),
         listeners,
     })

@@ -7,6 +7,7 @@
 
 use crate::member::cluster::Cluster;
 use crate::periodic::sleep_unless_stopped;
+use drystone_api::errors::EtcdError;
 use drystone_auth::{Auth, Tenant};
 use drystone_limits::account::Account;
 use drystone_limits::connection::ConnectionInfo;
@@ -64,7 +65,7 @@ impl CloseSignal {
     }
 }
 
-/// The calls of one tenant on one connection.
+/// The calls of one tenant on one connection, or its anonymous calls.
 #[derive(Debug)]
 pub(crate) struct CallGroup {
     /// Charges them to the tenant.
@@ -138,17 +139,43 @@ impl Entry {
 }
 
 /// The tenants that have used this member, by ID. A purged tenant is forgotten with its last connection.
-#[derive(Debug, Default)]
-pub(crate) struct Accounts(Mutex<HashMap<i64, Entry>>);
+#[derive(Debug)]
+pub(crate) struct Accounts {
+    tenants: Mutex<HashMap<i64, Entry>>,
+    /// For callers without credentials, and for those with an invalid token.
+    anonymous: [Arc<Account>; 2],
+}
+
+impl Default for Accounts {
+    fn default() -> Self {
+        let refusals = [EtcdError::Busy, EtcdError::InvalidAuthToken];
+        let anonymous = refusals.map(|refusal| Arc::new(Account::anonymous(refusal)));
+        Self { tenants: Mutex::default(), anonymous }
+    }
+}
 
 impl Accounts {
+    /// The group for a connection's anonymous calls. It is never closed.
+    pub(crate) fn anonymous(&self, connection: &ConnectionInfo, has_token: bool) -> Arc<CallGroup> {
+        Arc::new(CallGroup {
+            info: connection.for_tenant(self.anonymous[usize::from(has_token)].clone()),
+            signal: Arc::default(),
+            is_excess: false,
+            draining_sweeps: AtomicU32::new(0),
+            is_canceled: AtomicBool::new(false),
+        })
+    }
+
     pub(crate) fn of(&self, tenant: &Tenant) -> Arc<Account> {
-        self.0.lock().entry(tenant.id).or_insert_with(|| Entry::new(tenant)).account.clone()
+        self.tenants.lock().entry(tenant.id).or_insert_with(|| Entry::new(tenant)).account.clone()
     }
 
     /// A tenant's account and the number of its connections, if it has used this member.
     pub(crate) fn usage(&self, tenant: &Tenant) -> Option<(Arc<Account>, usize)> {
-        self.0.lock().get(&tenant.id).map(|entry| (entry.account.clone(), entry.connections()))
+        self.tenants
+            .lock()
+            .get(&tenant.id)
+            .map(|entry| (entry.account.clone(), entry.connections()))
     }
 
     /// Registers a connection of a tenant. It will be closed if the tenant has more than `connections_max` others.
@@ -159,7 +186,7 @@ impl Accounts {
         signal: Arc<CloseSignal>,
         connections_max: Option<usize>,
     ) -> Arc<CallGroup> {
-        let mut entries = self.0.lock();
+        let mut entries = self.tenants.lock();
         let entry = entries.entry(tenant.id).or_insert_with(|| Entry::new(tenant));
         let group = Arc::new(CallGroup {
             info: connection.for_tenant(entry.account.clone()),
@@ -182,7 +209,7 @@ impl Accounts {
             self.sweep(|| cluster.auth(), &memory);
 
             // The connections of the last tenant must still be closed after it is purged.
-            let is_unused = self.0.lock().is_empty();
+            let is_unused = self.tenants.lock().is_empty();
             if is_unused && !cluster.applied.wait_for_tenants(&mut stop).await {
                 return;
             }
@@ -190,7 +217,7 @@ impl Accounts {
     }
 
     fn sweep(&self, auth: impl FnOnce() -> Arc<Auth>, memory: &MemoryLimitLayer) {
-        let mut entries = self.0.lock();
+        let mut entries = self.tenants.lock();
         // Read under the lock, or a tenant that was just added would look purged.
         let auth = auth();
         let shortage = memory.take_shortage();

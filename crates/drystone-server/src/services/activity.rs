@@ -4,13 +4,13 @@ use crate::member::cluster::Cluster;
 use crate::member::times::Times;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
+use crate::services::slots::{Eviction, Slots};
 use drystone_api::activitypb::{self as pb, activity_server::Activity};
 use drystone_api::errors::EtcdError;
 use drystone_audit::{AuditLog, OPERATIONS};
-use drystone_auth::Need;
+use drystone_auth::{Need, Tenant};
 use drystone_observability::calls::Sampler;
 use futures::stream::BoxStream;
-use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
@@ -32,7 +32,7 @@ pub(crate) struct ActivityService {
     authorizer: Arc<Authorizer>,
     sampler: Arc<Sampler>,
     audit: Option<Arc<AuditLog>>,
-    open_searches: Arc<Semaphore>,
+    open_searches: Arc<Slots>,
     reading_searches: Arc<Semaphore>,
 }
 
@@ -43,7 +43,7 @@ impl ActivityService {
             authorizer: services.authorizer.clone(),
             sampler: services.observers.sampler.clone(),
             audit: services.audit.clone(),
-            open_searches: Arc::new(Semaphore::new(OPEN_SEARCHES_MAX)),
+            open_searches: Slots::new("audit log searches", OPEN_SEARCHES_MAX),
             reading_searches: Arc::new(Semaphore::new(READING_SEARCHES_MAX)),
         }
     }
@@ -63,9 +63,7 @@ impl Activity for ActivityService {
         request: Request<pb::IdentifyRequest>,
     ) -> Answer<pb::IdentifyResponse> {
         let (_, authority) = self.authorizer.authorize_request(request).await?;
-        // With the id itself, a tenant could choose the ids that its leases have in the store.
-        let hash = authority.tenant().map(|tenant| Sha256::digest(tenant.id.to_le_bytes()));
-        let tenant = hash.map_or(0, |hash| u64::from_le_bytes(hash.as_chunks().0[0]).max(1));
+        let tenant = authority.tenant().map_or(0, |it| Tenant::public_id(it.id).cast_unsigned());
         let history_id = self.cluster.membership().history().0;
 
         let is_root = self.cluster.auth().decide(authority.who(), &[Need::Root]).is_ok();
@@ -89,14 +87,17 @@ impl Activity for ActivityService {
     }
 
     async fn authors(&self, request: Request<pb::AuthorsRequest>) -> Answer<pb::AuthorsResponse> {
-        let revisions = self.authorizer.authorize_request(request).await?.0.revisions;
+        let (pb::AuthorsRequest { revisions }, authority) =
+            self.authorizer.authorize_request(request).await?;
         if revisions.len() > REVISIONS_MAX {
             return Err(Status::invalid_argument(format!(
                 "too many revisions: request at most {REVISIONS_MAX}"
             )));
         }
         let Some(audit) = self.audit.clone() else { return Ok(Response::new(Default::default())) };
+        let _turn = self.reading_searches.acquire().await.or(Err(EtcdError::Stopped))?;
         let authors = read_trail(move || audit.authors(revisions.into_iter().collect())).await?;
+        authority.holds(&self.cluster.auth())?;
         Ok(Response::new(pb::AuthorsResponse { authors }))
     }
 
@@ -121,24 +122,23 @@ impl Activity for ActivityService {
             Status::failed_precondition("--audit-log-path is not set on this member")
         })?;
 
-        let open = self.open_searches.clone().acquire_owned().await.or(Err(EtcdError::Stopped))?;
+        let open = self.open_searches.acquire().await?;
         let mut search = read_trail(move || audit.search(&request)).await?;
 
-        // The next page is read only when the client has taken the last one.
+        // Pages are read only as fast as the client takes them.
         let Self { cluster, reading_searches, .. } = self.clone();
         let pages = async_stream::try_stream! {
-            let _open = open;
             loop {
-                authority.holds(&cluster.auth())?;
                 let turn = reading_searches.acquire().await.or(Err(EtcdError::Stopped))?;
                 let (page, rest) = read_trail(move || Ok((search.next_page()?, search))).await?;
                 drop(turn);
+                authority.holds(&cluster.auth())?;
 
                 search = rest;
                 let Some(page) = page else { break };
                 yield page;
             }
         };
-        Ok(Response::new(Box::pin(pages)))
+        Ok(Response::new(Box::pin(open.relay(Eviction::WhenOthersWait, pages))))
     }
 }

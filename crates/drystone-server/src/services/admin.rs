@@ -87,18 +87,14 @@ impl Admin for AdminService {
         let cluster = &self.proposer.cluster;
         let keys = self.proposer.reader.snapshot(&authority)?;
         let restores = Some(cluster.view().restores.clone());
-        let store = cluster.view().backend(&authority)?;
-        let read = tokio::task::spawn_blocking(move || {
-            Ok::<_, drystone_backend::BackendError>((
-                kept_user(&*store, request.kept_revision, &request.user)?,
-                tenants::records(&*store, None)?,
-                tenants::records(&*store, Some(request.kept_revision))?,
+        let read = self.proposer.reader.take_from_store(&authority, move |store| {
+            Ok((
+                kept_user(store, request.kept_revision, &request.user)?,
+                tenants::records(store, None)?,
+                tenants::records(store, Some(request.kept_revision))?,
             ))
         });
-        let (kept_user, tenant_records, kept_tenant_records) = read
-            .await
-            .map_err(|_| EtcdError::Stopped)?
-            .map_err(|error| Status::internal(error.to_string()))?;
+        let (kept_user, tenant_records, kept_tenant_records) = read.await?;
 
         let auth = cluster.auth();
         Ok(Response::new(pb::RestoresDescription {

@@ -9,6 +9,7 @@ use crate::member::reader::Reader;
 use crate::services::Services;
 use crate::services::accounts::Accounts;
 use crate::services::authorizer::Authorizer;
+use crate::services::failed_logins::FailedLogins;
 use bytes::Bytes;
 use drystone_access::passwords::check_length;
 use drystone_access::tokens::Tokens;
@@ -33,6 +34,7 @@ pub(crate) struct AuthService {
     proposer: Arc<Proposer>,
     authorizer: Arc<Authorizer>,
     accounts: Arc<Accounts>,
+    failed_logins: Arc<FailedLogins>,
     has_audit_trail: bool,
 }
 
@@ -44,6 +46,7 @@ impl AuthService {
             proposer: services.proposer.clone(),
             authorizer: services.authorizer.clone(),
             accounts: services.accounts.clone(),
+            failed_logins: services.failed_logins.clone(),
             has_audit_trail: services.audit.is_some(),
         }
     }
@@ -80,25 +83,26 @@ impl AuthService {
         self.reader.confirm_read().await?;
         for _ in 0..LOGIN_TRIES_MAX {
             let auth = self.cluster.auth();
-            let hash = match auth.login(name) {
-                Ok(user) => Some(Bytes::copy_from_slice(user.password_hash())),
-                // A password is compared even for an unknown user, so that the response time does
-                // not reveal which users exist.
-                Err(drystone_auth::Error::AuthFailed) => None,
-                Err(error) if !auth.is_enabled() => return Err(convert::auth_refusal(error)),
-                Err(error) => {
-                    return Err(self.refuse(caller, name, convert::auth_refusal(error)).await);
+            // A password is compared even for a user who is unknown or has none, so that the response time does
+            // not reveal which users exist, and no failure is cheaper than another.
+            let (hash, refusal) = match auth.login(name) {
+                Ok(user) => {
+                    (Some(Bytes::copy_from_slice(user.password_hash())), EtcdError::AuthFailed)
                 }
+                Err(error) if !auth.is_enabled() => return Err(convert::auth_refusal(error)),
+                Err(error) => (None, convert::auth_refusal(error)),
             };
             let account = auth.tenant(name).map(|tenant| self.accounts.of(tenant));
             let passwords = &self.authorizer.passwords;
             if !passwords
-                .matches_login(account.as_deref(), caller.client(), password.clone(), hash)
+                .matches_login(account.as_deref(), caller.client(), password.clone(), hash.clone())
                 .await?
             {
-                return Err(self.refuse(caller, name, EtcdError::AuthFailed).await);
+                return Err(self.refuse(caller, name, refusal).await);
             }
-            let token = self.token(caller, name, auth.revision()).await?;
+
+            let token =
+                self.token(caller, name, auth.revision(), &hash.unwrap_or_default()).await?;
             let now = self.cluster.auth();
             // Other changes outdate only a signed token, and not that of a tenant.
             let lasts =
@@ -114,7 +118,10 @@ impl AuthService {
 
     /// Records a failed login. The caller gets `error` also if that fails.
     async fn refuse(&self, caller: &Caller, name: &str, error: EtcdError) -> EtcdError {
-        if let Err(cause) = self.record_login(caller, name, AuthorKind::FailedLogin).await {
+        if self.has_audit_trail
+            && self.failed_logins.needs_own_entry(&self.proposer, caller, name)
+            && let Err(cause) = self.record_login(caller, name, AuthorKind::FailedLogin).await
+        {
             tracing::warn!(error = %cause, "a failed login may be missing from the audit log");
         }
         error
@@ -137,8 +144,14 @@ impl AuthService {
 
     /// Issues a token after the password was checked. A simple token is proposed, so that all
     /// members know it.
-    async fn token(&self, caller: &Caller, name: &str, revision: u64) -> Result<String, EtcdError> {
-        if let Some(signed) = self.authorizer.tokens.sign(name, revision) {
+    async fn token(
+        &self,
+        caller: &Caller,
+        name: &str,
+        revision: u64,
+        password_hash: &[u8],
+    ) -> Result<String, EtcdError> {
+        if let Some(signed) = self.authorizer.tokens.sign(name, revision, password_hash) {
             let token = signed.map_err(|error| match error {
                 JwtError::VerifyOnly => EtcdError::VerifyOnlyKey,
                 error => {

@@ -188,9 +188,12 @@ impl Authorizer {
     /// If the token is unknown because this member may not have applied its login yet, waits for
     /// that. Otherwise returns `error`.
     async fn await_token(&self, caller: &Caller, error: EtcdError) -> Result<(), EtcdError> {
-        let index = caller.token().and_then(token_index);
-        let applied = self.cluster.applied.index();
-        if error != EtcdError::InvalidAuthToken || index.is_none_or(|index| index < applied) {
+        let is_newer = |token| match token_index(token) {
+            Some(index) => index >= self.cluster.applied.index(),
+            // A valid signed token is refused only if this member has another password for its user.
+            None => self.tokens.read(token, self.cluster.now()).is_some(),
+        };
+        if error != EtcdError::InvalidAuthToken || !caller.token().is_some_and(is_newer) {
             return Err(error);
         }
         self.reader.confirm_read().await

@@ -3,9 +3,10 @@
 //! The decompressed size counts against the connection's memory limit and the maximum request size.
 
 use crate::range::pieces::FRAME_HEADER_BYTES;
-use crate::services::framing::{length, too_large};
+use crate::services::framing::too_large;
 use bytes::{BufMut, Bytes, BytesMut};
-use drystone_limits::memory::{MemoryLimit, MemoryLimitLayer};
+use drystone_api::frames::{Frames, TooLong, length};
+use drystone_limits::memory::{MemoryLimit, MemoryLimitLayer, Reservation};
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -16,6 +17,7 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::io::{self, Read, Write};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tonic::Status;
 use tonic::body::Body;
@@ -92,8 +94,10 @@ where
     fn call(&mut self, request: Request<Body>) -> Answer {
         let accepts_gzip = accepts_gzip(request.headers());
         let bytes_max = self.bytes_max;
-        let mut request = request
-            .map(|body| Body::new(DecompressedBody { body, held: BytesMut::new(), bytes_max }));
+        let memory = request.extensions().get::<Arc<Reservation>>().cloned();
+        let frames = Frames::default();
+        let mut request =
+            request.map(|body| Body::new(DecompressedBody { body, frames, memory, bytes_max }));
         request.headers_mut().remove(ENCODING);
         let answer = self.inner.call(request);
         Box::pin(async move {
@@ -118,25 +122,26 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 /// Decompresses the body of a request, one message at a time.
 struct DecompressedBody {
     body: Body,
-    held: BytesMut,
+    frames: Frames,
+    memory: Option<Arc<Reservation>>,
     bytes_max: usize,
 }
 
 impl DecompressedBody {
-    /// The next message, if it is complete.
+    /// The next message, if it is complete. The inner layers charge for its decompressed size.
     fn next(&mut self) -> Result<Option<Bytes>, Status> {
-        let Some(length) = length(&self.held) else { return Ok(None) };
-        if length > self.bytes_max {
-            return Err(too_large(length, self.bytes_max));
+        let message = self.frames.take(self.bytes_max);
+        let message = message.map_err(|TooLong(length)| too_large(length, self.bytes_max))?;
+        if let Some(memory) = &self.memory {
+            memory.set_buffered(self.frames.allocated_bytes())?;
         }
-        if self.held.len() < FRAME_HEADER_BYTES + length {
-            return Ok(None);
+
+        match message {
+            Some(message) if message[0] != 0 => {
+                decompress(&message[FRAME_HEADER_BYTES..], self.bytes_max).map(Some)
+            }
+            message => Ok(message),
         }
-        let message = self.held.split_to(FRAME_HEADER_BYTES + length);
-        if message[0] == 0 {
-            return Ok(Some(message.freeze()));
-        }
-        decompress(&message[FRAME_HEADER_BYTES..], self.bytes_max).map(Some)
     }
 }
 
@@ -155,6 +160,7 @@ fn decompress(compressed: &[u8], bytes_max: usize) -> Result<Bytes, Status> {
         ))
     })?;
     framed[1..FRAME_HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
+    framed.shrink_to_fit();
     Ok(framed.into())
 }
 
@@ -172,13 +178,12 @@ impl HttpBody for DecompressedBody {
             }
             match ready!(Pin::new(&mut self.body).poll_frame(context)?) {
                 Some(frame) => match frame.into_data() {
-                    Ok(data) => self.held.extend_from_slice(&data),
+                    Ok(data) => self.frames.push(data),
                     Err(trailers) => return Poll::Ready(Some(Ok(trailers))),
                 },
                 // An incomplete message is passed on, so that the reader reports the error.
-                None if !self.held.is_empty() => {
-                    let rest = std::mem::take(&mut self.held).freeze();
-                    return Poll::Ready(Some(Ok(Frame::data(rest))));
+                None if self.frames.pending_bytes() > 0 => {
+                    return Poll::Ready(Some(Ok(Frame::data(self.frames.take_partial()))));
                 }
                 None => return Poll::Ready(None),
             }
@@ -186,7 +191,7 @@ impl HttpBody for DecompressedBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.held.is_empty() && self.body.is_end_stream()
+        self.frames.pending_bytes() == 0 && self.body.is_end_stream()
     }
 }
 
@@ -251,6 +256,10 @@ impl HttpBody for CompressedBody {
         loop {
             let next = self.next().map_err(|error| Status::internal(error.to_string()))?;
             if let Some(data) = next {
+                // An idle stream must not keep the buffer of its largest response.
+                if self.held.is_empty() {
+                    self.held = BytesMut::new();
+                }
                 return Poll::Ready(Some(Ok(Frame::data(data))));
             }
             match ready!(Pin::new(&mut self.body).poll_frame(context)?) {

@@ -105,11 +105,12 @@ fn next_change(
 #[tonic::async_trait]
 impl Inspection for InspectionService {
     async fn load(&self, request: Request<pb::LoadRequest>) -> Answer<pb::LoadResponse> {
-        self.authorizer.authorize_request(request).await?;
+        let (_, authority) = self.authorizer.authorize_request(request).await?;
         let calls = self.sampler.measure().recv().await.or(Err(EtcdError::Stopped))?;
         let (reply, lags) = oneshot::channel();
         self.hub.send(Command::Lags(reply)).await;
         let (watchers, watch_streams) = lags.await.or(Err(EtcdError::Stopped))?;
+        authority.holds(&self.reader.cluster.auth())?;
         Ok(Response::new(pb::LoadResponse { watchers: watchers as u64, watch_streams, ..calls }))
     }
 

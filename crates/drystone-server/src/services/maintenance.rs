@@ -44,7 +44,7 @@ pub(crate) struct MaintenanceService {
     proposer: Arc<Proposer>,
     authorizer: Arc<Authorizer>,
     reconfigurer: Arc<Reconfigurer>,
-    tenant_downloads: Arc<snapshot::tenant::Downloads>,
+    downloads: Arc<snapshot::Downloads>,
 }
 
 impl MaintenanceService {
@@ -55,20 +55,20 @@ impl MaintenanceService {
             proposer: services.proposer.clone(),
             authorizer: services.authorizer.clone(),
             reconfigurer: services.reconfigurer.clone(),
-            tenant_downloads: Arc::new(snapshot::tenant::Downloads::new()),
+            downloads: services.downloads.clone(),
         }
     }
 
     /// The bytes that the store takes, those in use, and its quota. For a tenant they are its own.
-    fn sizes(&self, authority: &Authority) -> (u64, u64, i64) {
+    fn sizes(&self, authority: &Authority) -> Result<(u64, u64, i64), EtcdError> {
         let Some(tenant) = authority.tenant() else {
             let (allocated_bytes, in_use_bytes) = self.cluster.db_bytes();
-            return (allocated_bytes, in_use_bytes, self.cluster.config.quota_backend_bytes);
+            return Ok((allocated_bytes, in_use_bytes, self.cluster.config.quota_backend_bytes));
         };
         let own =
-            self.cluster.view().reader_or_empty(authority).prefix_use(tenant.prefix.as_bytes());
+            self.reader.with_keys(authority, |keys| keys.prefix_use(tenant.prefix.as_bytes()))?;
         let own = own.unwrap_or_default();
-        (own.used_bytes, own.used_bytes, i64::try_from(own.quota_bytes).unwrap_or(i64::MAX))
+        Ok((own.used_bytes, own.used_bytes, i64::try_from(own.quota_bytes).unwrap_or(i64::MAX)))
     }
 
     fn errors(&self) -> Vec<String> {
@@ -130,7 +130,7 @@ impl Maintenance for MaintenanceService {
         let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
         let membership = cluster.membership();
         let is_learner = membership.member(cluster.member).is_some_and(|member| member.is_learner);
-        let (allocated_bytes, in_use_bytes, quota_bytes) = self.sizes(&authority);
+        let (allocated_bytes, in_use_bytes, quota_bytes) = self.sizes(&authority)?;
         Ok(Response::new(StatusResponse {
             header: cluster.header(cluster.revision()),
             version: crate::ETCD_VERSION.to_owned(),
@@ -154,18 +154,15 @@ impl Maintenance for MaintenanceService {
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
         let (caller, request) = split(request);
         let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
-        let backend = self.cluster.await_store(&authority).await;
         let metrics = self.cluster.metrics.clone();
         let permit = self.reader.hashing.clone().acquire_owned().await;
         let permit = permit.map_err(|_| Status::from(EtcdError::Stopped))?;
-        let hashed = tokio::task::spawn_blocking(move || {
+        let hashed = self.reader.take_from_store(&authority, move |store| {
             let _permit = permit;
-            metrics.timed_hash(|| hash(backend.as_ref()))
+            metrics.timed_hash(|| hash(store))
         });
-        let hash = hashed
-            .await
-            .map_err(|_| Status::from(EtcdError::Stopped))?
-            .map_err(|error| Status::internal(error.to_string()))?;
+
+        let hash = hashed.await?;
         let header = self.cluster.header(self.cluster.revision());
         Ok(Response::new(HashResponse { header, hash }))
     }
@@ -243,27 +240,8 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let (caller, request) = split(request);
-        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
-        if let Some(tenant) = authority.tenant() {
-            let permits = self.tenant_downloads.admit(tenant.id).await?;
-            // The tenant may have been moved or removed during the wait.
-            let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
-            let stream = snapshot::tenant::start(&self.reader, &authority, permits)?;
-            return Ok(Response::new(ReceiverStream::new(stream)));
-        }
-
-        // Wait for other downloads: several backup tools may start at the same minute.
-        let permit = self.reader.downloads.clone().acquire_owned().await;
-        let permit = permit.map_err(|_| Status::from(EtcdError::Stopped))?;
-        let store = self.cluster.await_store(&authority).await;
-        let (out, stream) = snapshot::channel();
-        let cluster = self.cluster.clone();
-        tokio::task::spawn_blocking(move || {
-            snapshot::stream(&cluster, store, &out);
-            drop(permit);
-        });
-        Ok(Response::new(ReceiverStream::new(stream)))
+        let (caller, _) = split(request);
+        self.downloads.start(&self.reader, &self.authorizer, &caller).await.map(Response::new)
     }
 
     async fn move_leader(

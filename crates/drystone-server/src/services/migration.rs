@@ -13,6 +13,7 @@ use drystone_access::Authority;
 use drystone_api::drystonepb::{
     FinishRequest, MigrationStatus, MigrationStatusRequest, ReopenRequest, migration_server,
 };
+use drystone_api::errors::EtcdError;
 use drystone_datadir::version;
 use drystone_machine::command::ClusterChange;
 use drystone_machine::{FeatureLevel, HistoryId, Membership};
@@ -165,7 +166,7 @@ impl MigrationService {
                      and delete them with `drystone ctl cluster drop`",
                 );
             }
-            if !discard && let Some(loss) = self.loss_of_tenancy(&authority) {
+            if !discard && let Some(loss) = self.loss_of_tenancy(&authority)? {
                 return refuse(loss);
             }
             let fallback = settings(&self.cluster.config, FeatureLevel::ETCD_RULES);
@@ -181,10 +182,10 @@ impl MigrationService {
     }
 
     /// What the cluster would lose by being opened.
-    fn loss_of_tenancy(&self, authority: &Authority) -> Option<String> {
-        let quotas = self.cluster.view().reader_or_empty(authority).quotas().len();
+    fn loss_of_tenancy(&self, authority: &Authority) -> Result<Option<String>, EtcdError> {
+        let quotas = self.proposer.reader.with_keys(authority, |keys| keys.quotas().len())?;
         let tenants = self.cluster.auth().tenants().count();
-        (quotas > 0).then(|| {
+        Ok((quotas > 0).then(|| {
             format!(
                 "this cluster has {quotas} prefix quota(s) and {tenants} tenant(s); etcd supports \
                  neither. If you reopen the migration, the keys, users and roles would be kept, \
@@ -195,7 +196,7 @@ impl MigrationService {
                  `drystone ctl tenant export`, or accept these effects with \
                  `drystone ctl migrate reopen --discard-tenants`"
             )
-        })
+        }))
     }
 }
 

@@ -1,42 +1,107 @@
 //! Maintenance.Snapshot: a snapshot in etcd's format, or an archive in Drystone's own.
 
 mod checkpoint_archive;
-pub(crate) mod tenant;
+mod tenant;
 mod tenant_view;
 
 use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
+use crate::member::reader::Reader;
+use crate::services::authorizer::Authorizer;
+use crate::services::slots::{Eviction, Slot, Slots, WAITING_MAX};
 use bytes::Bytes;
-use drystone_api::etcdserverpb::SnapshotResponse;
+use checkpoint_archive::Checkpoint;
+use drystone_access::Caller;
+use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use drystone_backend::{Backend, Read};
 use drystone_snapshot::Export;
 use sha2::{Digest, Sha256};
 use std::io::{self, Write};
 use std::sync::Arc;
 use tokio::sync::mpsc;
+use tokio_stream::StreamExt as _;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 /// Size of one message, as in etcd.
 pub(crate) const MESSAGE_BYTES: usize = 32 << 10;
-/// Messages that may wait for a client.
-const WAITING_MAX: usize = 8;
+/// Concurrent downloads of the whole store. Each one occupies a blocking thread until its client is done.
+const DOWNLOADS_MAX: usize = 8;
 
 /// An item of the stream.
 pub(crate) type Item = Result<SnapshotResponse, Status>;
 
-/// A stream for one download.
-pub(crate) fn channel() -> (mpsc::Sender<Item>, mpsc::Receiver<Item>) {
-    mpsc::channel(WAITING_MAX)
+/// The slots for downloads. Tenants have their own, so that they cannot delay a backup of the cluster.
+#[derive(Debug)]
+pub(crate) struct Downloads {
+    whole: Arc<Slots>,
+    tenants: tenant::Downloads,
 }
 
-/// Streams a snapshot of the whole store. Blocks on the disk and on the client.
-pub(crate) fn stream(cluster: &Cluster, store: Arc<dyn Backend>, out: &mpsc::Sender<Item>) {
-    let outcome = if cluster.config.native_snapshot {
-        checkpoint_archive::send(cluster, store, out)
-    } else {
-        send(cluster, store, out)
-    };
-    report(outcome, out);
+impl Default for Downloads {
+    fn default() -> Self {
+        let whole = Slots::new("snapshot downloads", DOWNLOADS_MAX);
+        Self { whole, tenants: tenant::Downloads::new() }
+    }
+}
+
+impl Downloads {
+    pub(crate) fn of_whole_store(&self) -> usize {
+        self.whole.in_use()
+    }
+
+    /// Starts a download once it has a slot. Several backup tools may start at the same minute.
+    pub(crate) async fn start(
+        &self,
+        reader: &Reader,
+        authorizer: &Authorizer,
+        caller: &Caller,
+    ) -> Result<ReceiverStream<Item>, Status> {
+        let authorize = || authorizer.authorize(caller, SnapshotRequest {});
+        let (_, authority) = authorize().await?.into_parts();
+        if let Some(tenant) = authority.tenant() {
+            let slots = self.tenants.admit(tenant.id).await?;
+            // The tenant may have been moved or removed during the wait.
+            let (_, authority) = authorize().await?.into_parts();
+            return tenant::start(reader, &authority, slots).await;
+        }
+
+        let slot = self.whole.acquire().await?;
+        let cluster = reader.cluster.clone();
+        let messages = if cluster.config.native_snapshot {
+            let make = move |store: &dyn Backend| Ok(Checkpoint::make(&cluster, store));
+            let made = reader.take_from_store(&authority, make).await?;
+            produce(slot.clone(), move |out| made?.send(out))
+        } else {
+            let view = reader.take_from_store(&authority, |store| store.view()).await?;
+            let version = drystone_datadir::version::storage(&cluster.membership());
+            produce(slot.clone(), move |out| send_view(&cluster, &*view, version.as_deref(), out))
+        };
+
+        // The data was taken with permission. A caller who has lost it since only has to give way to others.
+        let (cluster, own) = (reader.cluster.clone(), slot.clone());
+        let messages = messages.map(move |message| {
+            if own.is_wanted() && authority.holds(&cluster.auth()).is_err() {
+                return Err(EtcdError::PermissionDenied.into());
+            }
+            message
+        });
+        Ok(slot.relay(Eviction::WhenOthersWait, messages))
+    }
+}
+
+/// Runs `send` on a thread, where it blocks on the disk and on the client. Dropping the stream stops it.
+fn produce(
+    slot: Slot,
+    send: impl FnOnce(&mpsc::Sender<Item>) -> anyhow::Result<Outcome> + Send + 'static,
+) -> ReceiverStream<Item> {
+    let (out, messages) = mpsc::channel(WAITING_MAX);
+    tokio::task::spawn_blocking(move || {
+        report(send(&out), &out);
+        drop(slot);
+    });
+    ReceiverStream::new(messages)
 }
 
 /// Logs how a download ended. A failure ends the stream with an error.
@@ -55,18 +120,7 @@ fn report(outcome: anyhow::Result<Outcome>, out: &mpsc::Sender<Item>) {
     }
 }
 
-/// Streams what the store contains now as etcd's database.
-fn send(
-    cluster: &Cluster,
-    store: Arc<dyn Backend>,
-    out: &mpsc::Sender<Item>,
-) -> anyhow::Result<Outcome> {
-    let view = store.view()?;
-    drop(store);
-    let version = drystone_datadir::version::storage(&cluster.membership());
-    send_view(cluster, &*view, version.as_deref(), out)
-}
-
+/// Streams a view as etcd's database.
 fn send_view(
     cluster: &Cluster,
     view: &dyn Read,

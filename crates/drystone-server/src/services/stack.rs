@@ -87,7 +87,8 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();
     // Each layer wraps the previous ones, so a call passes the last one first.
-    let inner = WholeMessages { inner: routes, bytes_max: receive_max };
+    let txn_ops_max = services.cluster.config.max_txn_ops;
+    let inner = WholeMessages { inner: routes, bytes_max: receive_max, txn_ops_max };
     let inner = services.memory_limit.layer(inner);
     let inner = CallChecks { inner, cluster: services.cluster.clone() };
     let inner = Deadline { inner };

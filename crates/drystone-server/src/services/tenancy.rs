@@ -74,7 +74,8 @@ impl Tenancy for TenancyService {
         let (_, authority) = self.authorize(request).await?;
         // This fails while the store is replaced, when it would have no quotas.
         self.reader.snapshot(&authority)?;
-        let store = self.cluster.view().reader(&authority)?.clone();
+        let (quotas, uses) =
+            self.reader.with_keys(&authority, |keys| (keys.quotas(), keys.prefix_uses()))?;
         let quota = |PrefixQuota { prefix, bytes, is_per_folder }| pb::Quota {
             prefix,
             bytes,
@@ -87,8 +88,8 @@ impl Tenancy for TenancyService {
             used_bytes,
         };
         Ok(Response::new(pb::TenancyListResponse {
-            quotas: store.quotas().into_iter().map(quota).collect(),
-            uses: store.prefix_uses().into_iter().map(used).collect(),
+            quotas: quotas.into_iter().map(quota).collect(),
+            uses: uses.into_iter().map(used).collect(),
             tenants: self.cluster.auth().tenants().map(|tenant| tenant_message(tenant)).collect(),
             cluster_quota_bytes: self.cluster.config.quota().bytes.unwrap_or(0),
             cluster_used_bytes: self.cluster.applied.live_bytes(),

@@ -9,13 +9,14 @@ use crate::range::paged::KvReply;
 use crate::range::pieces::{FRAME_HEADER_BYTES, frame};
 use crate::services::Services;
 use crate::services::checks::CallRules;
-use crate::services::framing;
 use crate::services::kv::{KvService, wire};
+use crate::services::{framing, request_cost};
 use bytes::Bytes;
 use drystone_access::Caller;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::limits::RESPONSE_BYTES_MAX;
+use drystone_api::{frames, methods};
 use drystone_limits::connection::ConnectionInfo;
 use drystone_limits::memory::{Reservation, counted_response, head_bytes};
 use drystone_limits::read_batch::ReadBatch;
@@ -122,7 +123,7 @@ impl UnaryService {
         body: &Bytes,
     ) -> Option<BoxFuture<'static, Reply>> {
         route.rules.check(&self.services.cluster).ok()?;
-        if FRAME_HEADER_BYTES + framing::length(body)? != body.len() {
+        if FRAME_HEADER_BYTES + frames::length(body)? != body.len() {
             return None;
         }
         let connection = tenant.unwrap_or(&self.connection);
@@ -151,7 +152,14 @@ impl UnaryService {
             Method::Range => start!(range),
             Method::Put => start!(put),
             Method::DeleteRange => start!(delete_range),
-            Method::Txn => start!(txn),
+            Method::Txn => {
+                let method = methods::Method::KV(methods::KV::Txn);
+                let ops_max = self.services.cluster.config.max_txn_ops;
+                let message = &body[FRAME_HEADER_BYTES..];
+                let cost = request_cost::of_message(method, message, ops_max, &memory).ok()?;
+                memory.set_buffered(cost).ok()?;
+                start!(txn)
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! The Watch service: one bidirectional stream, any number of watchers.
 
+mod memory;
 mod wire;
 
 pub(crate) use wire::Wire;
@@ -101,6 +102,7 @@ fn serve(
         // Boxed, since most streams are idle for most of their lives.
         let mut checking: Option<BoxFuture<'_, Result<Command, EtcdError>>> = None;
         loop {
+            let is_full = responses.is_full();
             tokio::select! {
                 piece = responses.recv() => {
                     let Some(piece) = piece else {
@@ -138,7 +140,7 @@ fn serve(
                         return;
                     }
                 }
-                request = requests.next(), if reading && checking.is_none() => match request {
+                request = requests.next(), if reading && checking.is_none() && !is_full => match request {
                     Some(Ok(request)) => {
                         if let Some(request) = request.request_union {
                             checking = Some(Box::pin(command_for(&open, &caller, request)));
@@ -150,6 +152,10 @@ fn serve(
                     Some(Err(broken)) => {
                         if broken.code() != Code::Cancelled {
                             cluster.metrics.stream_broke("watch");
+                        }
+                        // The request had no memory. Clients resume their watchers after these errors.
+                        if matches!(broken.code(), Code::Unavailable | Code::Unauthenticated) {
+                            yield Err(broken);
                         }
                         return;
                     }
@@ -203,7 +209,10 @@ async fn command_for(
         }
         RequestUnion::CreateRequest(request) => {
             match authorizer.authorize_current(caller, request).await {
-                Ok(create) => Command::Create(stream, Box::new(create)),
+                Ok(create) => match memory::charged(caller, create) {
+                    Some(create) => Command::Create(stream, Box::new(create)),
+                    None => Command::Refuse(stream, memory::REFUSAL.to_owned()),
+                },
                 // Clients try again after the end of a stream, but not after a refusal.
                 Err(error @ (EtcdError::TenantImporting | EtcdError::TenantElsewhere)) => {
                     return Err(error);

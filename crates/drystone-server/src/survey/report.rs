@@ -1,7 +1,7 @@
 //! What a member reports about itself.
 
 use super::{READ_MAX, Surveyor};
-use drystone_access::Authority;
+use crate::member::view::ThisMember;
 use drystone_api::adminpb as pb;
 use drystone_config::{AutoCompaction, Config, Listeners};
 use drystone_go::format_duration;
@@ -145,8 +145,9 @@ impl Surveyor {
     /// Starts to read back a staged restore that has fully arrived, and to load the state of a rollback.
     fn prepare_switch(&self) {
         let view = self.cluster.view();
-        let own = Authority::of_this_member();
-        let (Ok(store), Ok(reader)) = (view.backend(&own), view.reader(&own)) else { return };
+        let (Ok(store), Ok(reader)) = (view.backend(ThisMember), view.reader(ThisMember)) else {
+            return;
+        };
 
         let has_arrived = |it: &pb::Staged| {
             it.source.as_ref().is_some_and(|all| it.items == all.records + all.keys)

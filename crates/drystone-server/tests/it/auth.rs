@@ -1,6 +1,7 @@
 //! Authentication and authorization as clients see them.
 
 mod advisories;
+mod downloads;
 mod json;
 mod lists;
 mod log;

@@ -1,9 +1,11 @@
 //! `ctl top`, `du`, `history`, `diff`, `revert` and the audit trail against real servers.
 
+mod anonymous;
 mod audit;
 mod lock;
 mod priorities;
 mod revert;
+mod secrets;
 mod setups;
 mod tenants;
 mod top;

@@ -1,6 +1,8 @@
 //! The memory of a real member.
 
 mod cgroup;
+mod flood;
+mod requests;
 mod responses;
 
 use drystone_cluster::{Cluster, Launch};

@@ -176,7 +176,7 @@ async fn interrupted_restore(
 
     let contents = Contents::read(path, Some(""), "", inspector.progress()).await.ok();
     let origin = contents.as_ref().and_then(|it| it.origin.as_ref());
-    let origin = origin.filter(|it| it.tenant_id == tenant.id.cast_signed());
+    let origin = origin.filter(|it| it.is_of(tenant.id.cast_signed()));
     let quoted = shell_word(path.as_os_str().as_encoded_bytes());
     let text = match (origin.and_then(|it| it.restore_point.as_deref()), tenant.importing) {
         (Some(earlier), true) if earlier == point => {

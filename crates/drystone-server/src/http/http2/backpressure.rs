@@ -8,7 +8,7 @@
 
 use super::route::Route;
 use super::{CONNECTION_WINDOW_BYTES, Protocol};
-use crate::services::framing;
+use drystone_api::frames;
 use drystone_http2::{NARROW_WINDOW_BYTES, StreamId};
 use drystone_limits::memory::Uploads;
 use std::collections::BTreeSet;
@@ -89,7 +89,7 @@ impl Backpressure {
         }
         let announced = route.head.content_length.and_then(|length| usize::try_from(length).ok());
         // Text in the place of gRPC's prefix reads as a huge length, and so counts as the longest.
-        let length = announced.or_else(|| framing::length(data)).unwrap_or(usize::MAX);
+        let length = announced.or_else(|| frames::length(data)).unwrap_or(usize::MAX);
         // The other half of the window is for the prefix and padding.
         (length > NARROW_WINDOW_BYTES as usize / 2).then(|| length.min(self.request_bytes_max))
     }

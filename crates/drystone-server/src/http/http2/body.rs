@@ -1,6 +1,9 @@
-//! The body of a request that a service reads as a stream. Flow control bounds its buffer.
+//! The body of a request that a service reads as a stream. Flow control bounds its buffer for one
+//! connection, and a charge bounds the buffers of all connections together.
 
 use bytes::{Buf as _, Bytes};
+use drystone_api::errors::EtcdError;
+use drystone_limits::memory::Charge;
 use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -13,9 +16,11 @@ use tonic::Status;
 /// window of requests before any other call runs, and before flow control can stop its responses.
 const FRAME_BYTES_MAX: usize = 16 << 10;
 
-#[derive(Default)]
 struct Buffer {
     data: VecDeque<u8>,
+    memory: Charge,
+    /// Set once data was dropped for lack of memory.
+    refusal: Option<EtcdError>,
     /// Bytes that were read or dropped, and whose window is not released yet.
     consumed: usize,
     is_complete: bool,
@@ -24,15 +29,42 @@ struct Buffer {
     reader: Option<Waker>,
 }
 
+impl Buffer {
+    /// Brings the charge up to date. Without room, the request fails.
+    fn charge(&mut self) {
+        if let Err(refusal) = self.memory.resize(self.data.capacity()) {
+            self.refusal = Some(refusal);
+            self.discard();
+        }
+    }
+
+    fn discard(&mut self) {
+        self.is_closed = true;
+        self.consumed += std::mem::take(&mut self.data).len();
+        self.charge();
+    }
+}
+
 /// A body that begins with `data`. `call` is woken when bytes were consumed.
 pub(super) fn channel(
     data: Vec<u8>,
     is_complete: bool,
     length: Option<u64>,
+    memory: Charge,
     call: &Waker,
 ) -> (BodySender, RequestBody) {
-    let buffer =
-        Arc::new(Mutex::new(Buffer { data: data.into(), is_complete, ..Buffer::default() }));
+    let mut buffer = Buffer {
+        data: data.into(),
+        memory,
+        refusal: None,
+        consumed: 0,
+        is_complete,
+        is_closed: false,
+        reader: None,
+    };
+    buffer.charge();
+
+    let buffer = Arc::new(Mutex::new(buffer));
     let sender = BodySender { buffer: buffer.clone(), call: call.clone() };
     (sender, RequestBody { buffer, left: length, must_yield: false, call: call.clone() })
 }
@@ -52,6 +84,10 @@ impl BodySender {
             return self.call.wake_by_ref();
         }
         buffer.data.extend(data);
+        buffer.charge();
+        if buffer.is_closed {
+            self.call.wake_by_ref();
+        }
         if let Some(reader) = buffer.reader.take() {
             reader.wake();
         }
@@ -111,10 +147,13 @@ impl Body for RequestBody {
             if buffer.data.len() < buffer.data.capacity() / 2 {
                 buffer.data.shrink_to_fit();
             }
+            buffer.charge();
             buffer.consumed += data.len();
             this.call.wake_by_ref();
             this.left = this.left.map(|left| left.saturating_sub(data.len() as u64));
             Poll::Ready(Some(Ok(Frame::data(data))))
+        } else if let Some(refusal) = buffer.refusal {
+            Poll::Ready(Some(Err(refusal.into())))
         } else if buffer.is_complete {
             Poll::Ready(None)
         } else if buffer.is_closed {
@@ -129,7 +168,7 @@ impl Body for RequestBody {
 
     fn is_end_stream(&self) -> bool {
         let buffer = self.buffer.lock();
-        buffer.is_complete && buffer.data.is_empty()
+        buffer.is_complete && buffer.data.is_empty() && buffer.refusal.is_none()
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -140,23 +179,26 @@ impl Body for RequestBody {
 impl Drop for RequestBody {
     fn drop(&mut self) {
         let mut buffer = self.buffer.lock();
-        buffer.is_closed = true;
         if !buffer.data.is_empty() {
-            buffer.consumed += std::mem::take(&mut buffer.data).len();
             self.call.wake_by_ref();
         }
+        buffer.discard();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drystone_limits::connection::ConnectionInfo;
+    use drystone_limits::memory::MemoryLimitLayer;
     use futures::FutureExt as _;
     use http_body_util::BodyExt as _;
 
     #[test]
     fn one_poll_reads_one_frame_and_only_that_is_released() {
-        let (sender, mut body) = channel(vec![1; FRAME_BYTES_MAX], false, None, Waker::noop());
+        let memory = MemoryLimitLayer::default().buffer(&ConnectionInfo::new(Default::default()));
+        let (sender, mut body) =
+            channel(vec![1; FRAME_BYTES_MAX], false, None, memory, Waker::noop());
         sender.send(&[2; 2 * FRAME_BYTES_MAX], true);
         for byte in [1, 2] {
             let frame = body.frame().now_or_never().unwrap().unwrap().unwrap();

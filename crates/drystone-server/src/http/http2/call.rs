@@ -5,13 +5,14 @@ use super::backpressure::Upload;
 use super::body::{self, BodySender};
 use super::route::{Route, Router};
 use super::wake::{CallWaker, ReadyCalls};
+use crate::http::answers;
 use crate::range::pieces::ok_trailers;
 use crate::services::accounts::CallGroup;
 use crate::services::unary::Reply;
 use bytes::{Buf as _, Bytes};
 use drystone_go::grpc::{name_unknown_method, respell_status};
 use drystone_http2::{ErrorCode, HeaderBlock, StreamId, Timeout};
-use drystone_limits::memory::Reservation;
+use drystone_limits::memory::{Charge, Reservation};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Response, header};
 use http_body::{Body as _, Frame};
@@ -25,6 +26,9 @@ static OK_TRAILERS: LazyLock<HeaderBlock> = LazyLock::new(|| HeaderBlock::traile
 
 /// The output keeps all of a buffer that it refers to, even after its call has ended. So larger ones are copied.
 const SHARED_BYTES_MAX: usize = 72 << 10;
+
+/// What a header takes in a map, beside its text.
+const HEADER_BYTES: usize = 128;
 
 enum State {
     /// Not started. It has this part of the request's body.
@@ -43,12 +47,14 @@ enum State {
 pub(super) struct Call {
     stream: StreamId,
     route: Arc<Route>,
-    /// Set if the call is a tenant's.
+    /// Set if the call is a tenant's, or anonymous.
     group: Option<Arc<CallGroup>>,
     timeout: Option<Timeout>,
     state: State,
     /// Set if the service reads the request as a stream.
     request: Option<BodySender>,
+    /// Some responses are made before any layer counts the call, and stay until the client reads them.
+    head_memory: Option<Charge>,
     upload: Upload,
     /// Data of the response that waits for flow control.
     unsent: Bytes,
@@ -77,6 +83,7 @@ impl Call {
             timeout,
             state,
             request: None,
+            head_memory: None,
             upload,
             unsent,
             may_share: false,
@@ -128,8 +135,19 @@ impl Call {
             self.state = State::Running(reply);
             return;
         }
-        let length = self.route.head.content_length;
-        let (sender, body) = body::channel(data.into(), is_complete, length, &self.waker);
+
+        let head = &self.route.head;
+        let mut memory = router.buffer(tenant);
+        if memory.resize(head.bytes + head.headers.len() * HEADER_BYTES).is_err() {
+            let refusal = Reply::Response(answers::busy(&head.headers));
+            self.state = State::Running(Box::pin(std::future::ready(refusal)));
+            return;
+        }
+        self.head_memory = Some(memory);
+
+        let length = head.content_length;
+        let memory = router.buffer(tenant);
+        let (sender, body) = body::channel(data.into(), is_complete, length, memory, &self.waker);
         self.request = Some(sender);
         self.state =
             State::Running(router.call(&self.route, tenant, self.timeout, Body::new(body)));

@@ -6,7 +6,7 @@ use crate::services::unary::{Reply, UnaryRoute, UnaryService};
 use bytes::Bytes;
 use drystone_http2::{Head, HeaderBlock, Timeout};
 use drystone_limits::connection::ConnectionInfo;
-use drystone_limits::memory::REQUEST_STREAMS;
+use drystone_limits::memory::{Charge, REQUEST_STREAMS};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, StatusCode, Version, header};
@@ -44,6 +44,11 @@ impl Router {
 
     pub(super) fn tenants(&self) -> &ConnectionTenants {
         &self.calls.tenants
+    }
+
+    /// The charge for the unread data of a new call.
+    pub(super) fn buffer(&self, tenant: Option<&ConnectionInfo>) -> Charge {
+        self.calls.endpoint.services.memory_limit.buffer(tenant.unwrap_or(&self.calls.info))
     }
 
     pub(super) fn route(&self, head: Head) -> Arc<Route> {

@@ -3,7 +3,6 @@
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::services::Services;
-use drystone_access::Authority;
 use drystone_member::health::Health;
 use drystone_metrics::{Registry, metric};
 use drystone_observability::metrics::{peers, process};
@@ -34,8 +33,7 @@ pub(super) fn prefixes(cluster: &Cluster) -> Registry {
     let registry = Registry::new();
     let auth = cluster.auth();
     let tenants = BTreeMap::from_iter(auth.tenants().map(|it| (it.prefix.as_bytes(), &*it.name)));
-    let store = cluster.view().reader_or_empty(&Authority::of_this_member()).clone();
-    for used in store.prefix_uses() {
+    for used in cluster.own_keys().into_iter().flat_map(|keys| keys.prefix_uses()) {
         let prefix = drystone_types::text::escape(&used.prefix);
         let labels = [&*prefix, tenants.get(&used.prefix[..]).copied().unwrap_or_default()];
         for (name, bytes) in [
@@ -158,17 +156,26 @@ fn queues(services: &Services, registry: &Registry) {
     let (bytes, bytes_max) = services.memory_limit.bytes();
     size(registry, metric!("drystone_request_bytes"), bytes);
     size(registry, metric!("drystone_request_bytes_max"), bytes_max);
+    let (bytes, bytes_max) = services.memory_limit.client_bytes();
+    size(registry, metric!("drystone_client_bytes"), bytes);
+    size(registry, metric!("drystone_client_bytes_max"), bytes_max);
     let (reading, waiting) = services.reader.range_pool.load();
     size(registry, metric!("drystone_lists_reading"), reading);
     size(registry, metric!("drystone_lists_waiting"), waiting);
-    let downloads =
-        crate::member::reader::DOWNLOADS_MAX - services.reader.downloads.available_permits();
-    size(registry, metric!("drystone_snapshot_downloads"), downloads);
+    size(registry, metric!("drystone_snapshot_downloads"), services.downloads.of_whole_store());
 }
 
 fn keys(cluster: &Cluster, registry: &Registry) {
-    let own = Authority::of_this_member();
-    let reader = cluster.view().reader_or_empty(&own).clone();
+    number(registry, metric!("etcd_debugging_auth_revision"), cluster.auth().revision());
+    let (allocated_bytes, in_use_bytes) = cluster.db_bytes();
+    number(registry, metric!("etcd_mvcc_db_total_size_in_bytes"), allocated_bytes);
+    number(registry, metric!("etcd_mvcc_db_total_size_in_use_in_bytes"), in_use_bytes);
+    number(registry, metric!("drystone_live_bytes"), cluster.applied.live_bytes());
+    size(registry, metric!("drystone_value_cache_bytes_max"), cluster.config.value_cache_bytes);
+
+    // While a snapshot is installed, the rest keep their last values.
+    let Some(reader) = cluster.own_keys() else { return };
+    size(registry, metric!("drystone_value_cache_bytes"), reader.cached_bytes());
     let snapshot = reader.snapshot();
     size(registry, metric!("etcd_debugging_mvcc_keys_total"), snapshot.keys());
     for (name, revision) in [
@@ -178,13 +185,6 @@ fn keys(cluster: &Cluster, registry: &Registry) {
         #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
         level(registry, name, revision as f64);
     }
-    number(registry, metric!("etcd_debugging_auth_revision"), cluster.auth().revision());
-    let (allocated_bytes, in_use_bytes) = cluster.db_bytes();
-    number(registry, metric!("etcd_mvcc_db_total_size_in_bytes"), allocated_bytes);
-    number(registry, metric!("etcd_mvcc_db_total_size_in_use_in_bytes"), in_use_bytes);
-    number(registry, metric!("drystone_live_bytes"), cluster.applied.live_bytes());
-    size(registry, metric!("drystone_value_cache_bytes"), reader.cached_bytes());
-    size(registry, metric!("drystone_value_cache_bytes_max"), cluster.config.value_cache_bytes);
 }
 
 fn cluster(cluster: &Cluster, registry: &Registry) {

@@ -17,6 +17,7 @@ pub(crate) struct AppliedStatus {
     live_bytes: AtomicU64,
     is_learner: AtomicBool,
     has_migrated: AtomicBool,
+    is_auth_enabled: AtomicBool,
     has_tenants: AtomicBool,
     has_tenants_changed: Notify,
     has_fast_failover: AtomicBool,
@@ -60,6 +61,10 @@ impl AppliedStatus {
         self.is_learner.load(Ordering::Acquire)
     }
 
+    pub(crate) fn is_auth_enabled(&self) -> bool {
+        self.is_auth_enabled.load(Ordering::Acquire)
+    }
+
     pub(crate) fn has_tenants(&self) -> bool {
         self.has_tenants.load(Ordering::Acquire)
     }
@@ -93,6 +98,7 @@ impl AppliedStatus {
     pub(in crate::member) fn set_applied(&self, applied: Applied, machine: &Machine) {
         *self.position.lock() =
             Position { index: machine.applied().index, revision: machine.reader().revision() };
+        self.is_auth_enabled.store(machine.auth().is_enabled(), Ordering::Release);
         let has_tenants = machine.auth().has_tenants();
         if has_tenants != self.has_tenants() {
             self.has_tenants.store(has_tenants, Ordering::Release);

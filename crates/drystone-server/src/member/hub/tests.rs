@@ -67,6 +67,23 @@ fn a_stream_reports_its_room_only_after_the_hub_found_none() {
     }
 }
 
+#[test]
+fn a_stream_that_does_not_take_its_responses_must_hold_back_its_requests() {
+    let (mut thread, _) = hub();
+    let (responses, pieces) = pieces(None);
+    let (reply, stream) = oneshot::channel();
+    thread.take(Command::Open(responses, reply));
+    let stream = stream.blocking_recv().unwrap();
+
+    let refuse = |_: &usize| {
+        thread.take(Command::Refuse(stream, String::new()));
+        pieces.is_full()
+    };
+    assert_eq!((1..10_000).find(refuse), Some(1_024));
+    thread.take(Command::Drained(stream));
+    assert!(!pieces.is_full());
+}
+
 #[tokio::test]
 async fn a_sender_waits_at_a_full_queue_until_the_hub_takes_commands() {
     let (thread, handle) = hub();

@@ -66,7 +66,7 @@ impl Proposer {
     }
 
     fn count_keys(&self, range: KeyRange) -> usize {
-        let snapshot = self.cluster.view().reader_or_empty(&Authority::of_this_member()).snapshot();
+        let Some(snapshot) = self.cluster.own_keys().map(|it| it.snapshot()) else { return 0 };
         let found = snapshot.range(&RangeQuery { count_only: true, ..RangeQuery::new(range) });
         found.map_or(0, |found| usize::try_from(found.count).unwrap_or(0))
     }

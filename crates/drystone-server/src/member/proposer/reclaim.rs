@@ -44,12 +44,12 @@ impl Proposer {
         let own = Authority::of_this_member();
         let mut reclaim = Reclaim::new(self.cluster.config.quota(), cost);
         let mut turn = |live_bytes| {
-            let store = self.cluster.view().reader_or_empty(&own).clone();
-            reclaim.turn(&self.cluster.auth(), &store, live_bytes)
+            let store = self.cluster.own_keys().ok_or(EtcdError::TimeoutWaitAppliedIndex)?;
+            Ok::<_, EtcdError>(reclaim.turn(&self.cluster.auth(), &store, live_bytes))
         };
 
         let mut live_bytes = self.cluster.applied.live_bytes();
-        while let Some(compaction) = turn(live_bytes) {
+        while let Some(compaction) = turn(live_bytes)? {
             self.compact_tenant(compaction).await?;
             live_bytes = self.inspect(&own, Machine::live_bytes).await?;
         }

@@ -351,7 +351,7 @@ impl ApplyThread {
     fn drop_keys(&mut self, next: &Path) -> Result<(), MachineError> {
         let old = self.apply.machine().backend().clone();
         self.apply.clear()?;
-        let view = self.cluster.view().clone().without_keys(self.apply.machine());
+        let view = self.cluster.view().clone().without_keys();
         let last = std::mem::replace(&mut *self.cluster.view.write(), view);
         // Dropping the keys may take long, so it is done after the lock is released.
         drop(last);

@@ -35,8 +35,12 @@ async fn what_is_zipped_here_is_what_is_read_here_however_it_is_cut() {
             "the long one is as it was"
         );
         let bytes_max = long.len();
-        let unzipped =
-            DecompressedBody { body: cut(&zipped, size), held: BytesMut::new(), bytes_max };
+        let unzipped = DecompressedBody {
+            body: cut(&zipped, size),
+            frames: Frames::default(),
+            memory: None,
+            bytes_max,
+        };
         assert!(collected(unzipped).await.unwrap() == clear, "in pieces of {size}");
     }
 }
@@ -46,7 +50,8 @@ async fn a_small_request_does_not_expand_beyond_the_limit() {
     let read = |bytes: Vec<u8>| {
         collected(DecompressedBody {
             body: cut(&bytes, 100),
-            held: BytesMut::new(),
+            frames: Frames::default(),
+            memory: None,
             bytes_max: 10_000,
         })
     };
@@ -60,7 +65,8 @@ async fn a_small_request_does_not_expand_beyond_the_limit() {
     assert!(smaller.len() < 30_000);
     let refused = collected(DecompressedBody {
         body: cut(&smaller, 100),
-        held: BytesMut::new(),
+        frames: Frames::default(),
+        memory: None,
         bytes_max: 30_000,
     });
     let refused = refused.await.unwrap_err();
@@ -120,8 +126,12 @@ async fn an_answer_is_compressed_if_its_client_accepts_that() {
         assert_eq!(text, answers, "{encoding:?} {accepted:?}");
         let body = answer.into_body().collect().await.unwrap().to_bytes();
         assert_eq!(body.len() < 200, answers.is_some());
-        let unzipped =
-            DecompressedBody { body: cut(&body, 9), held: BytesMut::new(), bytes_max: 10_000 };
+        let unzipped = DecompressedBody {
+            body: cut(&body, 9),
+            frames: Frames::default(),
+            memory: None,
+            bytes_max: 10_000,
+        };
         assert!(collected(unzipped).await.unwrap() == clear);
     }
 }

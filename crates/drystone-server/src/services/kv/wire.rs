@@ -6,10 +6,10 @@
 //! are read one after the other. The bytes are the same as those of the generated service.
 
 use crate::range::paged::{KvReply, take_body};
-use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, of_chunks, ok_trailers};
+use crate::range::pieces::{Pieces, of_chunks, ok_trailers};
 use crate::services::framing;
 use crate::services::kv::KvService;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use drystone_access::split;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::raw::{RangeResponse, kv_server::Kv};
@@ -132,17 +132,15 @@ async fn typed(
     Ok(tonic::Request::from_parts(metadata, parts.extensions, message))
 }
 
-/// Reads the single message of a unary request.
+/// Reads the single message of a unary request, which [`framing::WholeMessages`] passes on as one frame.
 async fn read_request(mut body: Body, bytes_max: usize) -> Result<RangeRequest, Status> {
-    let mut read = BytesMut::new();
-    while let Some(frame) = body.frame().await {
-        let Ok(data) = frame?.into_data() else { continue };
-        read.extend_from_slice(&data);
-        if read.len() > FRAME_HEADER_BYTES + bytes_max {
-            break;
-        }
-    }
-    framing::decode(&read.freeze(), bytes_max)
+    let first = body.frame().await.transpose()?;
+    let message = first.and_then(|frame| frame.into_data().ok()).unwrap_or_default();
+    let request = framing::decode(&message, bytes_max)?;
+
+    // An early response would have to reset the stream, which some clients report as an error.
+    while body.frame().await.transpose()?.is_some() {}
+    Ok(request)
 }
 
 /// A response message that is in memory.

@@ -39,7 +39,7 @@ pub(super) async fn run(
 
     loop {
         proposer.swept(authority).await?;
-        if erase(cluster, authority).await {
+        if erase(cluster).await {
             break;
         }
     }
@@ -114,8 +114,8 @@ async fn catch_up(reader: &Reader) {
 }
 
 /// Returns false if a snapshot from the leader has replaced the store meanwhile.
-async fn erase(cluster: &Cluster, authority: &Authority) -> bool {
-    let store = cluster.await_store(authority).await;
+async fn erase(cluster: &Cluster) -> bool {
+    let store = cluster.await_own_store().await;
     if let Some(reclaimer) = store.reclaimer() {
         reclaimer.defragment(cluster.applied.live_bytes());
     }

@@ -14,24 +14,14 @@ use serde_json::json;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 
 /// Block size of a tar archive.
 const BLOCK_BYTES: usize = 512;
 
-/// Makes a checkpoint and streams it.
-pub(crate) fn send(
-    cluster: &Cluster,
-    backend: Arc<dyn Backend>,
-    out: &mpsc::Sender<Item>,
-) -> anyhow::Result<Outcome> {
-    Checkpoint::make(cluster, backend)?.send(out)
-}
-
 /// A checkpoint on disk. It is removed on drop.
-struct Checkpoint {
+pub(super) struct Checkpoint {
     dir: PathBuf,
     files: Vec<(String, PathBuf, u64)>,
     manifest: Vec<u8>,
@@ -50,7 +40,7 @@ impl Drop for Checkpoint {
 }
 
 impl Checkpoint {
-    fn make(cluster: &Cluster, backend: Arc<dyn Backend>) -> anyhow::Result<Self> {
+    pub(super) fn make(cluster: &Cluster, backend: &dyn Backend) -> anyhow::Result<Self> {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let dir = cluster.layout.snapshots().join(format!("download-{number}"));
@@ -84,7 +74,7 @@ impl Checkpoint {
         files.map(|bytes| BLOCK_BYTES as u64 + padded(bytes)).sum::<u64>() + 2 * BLOCK_BYTES as u64
     }
 
-    fn send(&self, out: &mpsc::Sender<Item>) -> anyhow::Result<Outcome> {
+    pub(super) fn send(&self, out: &mpsc::Sender<Item>) -> anyhow::Result<Outcome> {
         let mut messages = Messages::new(out, self.archive_bytes(), &self.version);
         let manifest = &mut self.manifest.as_slice();
         put_file(&mut messages, MANIFEST, self.manifest.len() as u64, manifest)?;

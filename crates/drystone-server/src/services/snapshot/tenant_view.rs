@@ -56,7 +56,7 @@ impl<'a> TenantView<'a> {
         let mut batch = drystone_snapshot::tenant::small_tables(&ttls, keys.revision());
         let origin = Origin {
             tenant: tenant.name.clone(),
-            tenant_id: tenant.id,
+            tenant_id: Tenant::public_id(tenant.id),
             cluster_id: cluster.0,
             is_fenced: false,
             restore_point: None,

@@ -10,29 +10,30 @@ use crate::range::pieces::{
     EVENTS_KEY, FRAME_HEADER_BYTES, Pieces, SHARE_BYTES, begin_field, frame, ok_trailers,
 };
 use crate::range::streamed::framed_bytes;
+use crate::services::framing;
 use bytes::Bytes;
+use drystone_api::etcdserverpb::watch_create_request::FilterType;
+use drystone_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use drystone_api::raw::WatchResponse;
 use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body::{Body as HttpBody, Frame};
+use http_body_util::BodyExt as _;
 use prost::Message as _;
 use std::convert::Infallible;
 use std::future::Future;
 use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use tokio_stream::StreamExt as _;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codec::{BufferSettings, Streaming};
 use tonic::metadata::MetadataMap;
 use tonic::server::NamedService;
-use tonic_prost::ProstDecoder;
 use tower::Service;
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 /// Approximate size up to which short responses are sent together. Longer ones are sent in pieces.
 const TOGETHER_BYTES: usize = 32 << 10;
-/// Initial size of the buffer for requests. Requests are short, and there are many streams.
-const REQUEST_BYTES: usize = 512;
 
 /// `etcdserverpb.Watch` as gRPC.
 #[derive(Clone, Debug)]
@@ -60,11 +61,24 @@ impl Wire {
                 "Content is compressed with `{encoding}` which isn't supported"
             )));
         }
-        let decoder = ProstDecoder::new(BufferSettings::new(REQUEST_BYTES, TOGETHER_BYTES));
-        let requests = Streaming::new_request(decoder, body, None, Some(self.request_bytes_max));
+        let bytes_max = self.request_bytes_max;
+        let requests = body.into_data_stream().map(move |message| decode(&message?, bytes_max));
         let metadata = MetadataMap::from_headers(parts.headers);
         self.watches.open(tonic::Request::from_parts(metadata, parts.extensions, requests)).await
     }
+}
+
+/// Decodes one frame from [`framing::WholeMessages`]. The result does not refer to the message, which may be far
+/// larger than its fields.
+fn decode(message: &Bytes, bytes_max: usize) -> Result<WatchRequest, Status> {
+    let mut request: WatchRequest = framing::decode(message, bytes_max)?;
+    if let Some(RequestUnion::CreateRequest(create)) = &mut request.request_union {
+        create.key = Bytes::copy_from_slice(&create.key);
+        create.range_end = Bytes::copy_from_slice(&create.range_end);
+        let known = [FilterType::Noput, FilterType::Nodelete].map(i32::from);
+        create.filters = known.into_iter().filter(|it| create.filters.contains(it)).collect();
+    }
+    Ok(request)
 }
 
 impl NamedService for Wire {
@@ -226,7 +240,6 @@ impl HttpBody for WatchBody {
 mod tests {
     use super::*;
     use drystone_api::errors::EtcdError;
-    use http_body_util::BodyExt as _;
     use tokio::sync::mpsc;
     use tokio_stream::wrappers::UnboundedReceiverStream;
     use tonic::Code;

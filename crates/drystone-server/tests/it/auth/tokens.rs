@@ -264,3 +264,22 @@ async fn without_tokens_no_user_can_log_in() {
     assert_eq!(refused.message(), failed);
     server.stop().await;
 }
+
+/// A restore takes a cluster back to fewer changes and to earlier passwords, as the second server has here.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_signed_token_needs_the_password_that_it_was_issued_for() {
+    let secret = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&secret, "of this test alone").unwrap();
+    let flag = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.path().display());
+    let (later, restored) = (Guarded::start(&[&flag]).await, Guarded::start(&[&flag]).await);
+    let (name, password) = (ALICE.to_owned(), "later".to_owned());
+    let change = AuthUserChangePasswordRequest { name, password, ..Default::default() };
+    later.auth().user_change_password(by(Some(&later.root), change)).await.unwrap();
+
+    let token = authenticate(&later.channel, ALICE, "later").await.unwrap();
+    later.kv().range(by(Some(&token), list_all())).await.unwrap();
+    let refusal = restored.kv().range(by(Some(&token), list_all())).await.unwrap_err();
+    assert_eq!(refusal.message(), BAD_TOKEN);
+    later.server.stop().await;
+    restored.server.stop().await;
+}

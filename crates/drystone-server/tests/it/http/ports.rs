@@ -107,3 +107,20 @@ async fn heads_that_are_too_large_are_refused() {
     KvClient::new(other).put(put("a", "1")).await.unwrap();
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_connections_do_not_lock_out_health_checks() {
+    let folder = tempfile::tempdir().unwrap();
+    let flags = ["--listen-metrics-urls=http://127.0.0.1:0"];
+    let (server, _) = start_as(config_with(folder.path(), &flags)).await;
+    let to = server.metrics_addresses()[0];
+    let mut idle = Vec::new();
+    for _ in 0..100 {
+        idle.push(TcpStream::connect(to).await.unwrap());
+    }
+
+    assert_eq!(get(to, "/livez").await.status, 200);
+    assert!(!matches!(idle[0].read(&mut [0]).await, Ok(1..)), "the oldest was closed");
+    drop(idle);
+    server.stop().await;
+}

@@ -8,18 +8,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-const LIMIT_BYTES: usize = 128 << 20;
-
 /// A memory cgroup of version 1 or 2, which is removed on drop.
-struct Cgroup(PathBuf);
+pub(super) struct Cgroup(PathBuf);
 
 impl Cgroup {
-    fn create() -> Self {
+    pub(super) fn create(limit_bytes: usize) -> Self {
         let own = fs::read_to_string("/proc/self/cgroup").unwrap();
         let path = |marker| own.lines().find_map(|line| Some(line.split_once(marker)?.1));
         let (parent, memory, swap) = if let Some(path) = path(":memory:/") {
             let parent = Path::new("/sys/fs/cgroup/memory").join(path);
-            (parent, "memory.limit_in_bytes", ("memory.memsw.limit_in_bytes", LIMIT_BYTES))
+            (parent, "memory.limit_in_bytes", ("memory.memsw.limit_in_bytes", limit_bytes))
         } else {
             // In version 2, a cgroup with processes cannot pass a controller to its children.
             let own = Path::new("/sys/fs/cgroup").join(path("0::/").unwrap());
@@ -33,17 +31,23 @@ impl Cgroup {
 
         let cgroup = Self(parent.join(format!("drystone-test-{}", std::process::id())));
         fs::create_dir(&cgroup.0).expect("creating a cgroup needs root");
-        fs::write(cgroup.0.join(memory), LIMIT_BYTES.to_string()).unwrap();
+        fs::write(cgroup.0.join(memory), limit_bytes.to_string()).unwrap();
         if cgroup.0.join(swap.0).exists() {
             fs::write(cgroup.0.join(swap.0), swap.1.to_string()).unwrap();
         }
         cgroup
     }
 
-    fn start_member(&self, dir: &Path, urls: &Urls) -> Process {
+    /// The binary, to be run in this cgroup.
+    pub(super) fn drystone(&self) -> Command {
         let mut server = Command::new("/bin/sh");
         server.env_clear().args(["-c", r#"echo $$ >"$0" && exec "$@""#]);
         server.arg(self.0.join("cgroup.procs")).arg(env!("CARGO_BIN_EXE_drystone"));
+        server
+    }
+
+    fn start_member(&self, dir: &Path, urls: &Urls) -> Process {
+        let mut server = self.drystone();
         server.args(urls.flags()).arg(format!("--initial-cluster=default={}", urls.peer));
         server.arg("--data-dir").arg(dir.join("data"));
 
@@ -85,7 +89,7 @@ fn survive(member: &mut Process, urls: &Urls, command: &str) -> String {
 fn a_full_store_survives_load_a_hash_and_a_snapshot_in_128_mib() {
     let dir = tempfile::tempdir().unwrap();
     let urls = Urls::free();
-    let cgroup = Cgroup::create();
+    let cgroup = Cgroup::create(128 << 20);
     let mut member = cgroup.start_member(dir.path(), &urls);
 
     // Together with the bursts, this fills 99% of the default quota.

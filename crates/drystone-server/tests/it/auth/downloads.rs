@@ -1,0 +1,39 @@
+//! Snapshot downloads that wait for a slot.
+
+use super::*;
+use maintenance_client::MaintenanceClient;
+
+const SLOTS: usize = 8;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_that_is_deleted_while_its_download_waits_gets_no_data() {
+    for flags in [&[][..], &["--native-snapshot"]] {
+        let guarded = Guarded::start(flags).await;
+        let root = Some(guarded.root.as_str());
+        let promote = AuthUserGrantRoleRequest { user: ALICE.into(), role: ROOT.into() };
+        guarded.auth().user_grant_role(by(root, promote)).await.unwrap();
+        // More than the buffers of a stream, even when it is compressed.
+        let value = Bytes::from_iter(rand::random_iter::<u8>().take(1 << 20));
+        for key in ["a", "b"] {
+            let put = PutRequest { value: value.clone(), ..put(key, "", 0) };
+            guarded.kv().put(by(root, put)).await.unwrap();
+        }
+
+        let address = format!("http://{}", guarded.server.client_addresses()[0]);
+        let endpoint = Channel::from_shared(address).unwrap().initial_stream_window_size(1 << 10);
+        let mut client = MaintenanceClient::new(endpoint.connect().await.unwrap());
+        let mut stalled = Vec::new();
+        for _ in 0..SLOTS {
+            stalled.push(client.snapshot(by(root, SnapshotRequest {})).await.unwrap());
+        }
+        let mut queued = Box::pin(client.snapshot(by(Some(&guarded.alice), SnapshotRequest {})));
+        assert!(tokio::time::timeout(Duration::from_secs(1), &mut queued).await.is_err());
+
+        let delete = AuthUserDeleteRequest { name: ALICE.into() };
+        guarded.auth().user_delete(by(root, delete)).await.unwrap();
+        drop(stalled);
+        let refusal = queued.await.unwrap_err();
+        assert_eq!(refusal.message(), "etcdserver: revision of auth store is old");
+        guarded.server.stop().await;
+    }
+}

@@ -1,0 +1,290 @@
+//! No request can exhaust a member with 256 MiB, or cause errors for another client.
+//!
+//! The requests are generated from the method table and the gateway's routes, so new ones are covered too.
+
+use super::cgroup::Cgroup;
+use super::flood;
+use crate::{DRYSTONE, drystone};
+use drystone_api::frames::framed;
+use drystone_api::methods::{Field, Form, Method, Shape};
+use drystone_client::{Client, Config};
+use drystone_cluster::process::anonymous_bytes;
+use drystone_process::{Process, Urls};
+use prost::encoding::bytes::encode;
+use prost_reflect::{DescriptorPool, MessageDescriptor};
+use std::net::TcpStream;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+const LIMIT_BYTES: usize = 256 << 20;
+const REQUEST_BYTES: usize = 1_400_000;
+/// So many large requests, or so many short ones, exceed the limit.
+const LARGE_REQUESTS: u32 = 200;
+const SHORT_REQUESTS: u32 = 40_000;
+const CONNECTIONS: u32 = 4;
+/// A field that no request has.
+const UNKNOWN: u32 = 15_000;
+const PAGES: [&str; 6] = ["/metrics", "/health", "/livez", "/readyz", "/version", "/debug/vars"];
+const USERS: &str = "users:\n  root: {password: secret}\ntenants:\n  \
+     shop: {quota: 10MiB, password: secret}\n  other: {quota: 10MiB}\n";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// One long key, name or value.
+    Largest,
+    /// A short request with a long unknown field.
+    Padded,
+    /// A list of empty elements, or a stream of short messages.
+    Fragmented,
+    /// The largest without its last byte.
+    Unfinished,
+    /// A short request on very many streams.
+    Short,
+}
+
+const KINDS: [Kind; 5] =
+    [Kind::Largest, Kind::Padded, Kind::Fragmented, Kind::Unfinished, Kind::Short];
+
+/// The numbers of the fields that lead to the first text, or to the first list.
+fn find(shape: Shape, is_list: bool) -> Option<(Vec<u32>, Field)> {
+    shape.fields().iter().find_map(|&(number, field)| {
+        let (path, field) = match field {
+            Field::Text => (!is_list).then_some((Vec::new(), field))?,
+            Field::Texts => (Vec::new(), field),
+            Field::Numbers | Field::Messages(_) if is_list => (Vec::new(), field),
+            Field::Message(inner) | Field::Messages(inner) => find(inner, is_list)?,
+            Field::Numbers => return None,
+        };
+        Some(([vec![number.try_into().unwrap()], path].concat(), field))
+    })
+}
+
+fn field(number: u32, content: Vec<u8>) -> Vec<u8> {
+    let mut field = Vec::new();
+    encode(number, &content, &mut field);
+    field
+}
+
+/// Repeats something until it has the size of a large request.
+fn filled(part: &[u8]) -> Vec<u8> {
+    part.repeat(REQUEST_BYTES / part.len())
+}
+
+fn protobuf(method: Method, kind: Kind) -> Vec<u8> {
+    let nested = |path: &[u32], inner| path.iter().rfold(inner, |inner, it| field(*it, inner));
+    let text = |bytes| {
+        let path = find(method.request(), false).map_or(vec![UNKNOWN], |(path, _)| path);
+        nested(&path, vec![b'k'; bytes])
+    };
+
+    let message = match (kind, find(method.request(), true)) {
+        (Kind::Largest | Kind::Unfinished, _) => text(REQUEST_BYTES),
+        (Kind::Short, _) => text(1),
+        (Kind::Padded, _) => [text(1), field(UNKNOWN, filled(b"k"))].concat(),
+        (Kind::Fragmented, Some((path, Field::Numbers))) => nested(&path, filled(&[1])),
+        (Kind::Fragmented, Some((path, _))) => {
+            let (last, outer) = path.split_last().unwrap();
+            nested(outer, filled(&field(*last, Vec::new())))
+        }
+        (Kind::Fragmented, None) => filled(&text(0)),
+    };
+
+    let mut body = framed(&message).to_vec();
+    if kind == Kind::Fragmented && method.form() == Form::BidiStream {
+        body.extend(framed(&text(1)).repeat(2_000));
+    }
+    body.truncate(body.len() - usize::from(kind == Kind::Unfinished));
+    body
+}
+
+/// An object that has `value` at the end of `path`.
+fn object(message: &MessageDescriptor, path: &[u32], value: &str) -> String {
+    let Some(field) = message.get_field(path[0]) else { return format!(r#"{{"other":{value}}}"#) };
+    let value = match field.kind().as_message() {
+        Some(inner) if path.len() > 1 => object(inner, &path[1..], value),
+        _ => value.to_owned(),
+    };
+    let (open, close) = if field.is_list() { ("[", "]") } else { ("", "") };
+    format!(r#"{{"{}":{open}{value}{close}}}"#, field.name())
+}
+
+fn json(method: Method, kind: Kind) -> Vec<u8> {
+    let pool = DescriptorPool::decode(drystone_api::FILE_DESCRIPTOR_SET).unwrap();
+    let service = pool.get_service_by_name(method.service()).unwrap();
+    let input = service.methods().find(|it| it.name() == method.name()).unwrap().input();
+    let text = |bytes| {
+        let path = find(method.request(), false).map_or(vec![UNKNOWN], |(path, _)| path);
+        object(&input, &path, &format!(r#""{}""#, "k".repeat(bytes)))
+    };
+
+    let list = |path: &[u32], element: &str| {
+        object(&input, path, &vec![element; REQUEST_BYTES / 2].join(","))
+    };
+    let mut body = match (kind, find(method.request(), true)) {
+        (Kind::Fragmented, Some((path, Field::Numbers))) => list(&path, "1"),
+        (Kind::Fragmented, Some((path, Field::Texts))) => list(&path, r#""""#),
+        (Kind::Fragmented, Some((path, _))) => list(&path, "{}"),
+        (Kind::Fragmented, None) => text(4).repeat(10_000),
+        _ => text(REQUEST_BYTES),
+    };
+    body.truncate(body.len() - usize::from(kind == Kind::Unfinished));
+    body.into()
+}
+
+/// A member under attack.
+struct Target {
+    member: Process,
+    urls: Urls,
+    peak_bytes: AtomicU64,
+}
+
+impl Target {
+    fn start(mut server: Command, dir: &std::path::Path) -> Self {
+        let urls = Urls::free();
+        std::fs::write(dir.join("users.yaml"), USERS).unwrap();
+        server.args(urls.flags()).arg(format!("--initial-cluster=default={}", urls.peer));
+        server.args(["--initial-auth-file=users.yaml", "--bcrypt-cost=4", "--data-dir=data"]);
+
+        let mut member = Process::start(server.current_dir(dir), &dir.join("log")).unwrap();
+        let read = ["ctl", "get", "a", "--user=shop:secret", "--endpoints", &urls.client];
+        member.wait_until(|| drystone(&read).status.success());
+        Self { member, urls, peak_bytes: AtomicU64::new(0) }
+    }
+
+    fn address(&self) -> &str {
+        self.urls.client_address()
+    }
+
+    fn tenant_token(&self) -> String {
+        let url = format!("{}/v3/auth/authenticate", self.urls.client);
+        let login = ["-sS", "--noproxy", "*", "-d", r#"{"name":"shop","password":"secret"}"#, &url];
+        let json = crate::stdout_of(Command::new("curl").args(login));
+        serde_json::from_str::<serde_json::Value>(&json).unwrap()["token"].as_str().unwrap().into()
+    }
+
+    fn sample(&self) -> u64 {
+        let bytes = anonymous_bytes(self.member.pid()).expect("the member is running");
+        self.peak_bytes.fetch_max(bytes, Ordering::Relaxed).max(bytes)
+    }
+
+    /// Runs an attack as the tenant and anonymously, and keeps the connections of both open.
+    fn survive(&self, name: &str, token: &str, attack: impl Fn(Option<&str>) -> Vec<TcpStream>) {
+        let _open = [attack(Some(token)), attack(None)];
+        self.sample();
+        let peak_mib = self.peak_bytes.swap(0, Ordering::Relaxed) >> 20;
+        eprintln!("{peak_mib} MiB of anonymous memory at most: {name}");
+        assert!(peak_mib < LIMIT_BYTES as u64 >> 20, "{name}");
+    }
+
+    /// `is_thorough` decides for each method whether it gets enough requests to exceed the limit.
+    fn attack_everything(&self, is_thorough: fn(Method) -> bool) {
+        let token = &self.tenant_token();
+        for (method, kind) in Method::ALL.iter().flat_map(|it| KINDS.map(|kind| (*it, kind))) {
+            let body = protobuf(method, kind);
+            let (connections, streams) = match (is_thorough(method), kind) {
+                (false, _) => (1, 1),
+                (true, Kind::Short) => (CONNECTIONS, SHORT_REQUESTS / CONNECTIONS),
+                (true, _) => (CONNECTIONS, LARGE_REQUESTS / CONNECTIONS),
+            };
+            let ends = kind != Kind::Unfinished && method.form() != Form::BidiStream;
+
+            self.survive(&format!("{} {kind:?}", method.path()), token, |token| {
+                let connection = |number| {
+                    let mut headers = vec![(":method", "POST"), (":scheme", "http")];
+                    headers
+                        .extend([(":path", method.path()), ("content-type", "application/grpc")]);
+                    headers.extend(token.map(|token| ("token", token)));
+                    headers.extend((number % 2 == 1).then_some(("grpc-encoding", "gzip")));
+                    flood::http2(self.address(), &headers, &body, ends, streams)
+                };
+                (0..connections).map(connection).collect()
+            });
+        }
+
+        let routes =
+            drystone_gateway::bindings().iter().map(|it| (it.path, Method::of_path(it.method)));
+        for (path, method) in routes.chain(PAGES.map(|path| (path, None))) {
+            for kind in [Kind::Largest, Kind::Fragmented, Kind::Unfinished] {
+                let body = method.map_or_else(|| filled(b"k"), |method| json(method, kind));
+                let count = if method.is_some_and(is_thorough) { LARGE_REQUESTS } else { 1 };
+                // A request stream stays open after its last complete value.
+                let is_open = kind == Kind::Unfinished
+                    || method.is_some_and(|it| it.form() == Form::BidiStream);
+                let length = body.len() + usize::from(is_open);
+
+                self.survive(&format!("{path} {kind:?}"), token, |token| {
+                    let token =
+                        token.map(|it| format!("Authorization: {it}\r\n")).unwrap_or_default();
+                    let head = format!(
+                        "POST {path} HTTP/1.1\r\nHost: a\r\n{token}Content-Length: {length}\r\n\r\n"
+                    );
+                    (0..count).map(|_| flood::http1(self.address(), &head, &body)).collect()
+                });
+            }
+        }
+
+        // A masked text frame that announces one more byte than it has.
+        let length = (REQUEST_BYTES as u64 + 1).to_be_bytes();
+        let frame = [&[0x81, 0xff][..], &length, &[0; 4], &filled(b"k")].concat();
+        self.survive("WebSocket", token, |token| {
+            let token = token.map(|it| format!("Cookie: token={it}\r\n")).unwrap_or_default();
+            let head = format!(
+                "GET /v3/watch HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+                 Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a\r\n{token}\r\n"
+            );
+            (0..LARGE_REQUESTS).map(|_| flood::http1(self.address(), &head, &frame)).collect()
+        });
+    }
+
+    /// Logs in, writes and reads without retries until `is_done`. Returns the number of rounds.
+    async fn serve_ordinary_client(&self, is_done: &AtomicBool) -> usize {
+        let config = Config::new(vec![self.urls.client.parse().unwrap()]).with_attempts(1);
+        let config = config.with_password("root", "secret").with_timeout(Duration::from_secs(60));
+        let mut rounds = 0;
+        while !is_done.load(Ordering::Relaxed) {
+            let kv = Client::new(config.clone()).unwrap().kv();
+            let value = vec![7; if rounds % 10 == 0 { 1_000_000 } else { 100 }];
+            kv.put("own", value.clone()).await.unwrap();
+            assert!(kv.get("own").await.unwrap().unwrap().value == value);
+
+            rounds += 1;
+            for _ in 0..10 {
+                self.sample();
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+        rounds
+    }
+}
+
+fn withstands(server: Command, is_thorough: fn(Method) -> bool) {
+    drystone_cluster::process::raise_descriptors();
+    let dir = tempfile::tempdir().unwrap();
+    let mut target = Target::start(server, dir.path());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let ordinary = scope.spawn(|| runtime.block_on(target.serve_ordinary_client(&is_done)));
+        let attacks = scope.spawn(|| target.attack_everything(is_thorough)).join();
+        is_done.store(true, Ordering::Relaxed);
+        assert!(ordinary.join().is_ok_and(|rounds| rounds > 0) && attacks.is_ok());
+    });
+    assert_eq!(target.member.ended(), None);
+}
+
+/// Unary methods share their code, so only one of each kind is flooded here.
+#[test]
+fn no_request_exhausts_a_member_or_disturbs_another_client() {
+    let mut server = Command::new(DRYSTONE);
+    server.env_clear().env("DRYSTONE_MEMORY_BYTES", LIMIT_BYTES.to_string());
+    withstands(server, |it| it.form() == Form::BidiStream || ["Txn", "Lock"].contains(&it.name()));
+}
+
+#[test]
+#[ignore = "needs root and several minutes"]
+fn no_flood_of_any_method_gets_a_member_killed_in_256_mib() {
+    let cgroup = Cgroup::create(LIMIT_BYTES);
+    withstands(cgroup.drystone(), |_| true);
+}
