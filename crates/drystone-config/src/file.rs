@@ -133,6 +133,9 @@ const NOT_IN_A_FILE: &[&str] = &[
 /// Those of [`NOT_IN_A_FILE`] that a settings directory can set.
 const REVOCATION_LISTS: &[&str] = &["client-crl-file", "peer-crl-file"];
 
+/// The only key that has no flag, as in etcd.
+const CLIENT_ALLOWED_CN: &str = "client-transport-security.allowed-cn";
+
 /// Flags whose value in the file is a list of strings.
 const LISTS: &[&str] = &[
     "log-outputs",
@@ -257,6 +260,12 @@ fn take_block(
         let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
         if BLOCKS.iter().any(|(block, _, _)| *block == path) {
             take_block(&path, node, origin, values, notes)?;
+        } else if path == CLIENT_ALLOWED_CN {
+            values.client_allowed_cns = match node {
+                Node::Null => Vec::new(),
+                Node::List(items) => texts(&path, items)?,
+                other => return Err(mismatch(&path, &other, "[]string")),
+            };
         } else if let Some(flag) = flag_at(&path).or_else(|| revocation_list(&path, origin)) {
             check_for_secret_key(&path, line, flag, &node)?;
             if !is_old_key(&path) {

@@ -14,7 +14,10 @@ pub(crate) fn merge(values: &mut Values, notes: &mut Vec<Note>) -> Result<(), Us
     }
 
     let in_dir = |name: &str| Path::new(&dir).join(name).display().to_string();
-    for (flag, given) in file::read(&in_dir("drystone.yaml"), Origin::SettingsDir, notes)?.iter() {
+    let file = file::read(&in_dir("drystone.yaml"), Origin::SettingsDir, notes)?;
+    values.client_allowed_cns.clone_from(&file.client_allowed_cns);
+
+    for (flag, given) in file.iter() {
         if values.is_set(flag.name) {
             continue;
         }

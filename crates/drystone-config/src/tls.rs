@@ -38,6 +38,7 @@ pub(super) fn tls(values: &Values) -> Result<TlsConfig, UsageError> {
         },
     };
     config.peer.check_remote_address = !skips;
+    config.client.allowed_cns.clone_from(&values.client_allowed_cns);
     config.peer.allowed_cns = values.list("peer-cert-allowed-cn");
     let domain = values.text("discovery-srv");
     if !domain.is_empty() && config.peer.trusted_ca.is_none() {

@@ -27,6 +27,8 @@ pub(super) struct Given {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Values {
     set: BTreeMap<&'static str, Given>,
+    /// From a key of the file that has no flag.
+    pub(super) client_allowed_cns: Vec<String>,
 }
 
 impl Values {

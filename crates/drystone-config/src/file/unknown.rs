@@ -9,9 +9,6 @@ use crate::security::{concerns_security, sounds_like_security};
 use crate::usage::UsageError;
 use crate::yaml::Node;
 
-/// etcd enforces this key, although it has no flag.
-const CLIENT_ALLOWED_CN: &str = "client-transport-security.allowed-cn";
-
 /// A name may have one mistake for this many characters.
 const CHARS_PER_MISTAKE: usize = 6;
 const MISTAKES_MAX: usize = 2;
@@ -30,13 +27,6 @@ pub(super) fn ignore(
     // In braces, `key:value` without a space is a key that has no value.
     if *node == Node::Null && !path.contains([':', '=', ' ']) {
         return Ok(());
-    }
-    let is_empty = matches!(node, Node::List(items) if items.is_empty());
-    if path == CLIENT_ALLOWED_CN && !is_empty {
-        return Err(UsageError::config(format!(
-            "{path} is not supported, so Drystone would accept clients that this key excludes. \
-             Remove the key, and restrict clients with allowed-hostname or with authentication"
-        )));
     }
 
     let is_known = is_known(path);

@@ -62,10 +62,15 @@ fn harmless_unknown_keys_cause_only_a_warning() {
 }
 
 #[test]
-fn allowed_common_names_of_clients_are_refused_because_etcd_enforces_them() {
-    for flag in ["--settings-dir", "--config-file"] {
-        let (text, code) = check(flag, "client-transport-security: {allowed-cn: [a]}", &[], &[]);
-        assert!(code == 1 && text.contains("allowed-cn is not supported"), "{text}");
+fn allowed_common_names_of_clients_are_honored_as_in_etcd() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("drystone.yaml");
+    std::fs::write(&file, "client-transport-security: {allowed-cn: [a, b]}").unwrap();
+
+    for (flag, path) in [("--settings-dir", dir.path()), ("--config-file", &file)] {
+        let parsed = drystone_config::parse([format!("{flag}={}", path.display())], []).unwrap();
+        let drystone_config::Parsed::Run { config, .. } = parsed else { panic!("{parsed:?}") };
+        assert_eq!(config.tls.client.allowed_cns, ["a", "b"]);
     }
 }
 
