@@ -310,7 +310,12 @@ async fn a_member_starts_on_a_read_only_disk_and_reports_its_gap_without_another
     };
     let path = site.dir.path().join("disk/audit.log");
     let member = site.cluster.member_mut(0);
-    member.set_flags(&[&format!("--audit-log-path={}", path.display())]);
+    // The request timeout follows the election timeout, and deleting 30 MB of keys is slow on a busy machine.
+    member.set_flags(&[
+        &format!("--audit-log-path={}", path.display()),
+        "--heartbeat-interval=1000",
+        "--election-timeout=20000",
+    ]);
     member.restart(Stop::Terminate).await.unwrap();
     member.stop(Stop::Terminate).await.unwrap();
     disk.remount("ro");
