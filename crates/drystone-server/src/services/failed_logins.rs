@@ -43,7 +43,8 @@ impl Period {
             return true;
         }
 
-        let name = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
+        let end = (0..=NAME_BYTES_MAX).rfind(|at| name.is_char_boundary(*at)).unwrap_or_default();
+        let name = &name[..end];
         let host = |origin: &Origin| origin.address.as_ref().map(SocketAddr::ip);
         let is_same = |it: &Summary| it.name == name && host(&it.origin) == host(origin);
         match self.summaries.iter().position(is_same) {
@@ -121,8 +122,11 @@ mod tests {
         let mut period = Period::default();
         let own_entries = (0..100_000).filter(|n: &u32| {
             let address = SocketAddr::from(([10, 0, 0, 1], (n % 60_000).try_into().unwrap()));
-            let name =
-                if n % 2 == 0 { "root".to_owned() } else { format!("{n}{}", "é".repeat(200)) };
+            let name = if n.is_multiple_of(2) {
+                "root".to_owned()
+            } else {
+                format!("{n}{}", "é".repeat(200))
+            };
             period.add(&name, &Origin { address: Some(address), ..Origin::default() })
         });
         assert_eq!(own_entries.count(), OWN_ENTRIES_MAX);
