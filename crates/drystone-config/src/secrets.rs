@@ -13,10 +13,11 @@ pub(crate) fn contains_secret_key(name: &str, value: &str) -> bool {
         let word = word.to_lowercase();
         let key = word.split([':', '=']).next().unwrap_or_default();
         let has_separator = key.len() < word.len();
-        // In `join-user: token:abc`, token is a user's name.
+        // In `username: token:abc`, token is a user's name.
         let is_user = at == 0 && name.ends_with("-user");
-        is_secret(key)
-            || ["password", "token"].contains(&key) && !is_user && (has_separator || at > 0)
+        // Only the discovery block has keys with these names.
+        let is_short_key = name.starts_with("discovery-") && ["password", "token"].contains(&key);
+        is_secret(key) || is_short_key && !is_user && (has_separator || at > 0)
     };
     !is_secret(name)
         && value.contains([' ', '\t', '\n', ':', '='])

@@ -103,6 +103,8 @@ fn intended(path: &str) -> Option<&'static Flag> {
     let path = path.split([':', '=', ' ']).next()?.replace('_', "-");
     let (block, key) = split(&path);
     let side = block.split('-').next()?;
+    // Its name in etcd 2.
+    let key = if key == "ca-file" { "trusted-ca-file" } else { key };
 
     // On a tie the first spelling wins, because it keeps the most of the context.
     let spellings = [path.clone(), format!("{side}-{key}"), key.to_owned()];

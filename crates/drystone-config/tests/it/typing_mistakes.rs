@@ -58,6 +58,13 @@ fn no_mistake_in_the_auth_file_shows_a_password() {
 }
 
 #[test]
+fn ordinary_values_may_mention_a_token() {
+    let text = "initial-cluster-token: token:abc\nname: my token 1\n";
+    let (report, code) = check("--config-file", text, &[], &[]);
+    assert_eq!(code, 0, "{report}");
+}
+
+#[test]
 fn no_mistake_in_the_configuration_file_shows_a_password() {
     for (flag, template) in [
         ("--settings-dir", "log-level: info\n^join-password: $\n"),
