@@ -106,8 +106,8 @@ impl ConnectionInfo {
 pub(crate) struct ConnectionMemory {
     pub(super) requests: AtomicUsize,
     pub(super) responses: AtomicUsize,
-    /// The sum of its [`Charge`](crate::memory::Charge)s.
-    pub(super) charged: AtomicUsize,
+    /// The sum of its own requests and its [`Charge`](crate::memory::Charge)s.
+    pub(super) held: AtomicUsize,
     /// The part of `responses` that streams hold.
     pub(super) streams: AtomicUsize,
     /// `requests` may reach this, even if the share has shrunk below it.

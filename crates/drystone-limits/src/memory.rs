@@ -218,12 +218,14 @@ impl Reservation {
         for counter in [&self.request, &self.connection.requests, &self.all.used] {
             counter.fetch_add(bytes, Ordering::AcqRel);
         }
+        self.all.move_held(&self.connection, 0, bytes);
         true
     }
 
     /// Sets the memory that the reader of the request holds beside the counted bytes: the current message of a
     /// stream, spare capacity, and what decoding adds.
     pub fn set_buffered(&self, bytes: usize) -> Result<(), EtcdError> {
+        let bytes = bytes.saturating_sub(ceiling::PREPAID_BYTES);
         let before = self.buffered.load(Ordering::Acquire);
         self.all.recharge(&self.connection, before, bytes, Priority::Request)?;
         self.buffered.store(bytes, Ordering::Release);
@@ -427,6 +429,7 @@ impl Drop for Reservation {
         self.all.move_charge(&self.connection, charged, 0);
 
         let request = *self.request.get_mut();
+        self.all.move_held(&self.connection, request, 0);
         if let Some(tenant) = &self.connection.tenant {
             tenant.resize_request(request, 0);
         }

@@ -2,7 +2,8 @@
 //!
 //! Each kind of caller leaves room for the others. Anonymous callers have a small fixed part, a tenant gets half of
 //! what is free, and any other connection gets most of it. A few small calls per connection are always admitted, so
-//! logins, probes and lease renewals work even when the ceiling is reached.
+//! logins, probes and lease renewals work even when the ceiling is reached. They are not below the ceiling, or a client
+//! with many connections could fill it with them.
 
 use super::Budget;
 use crate::connection::ConnectionMemory;
@@ -18,6 +19,8 @@ const MEMORY_BYTES_MIN: usize = 128 << 20;
 const MEMORY_SIXTEENTHS: usize = 7;
 /// What each connection may always hold.
 const GUARANTEED_BYTES: usize = 48 << 10;
+/// The part of a buffer that its call has paid for, so that an open stream can always receive a short message.
+pub(super) const PREPAID_BYTES: usize = 1 << 10;
 /// The most for one of several tenants, and for each kind of anonymous caller.
 const TENANT_BYTES_MAX: usize = 512 << 20;
 const ANONYMOUS_BYTES_MAX: usize = 32 << 20;
@@ -33,15 +36,15 @@ pub(super) enum Priority {
 pub(super) struct Ceiling {
     pub(super) bytes: usize,
     guaranteed_bytes: usize,
-    /// The sum of all charges.
-    charged: AtomicUsize,
+    /// What all connections hold beyond their guarantees, without responses.
+    held: AtomicUsize,
 }
 
 impl Ceiling {
     pub(super) fn of(memory_limit: Option<usize>) -> Self {
         let share = |limit: usize| limit.max(MEMORY_BYTES_MIN) / 16 * MEMORY_SIXTEENTHS;
         let bytes = memory_limit.map_or(BYTES_MAX, share).min(BYTES_MAX);
-        Self { bytes, guaranteed_bytes: GUARANTEED_BYTES, charged: AtomicUsize::new(0) }
+        Self { bytes, guaranteed_bytes: GUARANTEED_BYTES, held: AtomicUsize::new(0) }
     }
 
     #[cfg(test)]
@@ -63,22 +66,22 @@ impl Ceiling {
     }
 }
 
-/// The error for received data that has no room. A client whose token has expired must learn that, or it would
-/// retry with the same token.
+/// The error for received data that has no room. A client that has to log in must learn that, or it would
+/// retry in the same way.
 pub(super) fn refusal(connection: &ConnectionMemory) -> EtcdError {
     connection.account().and_then(|account| account.anonymous).unwrap_or(EtcdError::Busy)
 }
 
 fn held_by(connection: &ConnectionMemory) -> usize {
-    connection.requests.load(Ordering::Acquire) + connection.charged.load(Ordering::Acquire)
+    connection.held.load(Ordering::Acquire)
 }
 
 impl Budget {
     /// Responses have their own limits. They count only in part, so that unread ones cannot stop all writes.
     pub(super) fn below_ceiling(&self) -> usize {
-        let (requests, responses) = self.usage();
-        let charged = self.ceiling.charged.load(Ordering::Acquire);
-        requests + charged + responses.min(self.ceiling.bytes / 4)
+        // Threads update the sum in any order, so it can be below zero for a moment.
+        let held = self.ceiling.held.load(Ordering::Acquire).cast_signed().max(0).cast_unsigned();
+        held + self.usage().1.min(self.ceiling.bytes / 4)
     }
 
     pub(super) fn is_guaranteed(&self, connection: &ConnectionMemory, bytes: usize) -> bool {
@@ -102,7 +105,10 @@ impl Budget {
             None => (held_by(connection), most),
             Some(it) if it.anonymous.is_some() => (it.held(), self.ceiling.anonymous_max()),
             Some(it) if it.is_alone() => (it.held(), most),
-            Some(it) => (it.held(), left.min(TENANT_BYTES_MAX)),
+            Some(it) => {
+                let share = left.min(TENANT_BYTES_MAX) / Priority::Request as usize;
+                (it.held(), share * priority as usize)
+            }
         };
         held + bytes <= held_max
     }
@@ -144,9 +150,22 @@ impl Budget {
         if before == after {
             return;
         }
-        let account = connection.account().map(|account| &account.charged);
-        for counter in [&self.ceiling.charged, &connection.charged].into_iter().chain(account) {
-            counter.fetch_add(after.wrapping_sub(before), Ordering::AcqRel);
+        if let Some(account) = connection.account() {
+            account.charged.fetch_add(after.wrapping_sub(before), Ordering::AcqRel);
+        }
+        self.move_held(connection, before, after);
+    }
+
+    /// Records a change in the size of a request or a charge.
+    #[inline]
+    pub(super) fn move_held(&self, connection: &ConnectionMemory, before: usize, after: usize) {
+        let change = after.wrapping_sub(before);
+        let old = connection.held.fetch_add(change, Ordering::AcqRel);
+
+        let beyond = |bytes: usize| bytes.saturating_sub(self.ceiling.guaranteed_bytes);
+        let change = beyond(old.wrapping_add(change)).wrapping_sub(beyond(old));
+        if change != 0 {
+            self.ceiling.held.fetch_add(change, Ordering::AcqRel);
         }
     }
 }
@@ -171,6 +190,10 @@ impl Charge {
 
     /// Fails only if it grows, and is unchanged then.
     pub fn resize(&mut self, bytes: usize) -> Result<(), EtcdError> {
+        let bytes = match self.priority {
+            Priority::Request => bytes.saturating_sub(PREPAID_BYTES),
+            Priority::State => bytes,
+        };
         self.all.recharge(&self.connection, self.bytes, bytes, self.priority)?;
         self.bytes = bytes;
         Ok(())
@@ -223,7 +246,7 @@ mod tests {
         let layer = member_with_256_mib();
         let anonymous = Arc::new(Account::anonymous(EtcdError::InvalidAuthToken));
         let held = [fill(&layer, Some(&anonymous)), fill(&layer, Some(&Arc::default()))];
-        assert_eq!([held[0].len(), held[1].len()], [7, 52]);
+        assert_eq!([held[0].len(), held[1].len()], [7, 53]);
 
         let refused = layer.buffer(&connection(Some(&anonymous))).resize(MIB);
         assert_eq!(refused, Err(EtcdError::InvalidAuthToken));
@@ -247,10 +270,34 @@ mod tests {
 
     #[test]
     fn the_watchers_of_a_connection_leave_room_for_its_writes() {
+        for (account, watchers_min) in [(None, 80_000), (Some(&Arc::default()), 45_000)] {
+            let (layer, own) = (member_with_256_mib(), connection(account));
+            let stream = layer.reserve(&own, 3_000).unwrap();
+            let watchers = Vec::from_iter(std::iter::from_fn(|| stream.keep(1_000).ok()));
+            assert!(watchers.len() > watchers_min && layer.reserve(&own, 2 * MIB).is_some());
+        }
+    }
+
+    #[test]
+    fn the_guarantees_of_many_connections_take_nothing_from_others() {
+        let layer = member_with_256_mib();
+        let anonymous = Arc::new(Account::anonymous(EtcdError::Busy));
+        let calls = (0..4_000).map(|_| layer.reserve(&connection(Some(&anonymous)), 44_000));
+        let _calls = Vec::from_iter(calls.map(Option::unwrap));
+
+        assert_eq!(layer.client_bytes().0, 0);
+        assert!(layer.reserve(&connection(None), 20 * MIB).is_some());
+    }
+
+    #[test]
+    fn an_open_stream_receives_short_messages_at_the_ceiling() {
         let (layer, own) = (member_with_256_mib(), connection(None));
         let stream = layer.reserve(&own, 3_000).unwrap();
-        let watchers = Vec::from_iter(std::iter::from_fn(|| stream.keep(1_000).ok()));
-        assert!(watchers.len() > 80_000 && layer.reserve(&own, 2 * MIB).is_some());
+        let _watchers = stream.keep(10 * MIB).unwrap();
+        let _others = fill(&layer, None);
+
+        assert!(stream.set_buffered(10_000).is_err());
+        assert!(stream.set_buffered(500).is_ok() && layer.buffer(&own).resize(500).is_ok());
     }
 
     #[tokio::test(start_paused = true)]

@@ -5,7 +5,6 @@ use super::session::serve_connection;
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::{Accept, Connection};
 use futures::StreamExt as _;
-use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +14,8 @@ use tokio::time::Instant;
 
 /// Pause after a connection could not be accepted, as when descriptors ran out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// While all connections for probes are in use, a new one has this long to send its request.
+const FIRST_REQUEST_MAX: Duration = Duration::from_millis(500);
 /// The least time between two warnings about refused connections.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -43,7 +44,7 @@ async fn accept_all<C: Connection>(
     let for_sessions = stop.clone();
     let mut failing = false;
     let mut warned: Option<Instant> = None;
-    let mut probes = VecDeque::<AbortHandle>::new();
+    let mut probes = Vec::new();
 
     loop {
         let accepted = async {
@@ -53,6 +54,10 @@ async fn accept_all<C: Connection>(
         let (room, accepted): (OwnedSemaphorePermit, _) = tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return,
             Some(_) = sessions.join_next(), if !sessions.is_empty() => continue,
+            () = tokio::time::sleep(ACCEPT_PAUSE), if !probes.is_empty() && admission.is_full() => {
+                close_idle(&probes);
+                continue;
+            }
             accepted = accepted => accepted,
         };
         let connection = match accepted {
@@ -91,16 +96,9 @@ async fn accept_all<C: Connection>(
             continue;
         };
 
-        // Idle connections must not lock out health checks, so the oldest makes room for the next one.
-        let is_probe = endpoint.traffic == Traffic::Probes;
-        probes.retain(|session| !session.is_finished());
-        if admission.is_full()
-            && let Some(oldest) = probes.pop_front()
-        {
-            oldest.abort();
-        }
-
-        let endpoint = endpoint.clone();
+        let mut endpoint = endpoint.clone();
+        let requests = (endpoint.traffic == Traffic::Probes).then(Arc::<()>::default);
+        endpoint.probe_requests = requests.as_ref().map(Arc::downgrade).unwrap_or_default();
         let serving = serve_connection(
             endpoint.clone(),
             connection,
@@ -114,6 +112,23 @@ async fn accept_all<C: Connection>(
             }
             drop(slot);
         });
-        probes.extend(is_probe.then_some(session));
+        probes.retain(|probe| !probe.session.is_finished());
+        probes.extend(requests.map(|requests| Probe { session, requests, since: Instant::now() }));
     }
+}
+
+/// A connection to a port for health checks and metrics.
+struct Probe {
+    session: AbortHandle,
+    /// Each request in progress holds a reference.
+    requests: Arc<()>,
+    since: Instant,
+}
+
+/// Closes the oldest idle connections, so that they cannot lock out health checks.
+fn close_idle(probes: &[Probe]) {
+    let idle = probes.iter().filter(|probe| {
+        Arc::strong_count(&probe.requests) == 1 && probe.since.elapsed() >= FIRST_REQUEST_MAX
+    });
+    idle.take(probes.len().div_ceil(2)).for_each(|probe| probe.session.abort());
 }

@@ -14,7 +14,7 @@ use futures::future::{BoxFuture, Either, FutureExt as _, TryFutureExt as _, read
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use hyper::body::Incoming;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tonic::body::Body;
 use tower::ServiceExt as _;
 use tower::util::Oneshot;
@@ -65,6 +65,8 @@ pub(crate) struct Endpoint {
     gateway: Option<JsonGateway>,
     browsers: Arc<Browsers>,
     pub(super) traffic: Traffic,
+    /// Held by each request of a probe, so that its connection is not closed as idle.
+    pub(super) probe_requests: Weak<()>,
 }
 
 impl Endpoint {
@@ -73,12 +75,13 @@ impl Endpoint {
         let grpc = grpc(&services);
         let takes_json = matches!(traffic, Traffic::All | Traffic::Http);
         let gateway = if takes_json { gateway(&services, &grpc) } else { None };
-        Self { grpc, gateway, services, browsers, traffic }
+        Self { grpc, gateway, services, browsers, traffic, probe_requests: Weak::new() }
     }
 
     /// Serves all requests but those for which [`Endpoint::is_grpc_alone`].
     async fn answer(self, info: ConnectionInfo, mut request: Request<Body>) -> Response<Body> {
         if self.traffic == Traffic::Probes {
+            let _in_progress = self.probe_requests.upgrade();
             return mux::for_probes(self.services, request).await;
         }
         let is_grpc = self.is_grpc(&info, &request);

@@ -4,7 +4,7 @@
 //! This grants nothing: the services authenticate every request themselves.
 
 use crate::services::Services;
-use crate::services::accounts::{CallGroup, CloseSignal};
+use crate::services::accounts::{Anonymous, CallGroup, CloseSignal};
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::ConnectionInfo;
 use http::{HeaderMap, HeaderValue, Uri};
@@ -37,8 +37,8 @@ struct State {
     login: Option<(Box<str>, Arc<str>)>,
     /// By tenant ID.
     groups: BTreeMap<i64, Arc<CallGroup>>,
-    /// For calls without a token, and with an invalid one.
-    anonymous: [Option<Arc<CallGroup>>; 2],
+    /// By [`Anonymous`].
+    anonymous: [Option<Arc<CallGroup>>; 3],
     /// In HTTP/1, the group of the latest request.
     current: Option<Arc<CallGroup>>,
 }
@@ -82,9 +82,13 @@ impl ConnectionTenants {
             None => self.info.peer.common_name.clone(),
         };
         let Some(user) = user.filter(|name| auth.user(name).is_some()) else {
-            let has_token = token.is_some() && !is_login;
-            let group = state.anonymous[usize::from(has_token)]
-                .get_or_insert_with(|| self.services.accounts.anonymous(&self.info, has_token));
+            let kind = match token {
+                _ if is_login => Anonymous::Login,
+                Some(_) => Anonymous::InvalidToken,
+                None => Anonymous::NoToken,
+            };
+            let group = state.anonymous[kind as usize]
+                .get_or_insert_with(|| self.services.accounts.anonymous(&self.info, kind));
             return Some(group.clone());
         };
         if !auth.has_tenants() {

@@ -138,17 +138,26 @@ impl Entry {
     }
 }
 
+/// The kinds of calls without valid credentials. Each has its own share of memory.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Anonymous {
+    NoToken,
+    InvalidToken,
+    Login,
+}
+
 /// The tenants that have used this member, by ID. A purged tenant is forgotten with its last connection.
 #[derive(Debug)]
 pub(crate) struct Accounts {
     tenants: Mutex<HashMap<i64, Entry>>,
-    /// For callers without credentials, and for those with an invalid token.
-    anonymous: [Arc<Account>; 2],
+    /// By [`Anonymous`].
+    anonymous: [Arc<Account>; 3],
 }
 
 impl Default for Accounts {
     fn default() -> Self {
-        let refusals = [EtcdError::Busy, EtcdError::InvalidAuthToken];
+        // Clients log in after the first two errors, and retry after the last.
+        let refusals = [EtcdError::UserEmpty, EtcdError::InvalidAuthToken, EtcdError::Busy];
         let anonymous = refusals.map(|refusal| Arc::new(Account::anonymous(refusal)));
         Self { tenants: Mutex::default(), anonymous }
     }
@@ -156,9 +165,9 @@ impl Default for Accounts {
 
 impl Accounts {
     /// The group for a connection's anonymous calls. It is never closed.
-    pub(crate) fn anonymous(&self, connection: &ConnectionInfo, has_token: bool) -> Arc<CallGroup> {
+    pub(crate) fn anonymous(&self, connection: &ConnectionInfo, kind: Anonymous) -> Arc<CallGroup> {
         Arc::new(CallGroup {
-            info: connection.for_tenant(self.anonymous[usize::from(has_token)].clone()),
+            info: connection.for_tenant(self.anonymous[kind as usize].clone()),
             signal: Arc::default(),
             is_excess: false,
             draining_sweeps: AtomicU32::new(0),

@@ -2,6 +2,7 @@
 
 use crate::services::request_cost;
 use bytes::Bytes;
+use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_api::frames::{Frames, HEADER_BYTES, framed, length};
 use drystone_api::methods::{Form, Lease, Method};
@@ -15,8 +16,8 @@ use std::fmt::Display;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use tonic::Status;
 use tonic::body::Body;
+use tonic::{Code, Status};
 use tower::Service;
 
 /// A longer lease renewal contains unknown fields.
@@ -25,6 +26,12 @@ const RENEWAL_BYTES_MAX: usize = 64;
 /// Go's error for a message that is too long.
 pub(crate) fn too_large(length: impl Display, bytes_max: impl Display) -> Status {
     Status::resource_exhausted(drystone_go::grpc::too_large(length, bytes_max))
+}
+
+/// Whether a stream's request had no memory. The client must get this error, so that it opens a new stream.
+pub(crate) fn is_refusal(error: &Status) -> bool {
+    matches!(error.code(), Code::Unavailable | Code::Unauthenticated)
+        || error.message() == EtcdError::UserEmpty.message()
 }
 
 /// Decodes the first message of a request.

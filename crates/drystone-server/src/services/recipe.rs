@@ -23,8 +23,10 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::mvccpb::{Event, KeyValue, event::EventType};
 use drystone_api::raw::{self, kv_server::Kv as _};
+use drystone_limits::memory::Reservation;
 use prost::Message as _;
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio_stream::StreamExt as _;
@@ -345,8 +347,10 @@ impl Recipe {
         let create = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = tokio_stream::once(Ok(create)).chain(tokio_stream::pending());
-        let responses = self.services.watch.open(self.asks(Box::pin(requests))).await?;
-        Ok(WatchedQueue { responses })
+        let mut request = self.asks(Box::pin(requests));
+        // The call has paid for its watcher, so a waiting lock is not refused halfway.
+        request.extensions_mut().remove::<Arc<Reservation>>();
+        Ok(WatchedQueue { responses: self.services.watch.open(request).await? })
     }
 
     /// Watches all of a queue.

@@ -153,8 +153,7 @@ fn serve(
                         if broken.code() != Code::Cancelled {
                             cluster.metrics.stream_broke("watch");
                         }
-                        // The request had no memory. Clients resume their watchers after these errors.
-                        if matches!(broken.code(), Code::Unavailable | Code::Unauthenticated) {
+                        if super::framing::is_refusal(&broken) {
                             yield Err(broken);
                         }
                         return;

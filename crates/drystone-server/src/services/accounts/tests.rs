@@ -75,7 +75,8 @@ fn a_hung_connection_is_closed_only_when_another_client_lacks_memory() {
     assert!(groups.iter().all(|it| it.is_open()));
 
     reading.hold(1 << 20);
-    assert!(member.memory.reserve(&groups[2].info, 3_000).is_none());
+    assert!(member.memory.reserve(&groups[2].info, 3_000).is_some(), "a small call always fits");
+    assert!(member.memory.reserve(&groups[2].info, 100_000).is_none());
     member.sweep(&tenants, 1);
     assert_eq!(groups.map(|it| it.is_canceled()), [true, false, false]);
 }

@@ -9,6 +9,7 @@ use super::{LeaseService, ask_leader, may_pass, pause};
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::services::authorizer::Authorizer;
+use crate::services::framing;
 use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -22,6 +23,7 @@ use futures::stream::{self, FuturesUnordered, Stream, StreamExt as _, TryStreamE
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::pin::pin;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status, Streaming};
@@ -51,9 +53,15 @@ pub(super) fn serve(
     requests: Streaming<LeaseKeepAliveRequest>,
 ) -> impl Stream<Item = Result<LeaseKeepAliveResponse, Status>> + Send {
     let metrics = proposer.cluster.metrics.clone();
-    let ids = requests.scan((), move |(), request| {
-        if request.as_ref().is_err_and(|broken| broken.code() != Code::Cancelled) {
+    let refusal = Arc::new(OnceLock::new());
+    let ids = requests.scan(refusal.clone(), move |refusal, request| {
+        if let Err(broken) = &request
+            && broken.code() != Code::Cancelled
+        {
             metrics.stream_broke("lease-keepalive");
+            if framing::is_refusal(broken) {
+                refusal.get_or_init(|| broken.clone());
+            }
         }
         ready(request.ok().map(|request| request.id))
     });
@@ -89,7 +97,7 @@ pub(super) fn serve(
             let (header, ttls, error) = tokio::select! {
                 Some(answered) = batches.next(), if deferred.len() < RENEWALS_MAX => answered,
                 Some(answered) = retry.next() => answered,
-                else => return,
+                else => break,
             };
 
             for (id, ttl) in ttls {
@@ -102,6 +110,10 @@ pub(super) fn serve(
                 yield Err(error.into());
                 return;
             }
+        }
+
+        if let Some(refusal) = refusal.get() {
+            yield Err(refusal.clone());
         }
     }
 }

@@ -122,5 +122,8 @@ async fn idle_connections_do_not_lock_out_health_checks() {
     assert_eq!(get(to, "/livez").await.status, 200);
     assert!(!matches!(idle[0].read(&mut [0]).await, Ok(1..)), "the oldest was closed");
     drop(idle);
+
+    let scrapes = futures::future::join_all((0..100).map(|_| get(to, "/metrics"))).await;
+    assert!(scrapes.iter().all(|it| it.status == 200), "requests in progress are not closed");
     server.stop().await;
 }

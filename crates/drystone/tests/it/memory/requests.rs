@@ -170,8 +170,18 @@ impl Target {
 
     /// Runs an attack as the tenant and anonymously, and keeps the connections of both open.
     fn survive(&self, name: &str, token: &str, attack: impl Fn(Option<&str>) -> Vec<TcpStream>) {
-        let _open = [attack(Some(token)), attack(None)];
-        self.sample();
+        let open = [attack(Some(token)), attack(None)];
+
+        // Much of a flood is still in the sockets' buffers.
+        let mut before = self.sample();
+        while open[0].len() > 1 {
+            std::thread::sleep(Duration::from_millis(150));
+            let now = self.sample();
+            if now <= std::mem::replace(&mut before, now) {
+                break;
+            }
+        }
+
         let peak_mib = self.peak_bytes.swap(0, Ordering::Relaxed) >> 20;
         eprintln!("{peak_mib} MiB of anonymous memory at most: {name}");
         assert!(peak_mib < LIMIT_BYTES as u64 >> 20, "{name}");
@@ -185,6 +195,8 @@ impl Target {
             let (connections, streams) = match (is_thorough(method), kind) {
                 (false, _) => (1, 1),
                 (true, Kind::Short) => (CONNECTIONS, SHORT_REQUESTS / CONNECTIONS),
+                // Each of these would exceed the limit by itself, and is slow to scan.
+                (true, Kind::Fragmented) => (CONNECTIONS, 4),
                 (true, _) => (CONNECTIONS, LARGE_REQUESTS / CONNECTIONS),
             };
             let ends = kind != Kind::Unfinished && method.form() != Form::BidiStream;
