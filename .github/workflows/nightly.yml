@@ -59,7 +59,7 @@ jobs:
           - name: memory limit
             run: >-
               cargo xtask build --release &&
-              cargo test --locked --release --package drystone --test it memory::cgroup -- --ignored --nocapture
+              cargo test --locked --release --package drystone --test it memory:: -- --ignored --nocapture --test-threads=1
           - name: fuzzers
             run: cargo xtask fuzz --seconds 600
     steps:
