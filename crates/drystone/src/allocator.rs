@@ -72,6 +72,46 @@ pub(crate) fn release() {
     }
 }
 
+/// Makes the allocator return freed memory at once while half of a small memory limit is in use. It normally keeps
+/// that memory for a second, which is faster, but a burst of large requests frees 100 MiB in that time.
+#[cfg(target_os = "linux")]
+pub(crate) fn release_eagerly_near_limit() {
+    use libmimalloc_sys::{mi_option_get, mi_option_purge_delay, mi_option_set};
+    const INTERVAL: std::time::Duration = std::time::Duration::from_millis(100);
+    let is_small = drystone_config::scaled(1) == 0;
+    let Some(limit) = drystone_config::hard_memory_limit().filter(|_| is_small) else { return };
+
+    // SAFETY: an option is one aligned integer, which the allocator reads anew whenever it frees a page.
+    let usual_delay = unsafe { mi_option_get(mi_option_purge_delay) };
+    std::thread::spawn(move || {
+        let mut was_near = false;
+        loop {
+            std::thread::sleep(INTERVAL);
+            let Some(bytes) = anonymous_bytes() else { continue };
+
+            // The lower threshold keeps the setting for as long as the burst lasts.
+            let is_near = bytes > if was_near { limit / 3 } else { limit / 2 };
+            if std::mem::replace(&mut was_near, is_near) != is_near {
+                // SAFETY: as above.
+                unsafe {
+                    mi_option_set(mi_option_purge_delay, if is_near { 0 } else { usual_delay })
+                };
+                if is_near {
+                    release();
+                }
+            }
+        }
+    });
+}
+
+/// The resident memory that no file backs. `None` without `/proc`, or while no file can be opened.
+#[cfg(target_os = "linux")]
+fn anonymous_bytes() -> Option<usize> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kib = status.split_once("RssAnon:")?.1.split_whitespace().next()?;
+    Some(kib.parse::<usize>().ok()? << 10)
+}
+
 /// Capacity for the statistics, which are about half as long.
 const STATISTICS_BYTES: usize = 16 << 10;
 

@@ -78,7 +78,11 @@ fn dispatch(mut args: Vec<OsString>) -> ExitCode {
             drystone_config::write_text(std::io::stderr(), &hint);
             code
         }
-        _ => with_text(args, drystone_server::run),
+        _ => {
+            #[cfg(target_os = "linux")]
+            allocator::release_eagerly_near_limit();
+            with_text(args, drystone_server::run)
+        }
     }
 }
 
