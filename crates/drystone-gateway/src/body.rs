@@ -63,6 +63,8 @@ pub(crate) struct Values<B> {
     value: Vec<u8>,
     bytes_max: usize,
     meter: Option<Meter>,
+    /// Set once the connection has failed, or the meter has refused memory.
+    pub(crate) is_broken: bool,
 }
 
 impl<B> Values<B>
@@ -73,13 +75,15 @@ where
     /// Values of at most this many bytes.
     pub(crate) fn new(body: B, bytes_max: usize, meter: Option<Meter>) -> Self {
         let (rest, value) = (Bytes::new(), Vec::new());
-        Self { body, scanner: Scanner::new(), rest, value, bytes_max, meter }
+        Self { body, scanner: Scanner::new(), rest, value, bytes_max, meter, is_broken: false }
     }
 
     /// Reports the memory of the received bytes, and `more`.
-    pub(crate) fn report(&self, more: usize) -> Result<(), Status> {
+    pub(crate) fn report(&mut self, more: usize) -> Result<(), Status> {
         let bytes = self.value.capacity() + self.rest.len() + more;
-        self.meter.as_ref().map_or(Ok(()), |Meter(report)| report(bytes))
+        let outcome = self.meter.as_ref().map_or(Ok(()), |Meter(report)| report(bytes));
+        self.is_broken |= outcome.is_err();
+        outcome
     }
 
     /// The next value; none at the end of the body.
@@ -93,6 +97,7 @@ where
                     let ends = self.scanner.finish()?;
                     return Ok(ends.then(|| std::mem::take(&mut self.value)));
                 };
+                self.is_broken |= frame.is_err();
                 let frame = frame.map_err(|error| ReadError::Broken(error.into()))?;
                 // Trailers are ignored.
                 self.rest = frame.into_data().unwrap_or_default();

@@ -110,8 +110,7 @@ where
         stream_of(binding, first, values)
     } else {
         let only = next_request(binding, &mut values).await;
-        let is_for_size = |code| code == Code::ResourceExhausted || is_for_memory(code);
-        if only.as_ref().is_err_and(|status| is_for_size(status.code())) {
+        if values.is_broken || only.as_ref().is_err_and(|it| it.code() == Code::ResourceExhausted) {
             values.discard_rest().await;
         }
         // The service counts the message.
@@ -126,13 +125,8 @@ where
     call::call(grpc, binding, request, deadline).await
 }
 
-/// Whether reading a body fails with this code when there is no memory for it.
-fn is_for_memory(code: Code) -> bool {
-    matches!(code, Code::Unavailable | Code::Unauthenticated)
-}
-
 /// The requests after the first one. An invalid one ends them, as in etcd: earlier requests are
-/// still processed.
+/// still processed. A broken body ends the whole call, because nothing else reveals that its client has gone.
 fn stream_of<B>(
     binding: &'static Binding,
     first: Option<Bytes>,
@@ -146,7 +140,7 @@ where
     let rest = stream::try_unfold(values, move |mut values| async move {
         match next_request(binding, &mut values).await {
             Ok(request) => Ok(request.map(|request| (Frame::data(request), values))),
-            Err(status) if is_for_memory(status.code()) => Err(status),
+            Err(status) if values.is_broken => Err(status),
             Err(_) => Ok(None),
         }
     });

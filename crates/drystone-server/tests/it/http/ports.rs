@@ -127,3 +127,19 @@ async fn idle_connections_do_not_lock_out_health_checks() {
     assert!(scrapes.iter().all(|it| it.status == 200), "requests in progress are not closed");
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_json_watch_ends_when_its_client_leaves_in_the_middle_of_the_body() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, _) = start(folder.path()).await;
+    let mut socket = TcpStream::connect(server.client_addresses()[0]).await.unwrap();
+    let head = "POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: 1000\r\n\r\n";
+    let request = format!(r#"{head}{{"create_request":{{"key":"YQ=="}}}}"#);
+    socket.write_all(request.as_bytes()).await.unwrap();
+    assert!(socket.read(&mut [0; 1024]).await.unwrap() > 0);
+
+    socket.shutdown().await.unwrap();
+    let end = tokio::time::timeout(PATIENCE, socket.read_to_end(&mut Vec::new())).await;
+    assert!(end.is_ok(), "the member has closed the connection");
+    server.stop().await;
+}
