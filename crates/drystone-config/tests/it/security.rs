@@ -62,6 +62,12 @@ fn harmless_unknown_keys_cause_only_a_warning() {
 }
 
 #[test]
+fn the_old_key_for_the_trusted_authority_is_refused_with_its_new_name() {
+    let (text, code) = check("--settings-dir", "client-transport-security: {ca-file: a}", &[], &[]);
+    assert!(code == 1 && text.contains("use the key trusted-ca-file"), "{text}");
+}
+
+#[test]
 fn allowed_common_names_of_clients_are_honored_as_in_etcd() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("drystone.yaml");

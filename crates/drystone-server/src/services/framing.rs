@@ -230,13 +230,15 @@ mod tests {
     #[test]
     fn a_stream_is_charged_for_its_current_message_only() {
         let layer = MemoryLimitLayer::default();
-        // An unknown field of 16,000 bytes.
-        let message = framed(&[&[0x7a, 0x80, 0x7d][..], &[0; 16_000]].concat());
+        // An unknown field of 160,000 bytes.
+        let message = framed(&[&[0x7a, 0x80, 0xe2, 0x09][..], &vec![0; 160_000]].concat());
         let frames = [message.clone(), message.clone()].map(|it| Ok::<_, Status>(Frame::data(it)));
         let body = Body::new(StreamBody::new(stream::iter(frames).chain(stream::pending())));
         let mut body = messages(&layer, Method::Watch(Watch::Watch), body, 1 << 20);
 
-        for expected in [message.len(), message.len(), 0] {
+        // The connection's guarantee and the call's prepaid buffer do not count.
+        let charged = message.len() - (49 << 10);
+        for expected in [charged, charged, 0] {
             assert_eq!(body.frame().now_or_never().is_some(), expected > 0);
             assert_eq!(layer.client_bytes().0, expected);
         }
