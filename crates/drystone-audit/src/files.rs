@@ -96,6 +96,10 @@ impl TrailFile {
         Ok(self.file.metadata()?.len())
     }
 
+    pub(crate) fn inode(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.ino())
+    }
+
     /// Makes the file end with a whole line, and returns that.
     pub(crate) fn repair_end(&self) -> io::Result<Vec<u8>> {
         let length = self.len()?;

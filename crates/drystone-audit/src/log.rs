@@ -9,9 +9,10 @@ mod writer;
 
 use crate::files::{Rotation, TrailFile};
 use crate::line::{Line, TrailId};
-use crate::position::{PositionFile, Saved};
+use crate::position::{FileEnd, PositionFile, Saved};
 use crate::search::Search;
 use crate::trail::{Position, Sink, Trail};
+use crate::truncation::{lost_after, position_after};
 use drystone_api::activitypb::{AuditRequest, Authorship};
 use drystone_backend::Barrier;
 use drystone_machine::{AppliedEntry, Auditor};
@@ -125,7 +126,7 @@ fn now_ms() -> u64 {
 /// The trail that a member goes on with: the saved one, or a new one.
 fn resume(saved: Option<Saved>, last_line: &[u8], member: Member<'_>) -> Saved {
     let id = TrailId { cluster: member.cluster, trail: member.seed.max(1) };
-    let new = Saved { id, position: Position::default(), gap_ms: 0 };
+    let new = Saved { id, position: Position::default(), gap_ms: 0, end: FileEnd::default() };
     let is_same = |saved: &Saved| saved.id.cluster == member.cluster && !member.has_new_history;
     let Some(saved) = saved.filter(is_same) else { return new };
     let Some(line) = Line::parse(last_line, saved.id) else { return saved };
@@ -155,7 +156,14 @@ impl AuditLog {
     ) -> io::Result<Self> {
         let position_file = PositionFile::open(member.position_path)?;
         let last_line = file.repair_end()?;
-        let saved = resume(position_file.read(), &last_line, member);
+        let mut saved = resume(position_file.read(), &last_line, member);
+        if let Some(copied) = lost_after(&file, saved)? {
+            // The lost entries are applied again, or become a gap. Until then, `end` still shows the loss.
+            saved.position = copied;
+        } else {
+            let index = position_after(&last_line, saved.id).unwrap_or_default().index;
+            saved.end = FileEnd { inode: file.inode()?, bytes: file.len()?, index };
+        }
         position_file.write(saved)?;
         position_file.sync()?;
 
@@ -245,7 +253,7 @@ impl Barrier for AuditLog {
 }
 
 impl Shared {
-    fn new(Saved { id, position, gap_ms }: Saved, gauges: Gauges) -> Self {
+    fn new(Saved { id, position, gap_ms, .. }: Saved, gauges: Gauges) -> Self {
         gauges.gap_seconds.set(Duration::from_millis(gap_ms).as_secs_f64());
         Self {
             trail: Mutex::new(Trail::new(id, position)),

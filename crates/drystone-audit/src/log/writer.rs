@@ -2,10 +2,10 @@
 
 use super::{ROUND_BYTES, ROUND_PAUSE, SLOW_ROUND, Shared, now_ms};
 use crate::files::{Rotation, TrailFile};
-use crate::line::{Heads, Line, MORE, TrailId};
-use crate::position::{PositionFile, Saved};
+use crate::line::{Heads, MORE, TrailId};
+use crate::position::{FileEnd, PositionFile, Saved};
 use crate::trail::{Position, write_gap};
-use crate::truncation::WrittenLines;
+use crate::truncation::{WrittenLines, position_after};
 use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,6 +27,8 @@ pub(super) struct Writer {
     has_failed_sync: bool,
     /// The length that the file has unless another program has truncated it.
     file_bytes: u64,
+    /// The file after the last synced line.
+    end: FileEnd,
     written: WrittenLines,
 }
 
@@ -38,10 +40,12 @@ impl Writer {
         position_file: PositionFile,
         rotation: Rotation,
     ) -> io::Result<Self> {
+        let last_line = Position { index: saved.end.index, ..saved.position }.min(saved.position);
         Ok(Self {
             shared,
             id: saved.id,
             file_bytes: file.len()?,
+            end: saved.end,
             file,
             position_file,
             rotation,
@@ -50,7 +54,7 @@ impl Writer {
             target: saved.position,
             needs_synced_position: false,
             has_failed_sync: false,
-            written: WrittenLines::new(saved.id),
+            written: WrittenLines::new(saved.id, last_line),
         })
     }
 
@@ -62,6 +66,22 @@ impl Writer {
                 self.shared.report_dropped_lines();
             }
         }
+
+        if let Err(error) = self.finish() {
+            tracing::warn!(%error, "cannot check whether the audit log was truncated");
+        }
+    }
+
+    /// The store is flushed when the member stops, so the next start could only report truncated lines as a gap.
+    fn finish(&mut self) -> io::Result<()> {
+        let length = self.file.len()?;
+        if length >= self.file_bytes || !self.lines.is_empty() || self.has_failed_sync {
+            return Ok(());
+        }
+
+        self.rewrite_lost_lines(length)?;
+        let synced = self.shared.queue.lock().synced;
+        self.write_position(synced)
     }
 
     fn report(&self, outcome: &io::Result<()>) {
@@ -123,6 +143,7 @@ impl Writer {
             self.write_lines()?;
         }
         self.written.add(&self.lines);
+        self.note_end(position_after(&self.lines, self.id))?;
 
         let is_between_entries = !self.lines.ends_with(MORE.as_bytes());
         self.lines.clear();
@@ -149,7 +170,7 @@ impl Writer {
     }
 
     fn begin_file(&mut self) -> io::Result<()> {
-        self.written = WrittenLines::new(self.id);
+        self.written = WrittenLines::new(self.id, Position::default());
         self.file_bytes = self.file.len()?;
         Ok(())
     }
@@ -195,8 +216,17 @@ impl Writer {
             length
         };
 
-        self.written = WrittenLines::new(self.id);
+        self.written = WrittenLines::new(self.id, Position::default());
         self.written.add(&text);
+        self.end.bytes = self.file_bytes;
+        Ok(())
+    }
+
+    /// Call it with the position after the last line that was synced just now, if there is one.
+    fn note_end(&mut self, last: Option<Position>) -> io::Result<()> {
+        if let Some(Position { index, .. }) = last {
+            self.end = FileEnd { inode: self.file.inode()?, bytes: self.file_bytes, index };
+        }
         Ok(())
     }
 
@@ -222,7 +252,7 @@ impl Writer {
     fn write_position(&self, position: Position) -> io::Result<()> {
         assert!(!self.has_failed_sync, "a position covers only synced lines");
         let gap_ms = self.shared.gap_ms.load(Ordering::Relaxed);
-        self.position_file.write(Saved { id: self.id, position, gap_ms })
+        self.position_file.write(Saved { id: self.id, position, gap_ms, end: self.end })
     }
 
     /// The written bytes up to the end of the last whole line.
@@ -241,12 +271,10 @@ impl Writer {
             self.written_bytes = whole_bytes;
         }
 
-        let mut lines = self.lines[..whole_bytes].split_inclusive(|byte| *byte == b'\n');
-        let Some(last) = lines.next_back().and_then(|line| Line::parse(line, self.id)) else {
-            return Ok(());
-        };
+        let Some(last) = position_after(&self.lines[..whole_bytes], self.id) else { return Ok(()) };
         self.sync_lines()?;
-        self.write_position(Position::after(&last))
+        self.note_end(Some(last))?;
+        self.write_position(last)
     }
 
     fn sync_lines(&mut self) -> io::Result<()> {
@@ -284,7 +312,8 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let path = dir.path().join("audit.log");
             std::fs::write(&path, &lines[..written_bytes]).unwrap();
-            let saved = Saved { id, position: Position::default(), gap_ms: 0 };
+            let saved =
+                Saved { id, position: Position::default(), gap_ms: 0, end: FileEnd::default() };
             let gauges = Gauges { failing: Gauge::noop(), gap_seconds: Gauge::noop() };
             let mut writer = Writer::new(
                 Arc::new(Shared::new(saved, gauges)),

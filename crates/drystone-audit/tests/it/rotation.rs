@@ -8,7 +8,7 @@ use serde_json::json;
 use std::fs::{self, File, Permissions};
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 #[test]
 fn a_new_file_has_the_mode_of_the_one_before_it() {
@@ -48,6 +48,108 @@ fn lines_between_the_copy_and_the_truncation_are_written_again() {
     assert_eq!(site.column("put"), json!([["between"], ["after"]]));
     assert_eq!(audit.authors([2, 3, 4].into()).unwrap().len(), 3);
     audit.close();
+}
+
+/// Copies the file between two puts, stops the member, and truncates the file.
+fn truncated_while_stopped() -> Site {
+    let mut site = Site::new();
+    site.put("copied");
+    site.run(0);
+    fs::copy(site.path(), site.dir.path().join("audit.log.1")).unwrap();
+    site.put("between");
+    site.run(1);
+    File::create(site.path()).unwrap();
+    site
+}
+
+#[test]
+fn a_start_writes_the_lines_that_a_truncation_has_lost() {
+    let mut site = truncated_while_stopped();
+    // A start that applies nothing must not forget the loss.
+    let between = site.log.pop().unwrap();
+    site.run(1);
+    site.log.push(between);
+
+    site.put("after");
+    for _ in 0..2 {
+        site.run(1);
+        assert_eq!(site.column("put"), json!([["between"], ["after"]]));
+    }
+}
+
+#[test]
+fn a_start_reports_lost_lines_as_a_gap_if_the_store_has_their_entries() {
+    let mut site = truncated_while_stopped();
+    // The member was down for a day.
+    for name in ["audit.log", "audit.log.1"] {
+        let file = File::open(site.dir.path().join(name)).unwrap();
+        file.set_modified(SystemTime::now() - Duration::from_secs(86_400)).unwrap();
+    }
+
+    site.run(2);
+    assert_eq!(site.column("operation"), json!(["gap"]));
+    assert_eq!((site.column("first_index"), site.column("index")), (json!([2]), json!([2])));
+}
+
+#[test]
+fn a_restart_between_the_copy_and_the_truncation_leaves_a_gap_line() {
+    let mut site = Site::new();
+    site.put("copied");
+    site.run(0);
+    fs::copy(site.path(), site.dir.path().join("audit.log.1")).unwrap();
+    site.put("between");
+    site.run(1);
+
+    let (_machine, audit) = site.start(2);
+    File::create(site.path()).unwrap();
+    audit.close();
+    assert_eq!((site.column("first_index"), site.column("index")), (json!([2]), json!([2])));
+}
+
+#[test]
+fn a_complete_copy_causes_no_gap_although_the_last_entries_have_no_lines() {
+    let mut site = Site::new();
+    site.put("copied");
+    site.delete_all();
+    site.delete_all();
+    site.run(0);
+    assert_eq!(site.lines().len(), 2);
+    fs::copy(site.path(), site.dir.path().join("audit.log.1")).unwrap();
+    File::create(site.path()).unwrap();
+
+    site.run(3);
+    assert_eq!(site.lines().len(), 0);
+}
+
+#[test]
+fn a_member_that_stops_right_after_a_truncation_writes_the_lost_lines() {
+    let mut site = Site::new();
+    site.put("copied");
+    site.run(0);
+    fs::copy(site.path(), site.dir.path().join("audit.log.1")).unwrap();
+    site.put("between");
+    let (_machine, audit) = site.start(1);
+    audit.wait();
+    File::create(site.path()).unwrap();
+    audit.close();
+
+    site.run(2);
+    assert_eq!(site.column("put"), json!([["between"]]));
+}
+
+#[test]
+fn the_shorter_position_file_of_0_3_0_continues_the_trail() {
+    let mut site = Site::new();
+    site.put("a");
+    site.run(0);
+    let trail = site.column("trail");
+    let position = File::options().write(true).open(site.dir.path().join("position")).unwrap();
+    position.set_len(48).unwrap();
+    fs::remove_file(site.path()).unwrap();
+
+    site.put("b");
+    site.run(0);
+    assert_eq!((site.column("trail"), site.column("put")), (trail, json!([["b"]])));
 }
 
 #[test]
