@@ -5,6 +5,23 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::examples;
+use crate::security::SecurityArgs;
+
+// `Bench` is a released struct, so it cannot get more fields.
+#[derive(Parser)]
+pub(crate) struct CommandLine {
+    #[command(flatten)]
+    pub(crate) bench: Bench,
+    #[command(flatten)]
+    pub(crate) security: SecurityArgs,
+}
+
+/// The whole command line, for help pages and shell completion.
+#[doc(hidden)]
+#[must_use]
+pub fn describe() -> clap::Command {
+    <CommandLine as clap::CommandFactory>::command()
+}
 
 /// Generate load on any etcd v3 server and report throughput and latency.
 #[derive(Clone, Debug, Parser)]
@@ -265,11 +282,10 @@ impl Common {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory as _;
 
     #[test]
     fn command_lines() {
-        Bench::command().debug_assert();
+        describe().debug_assert();
         let parse = |line: &str| Bench::try_parse_from(line.split_whitespace());
         let bench = parse("bench --clients 8 page --page-size 7 --duration 3s --json").unwrap();
         assert_eq!(bench.work, Work::Page { page_size: 7 });
@@ -294,11 +310,11 @@ mod tests {
 
     #[test]
     fn the_examples_are_valid_command_lines() {
-        let root = Bench::command();
+        let root = describe();
         for command in root.get_subcommands().chain([&root]) {
             let help = command.get_after_help().unwrap().to_string();
             for line in help.lines().filter_map(|line| line.strip_prefix("  drystone ")) {
-                assert!(Bench::try_parse_from(line.split(' ')).is_ok(), "{line}");
+                assert!(CommandLine::try_parse_from(line.split(' ')).is_ok(), "{line}");
             }
         }
     }

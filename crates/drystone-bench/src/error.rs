@@ -29,11 +29,16 @@ pub enum Error {
         /// The limit.
         max: u64,
     },
-    /// An endpoint requires TLS.
+    /// `--user` has no password.
     #[doc(hidden)]
-    #[error(
-        "{endpoint} requires TLS, which bench does not support; use an http:// or unix:// endpoint"
-    )]
+    #[error("user {user:?} has no password; set ETCDCTL_PASSWORD, or pass --password")]
+    NoPassword {
+        /// The user.
+        user: String,
+    },
+    /// No longer returned.
+    #[doc(hidden)]
+    #[error("{endpoint} requires TLS")]
     TlsUnsupported {
         /// The endpoint.
         endpoint: String,

@@ -6,7 +6,10 @@ Examples:
   drystone bench put --duration 30s --clean
 
   # Measure reads on a three-member cluster
-  drystone bench range --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379";
+  drystone bench range --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379
+
+  # Connect with a client certificate
+  drystone bench put --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key";
 
 pub(crate) const PUT: &str = "\
 Examples:

@@ -7,7 +7,7 @@
 //!
 //! # What it is not
 //! It does not check responses for correctness, except for the watch events of the `pods` workload;
-//! that is the job of the conformance and simulation crates. It does not support TLS.
+//! that is the job of the conformance and simulation crates.
 //!
 //! # Model
 //! Clients share a pool of connections and a common budget of requests or time, optionally at a
@@ -48,10 +48,13 @@ mod progress;
 mod report;
 mod run;
 mod scan;
+mod security;
 mod wire;
 mod work;
 mod written;
 
+#[doc(hidden)]
+pub use args::describe;
 pub use args::{Bench, Common, MixArgs, Phase, PodsArgs, Scope, WatchArgs, Work};
 pub use error::Error;
 pub use process::ServerUse;

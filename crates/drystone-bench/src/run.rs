@@ -9,12 +9,13 @@ use clap::Parser as _;
 use drystone_client::Endpoint;
 
 use crate::Error;
-use crate::args::{Bench, Common, Work};
+use crate::args::{Bench, CommandLine, Common, Work};
 use crate::interrupt;
 use crate::keys::Keys;
 use crate::pods::Pods;
 use crate::process::{self, ServerUse};
 use crate::report::Report;
+use crate::security::{Security, SecurityArgs};
 use crate::wire::Wire;
 use crate::work::{self, Env};
 use crate::written::Written;
@@ -25,7 +26,11 @@ use crate::written::Written;
 /// When endpoints cannot be reached, or a step before or after the load fails. Requests that fail
 /// under load are counted in the report.
 pub async fn run(bench: &Bench) -> Result<Report, Error> {
-    let env = env(&bench.common).await?;
+    run_with(bench, &SecurityArgs::default()).await
+}
+
+async fn run_with(bench: &Bench, security: &SecurityArgs) -> Result<Report, Error> {
+    let env = env(&bench.common, security).await?;
     let pods = match bench.work {
         Work::Pods(args) => Some(Pods::new(&env, args)?),
         _ => None,
@@ -80,7 +85,7 @@ async fn measure(bench: &Bench, env: &Arc<Env>, pods: Option<&Pods>) -> Result<R
 }
 
 /// Opens the connections, distributed over the endpoints.
-async fn env(common: &Common) -> Result<Arc<Env>, Error> {
+async fn env(common: &Common, security: &SecurityArgs) -> Result<Arc<Env>, Error> {
     let given = common.endpoints.iter().filter(|endpoint| !endpoint.trim().is_empty());
     let parsed: Result<Vec<Endpoint>, _> =
         given.map(|endpoint| Endpoint::parse(endpoint)).collect();
@@ -88,19 +93,21 @@ async fn env(common: &Common) -> Result<Arc<Env>, Error> {
     if endpoints.is_empty() {
         return Err(drystone_client::Error::NoEndpoints.into());
     }
-    if let Some(endpoint) = endpoints.iter().find(|endpoint| endpoint.is_secure(false)) {
-        return Err(Error::TlsUnsupported { endpoint: endpoint.as_str().to_owned() });
-    }
 
+    let security = Arc::new(Security::new(security)?);
     let wires: Vec<Wire> = endpoints
         .iter()
         .cycle()
         .take(common.connections as usize)
-        .map(|endpoint| Wire::new(endpoint, common.request_timeout))
+        .map(|endpoint| Wire::new(endpoint, &security, common.request_timeout))
         .collect();
     for wire in &wires {
         wire.connect().await?;
     }
+    if let Some(wire) = wires.first() {
+        wire.log_in().await?;
+    }
+
     let written = Written::new(common.clean);
     Ok(Arc::new(Env { common: common.clone(), keys: Keys::new(common), wires, written }))
 }
@@ -120,8 +127,8 @@ pub fn run_process(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// Not generic, because otherwise each program that calls it would compile all the workloads again.
 fn run_command_line(args: Vec<OsString>) -> ExitCode {
-    let bench = match Bench::try_parse_from(args) {
-        Ok(bench) => bench,
+    let CommandLine { bench, security } = match CommandLine::try_parse_from(args) {
+        Ok(command_line) => command_line,
         Err(error) => {
             // Help and version go to standard output, errors to standard error.
             let _ = error.print();
@@ -140,7 +147,7 @@ fn run_command_line(args: Vec<OsString>) -> ExitCode {
             if bench.common.clean {
                 interrupt::listen().map_err(|error| error.to_string())?;
             }
-            run(&bench).await.map_err(|error| error.to_string())
+            run_with(&bench, &security).await.map_err(|error| error.to_string())
         }),
         Err(error) => Err(error.to_string()),
     };

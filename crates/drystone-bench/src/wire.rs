@@ -4,23 +4,24 @@
 //! tables) is larger than the server's own work for a small request, and would be part of the
 //! measurement.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use drystone_api::errors::EtcdError;
-use drystone_client::{Endpoint, Target};
-use drystone_types::address::Address;
+use drystone_api::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
+use drystone_client::Endpoint;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use http::header::{CONTENT_TYPE, TE};
+use http::uri::Scheme;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
 use parking_lot::Mutex;
 use prost::Message;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::UnixStream;
 use tonic::Status;
 
 use crate::scan::{Scan, whole_fields_len};
+use crate::security::{Protocol, Security};
 use crate::{Error, metrics};
 
 /// Methods, by their index in [`PATHS`].
@@ -32,15 +33,17 @@ pub(crate) enum Call {
     Watch,
     RangeStream,
     Compact,
+    Authenticate,
 }
 
-const PATHS: [&str; 6] = [
+const PATHS: [&str; 7] = [
     "/etcdserverpb.KV/Range",
     "/etcdserverpb.KV/Put",
     "/etcdserverpb.KV/Txn",
     "/etcdserverpb.Watch/Watch",
     "/etcdserverpb.KV/RangeStream",
     "/etcdserverpb.KV/Compact",
+    "/etcdserverpb.Auth/Authenticate",
 ];
 
 /// Large enough that lists do not wait for window updates.
@@ -57,36 +60,71 @@ const READ_REPEATS_MAX: u32 = 3;
 #[derive(Debug)]
 pub(crate) struct Wire {
     endpoint: Endpoint,
+    security: Arc<Security>,
     uris: [Uri; PATHS.len()],
     timeout: Duration,
     live: Mutex<Option<SendRequest<Bytes>>>,
 }
 
 impl Wire {
-    pub(crate) fn new(endpoint: &Endpoint, timeout: Duration) -> Wire {
+    pub(crate) fn new(endpoint: &Endpoint, security: &Arc<Security>, timeout: Duration) -> Wire {
+        let scheme = if security.uses_tls(endpoint) { Scheme::HTTPS } else { Scheme::HTTP };
         let uri = |path| {
             let mut parts = http::uri::Parts::default();
-            parts.scheme = Some(http::uri::Scheme::HTTP);
+            parts.scheme = Some(scheme.clone());
             parts.authority = Some(endpoint.authority().clone());
             parts.path_and_query = Some(http::uri::PathAndQuery::from_static(path));
             Uri::from_parts(parts).expect("all parts are there")
         };
-        Wire { endpoint: endpoint.clone(), uris: PATHS.map(uri), timeout, live: Mutex::new(None) }
+        Wire {
+            endpoint: endpoint.clone(),
+            security: security.clone(),
+            uris: PATHS.map(uri),
+            timeout,
+            live: Mutex::new(None),
+        }
     }
 
     /// Another connection to the same server.
     pub(crate) fn another(&self) -> Wire {
-        Wire::new(&self.endpoint, self.timeout)
+        Wire::new(&self.endpoint, &self.security, self.timeout)
     }
 
     /// The value of one of the server's metrics, if it serves them on this port.
     pub(crate) async fn metric(&self, name: &str) -> Option<f64> {
-        tokio::time::timeout(self.timeout, metrics::read(&self.endpoint, name)).await.ok()?
+        tokio::time::timeout(self.timeout, metrics::read(&self.endpoint, &self.security, name))
+            .await
+            .ok()?
     }
 
     /// Opens the connection.
     pub(crate) async fn connect(&self) -> Result<(), Error> {
         self.sender().await.map(drop).map_err(Error::step("connecting"))
+    }
+
+    /// Gets the first token, if the run has a user.
+    pub(crate) async fn log_in(&self) -> Result<(), Error> {
+        self.in_time(self.replace_token(None)).await.map_err(Error::step("logging in"))
+    }
+
+    /// Logs in, unless another client has already replaced the `rejected` token.
+    async fn replace_token(&self, rejected: Option<HeaderValue>) -> Result<(), Status> {
+        let Some(login) = &self.security.login else { return Ok(()) };
+        let _only_login = login.in_progress.lock().await;
+        if self.security.token() != rejected {
+            return Ok(());
+        }
+
+        let request =
+            AuthenticateRequest { name: login.name.clone(), password: login.password.clone() };
+        let mut answer = match self.send_with(None, Call::Authenticate, &request).await {
+            Err(status) if is(&status, EtcdError::AuthNotEnabled) => return Ok(()),
+            answer => answer?,
+        };
+        let response: Option<AuthenticateResponse> = answer.next_whole().await?;
+        let token = response.and_then(|it| HeaderValue::try_from(it.token).ok());
+        *login.token.write() = Some(token.ok_or_else(not_a_message)?);
+        Ok(())
     }
 
     /// One unary call. A read that a change of leader interrupts is repeated, as by etcd's client.
@@ -99,7 +137,9 @@ impl Wire {
             let mut repeats = if matches!(call, Call::Range) { READ_REPEATS_MAX } else { 0 };
             loop {
                 match self.exchange(call, request).await {
-                    Err(status) if repeats > 0 && is_leader_change(&status) => repeats -= 1,
+                    Err(status) if repeats > 0 && is(&status, EtcdError::LeaderChanged) => {
+                        repeats -= 1
+                    }
                     answer => return answer,
                 }
             }
@@ -128,8 +168,25 @@ impl Wire {
         }
     }
 
+    /// Repeats the request once with a new token if the token has expired.
     async fn send(&self, call: Call, request: &impl Message) -> Result<Messages, Status> {
-        let (response, mut body) = self.begin(call).await?;
+        let token = self.security.token();
+        match self.send_with(token.clone(), call, request).await {
+            Err(status) if self.security.login.is_some() && needs_new_token(&status) => {
+                Box::pin(self.replace_token(token)).await?;
+                self.send_with(self.security.token(), call, request).await
+            }
+            answer => answer,
+        }
+    }
+
+    async fn send_with(
+        &self,
+        token: Option<HeaderValue>,
+        call: Call,
+        request: &impl Message,
+    ) -> Result<Messages, Status> {
+        let (response, mut body) = self.begin(token, call).await?;
         body.send_data(frame(request), true).map_err(|error| self.broken(error))?;
         Messages::new(response.await.map_err(|error| self.broken(error))?)
     }
@@ -151,7 +208,7 @@ impl Wire {
         &self,
         requests: impl IntoIterator<Item = impl Message>,
     ) -> Result<Watching, Status> {
-        let (response, mut body) = self.begin(Call::Watch).await?;
+        let (response, mut body) = self.begin(self.security.token(), Call::Watch).await?;
         for request in requests {
             body.send_data(frame(&request), false).map_err(|error| self.broken(error))?;
         }
@@ -159,7 +216,11 @@ impl Wire {
         Ok(Watching { answers: Messages::new(response)?, requests: Requests(body) })
     }
 
-    async fn begin(&self, call: Call) -> Result<(ResponseFuture, SendStream<Bytes>), Status> {
+    async fn begin(
+        &self,
+        token: Option<HeaderValue>,
+        call: Call,
+    ) -> Result<(ResponseFuture, SendStream<Bytes>), Status> {
         let sender = self.sender().await?;
         let mut request = Request::new(());
         *request.method_mut() = Method::POST;
@@ -167,6 +228,10 @@ impl Wire {
         let headers = request.headers_mut();
         headers.insert(TE, HeaderValue::from_static("trailers"));
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+        if let Some(token) = token {
+            headers.insert("token", token);
+        }
+
         let mut sender = sender.ready().await.map_err(|error| self.broken(error))?;
         sender.send_request(request, false).map_err(|error| self.broken(error))
     }
@@ -184,7 +249,7 @@ impl Wire {
             return Ok(sender);
         }
         let opened = drystone_net::timeout(self.timeout, self.open()).await;
-        let opened = opened.unwrap_or_else(|_| Err("timed out while connecting".to_owned()));
+        let opened = opened.unwrap_or_else(|_| Err("timed out while connecting".into()));
         let failed = |reason| Status::unavailable(format!("{}: {reason}", self.endpoint));
         let sender = opened.map_err(failed)?;
         // Several callers may have opened one each: all but the last are closed when unused.
@@ -192,36 +257,34 @@ impl Wire {
         Ok(sender)
     }
 
-    async fn open(&self) -> Result<SendRequest<Bytes>, String> {
-        match self.endpoint.target() {
-            Target::Tcp(address) => {
-                let address = Address::parse(address).map_err(|e| e.to_string())?;
-                let stream = drystone_net::connect(address.host(), address.port()).await;
-                let stream = stream.map_err(|e| e.to_string())?;
-                handshake(stream).await
-            }
-            Target::Unix(path) => {
-                let stream = UnixStream::connect(path).await.map_err(|e| e.to_string())?;
-                handshake(stream).await
+    async fn open(&self) -> Result<SendRequest<Bytes>, Box<dyn std::error::Error + Send + Sync>> {
+        let stream = self.security.connect(&self.endpoint, Protocol::Grpc).await?;
+        let (sender, mut connection) = h2::client::Builder::new()
+            .enable_push(false)
+            .initial_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .handshake(stream)
+            .await?;
+
+        // With TLS 1.3, a server rejects a client's certificate only after the client's handshake has ended.
+        if self.security.uses_tls(&self.endpoint)
+            && let Some(mut pings) = connection.ping_pong()
+        {
+            tokio::select! {
+                biased;
+                ended = &mut connection => {
+                    let cause = ended.map_or_else(|it| it.to_string(), |()| "no error".to_owned());
+                    let advice = "the server closed the connection; check --cert and --key";
+                    return Err(format!("{advice} ({cause})").into());
+                }
+                pong = pings.ping(h2::Ping::opaque()) => drop(pong?),
             }
         }
-    }
-}
 
-async fn handshake<S>(stream: S) -> Result<SendRequest<Bytes>, String>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let (sender, connection) = h2::client::Builder::new()
-        .enable_push(false)
-        .initial_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .handshake(stream)
-        .await
-        .map_err(|error| error.to_string())?;
-    // Ends when the server closes or the last sender is dropped; calls get their own errors.
-    tokio::spawn(async move { drop(connection.await) });
-    Ok(sender)
+        // Ends when the server closes or the last sender is dropped; calls get their own errors.
+        tokio::spawn(async move { drop(connection.await) });
+        Ok(sender)
+    }
 }
 
 /// A message with its prefix.
@@ -360,8 +423,15 @@ fn check(headers: &HeaderMap) -> Result<(), Status> {
     }
 }
 
-fn is_leader_change(status: &Status) -> bool {
-    status.message() == EtcdError::LeaderChanged.message()
+fn is(status: &Status, error: EtcdError) -> bool {
+    status.message() == error.message()
+}
+
+/// The server has not executed such a request.
+fn needs_new_token(status: &Status) -> bool {
+    [EtcdError::InvalidAuthToken, EtcdError::AuthOldRevision, EtcdError::UserEmpty]
+        .into_iter()
+        .any(|error| is(status, error))
 }
 
 fn lost(error: h2::Error) -> Status {

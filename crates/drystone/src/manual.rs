@@ -48,7 +48,7 @@ pub(crate) fn describe() -> Command {
         Command::new("completion").about("Print a shell completion script"),
     );
     let man = Man::augment_args(Command::new("man").about("Write the man pages"));
-    let bench = drystone_bench::Bench::command().name("bench");
+    let bench = drystone_bench::describe().name("bench");
     let check = Command::new("check")
         .about("Check a server's flags, environment variables and configuration file")
         .override_usage("drystone config check [server flags]")

@@ -51,8 +51,6 @@ pub struct Thread {
     pub name: String,
     /// Its processor time.
     pub cpu_time: Duration,
-    /// Its context switches, voluntary or not.
-    pub switches: u64,
 }
 
 /// The threads that a process has now, by their ids.
@@ -63,8 +61,6 @@ pub fn threads(pid: i32) -> BTreeMap<u64, Thread> {
         let thread = Thread {
             name: read("comm")?.trim_end().to_owned(),
             cpu_time: Duration::from_nanos(number(&read("schedstat")?, "")?),
-            switches: number(&status, "voluntary_ctxt_switches:")?
-                + number(&status, "nonvoluntary_ctxt_switches:")?,
         };
         Some((number(&status, "Pid:")?, thread))
     };

@@ -11,15 +11,15 @@ mod bytes_read;
 mod compaction;
 mod driver;
 mod failover;
+mod idle;
 mod instructions;
+mod kubeadm;
 mod large;
 mod latencies;
-mod low_load;
 mod pods;
 mod recorded;
 mod soak;
 mod table;
-mod tls;
 mod training;
 mod usage;
 mod workloads;
@@ -140,10 +140,6 @@ async fn run(args: Args) -> anyhow::Result<String> {
     ensure!(!selected.is_empty(), "no workload has {:?} in its name", args.only);
     for workload in selected {
         let name = workload.targets[0].name;
-        if workload.needs_go() && drystone_cluster::built().is_none() {
-            eprintln!("bench: {name} is left out, because it needs Go");
-            continue;
-        }
         if workload.needs_pods() && !driver.has_pods().await? {
             eprintln!("bench: {name} is left out, because {NO_PODS}");
             continue;

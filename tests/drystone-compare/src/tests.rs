@@ -31,15 +31,6 @@ fn the_driver_s_report() {
 }
 
 #[test]
-fn the_report_of_etcd_s_benchmark() {
-    let report =
-        "  Requests/sec:\t20.5\n  50% in 0.25 secs.\n  99% in 0.5 secs.\n  99.9% in 1 secs.";
-    let measure = tls::read(report).unwrap();
-    assert_eq!((measure.per_second, measure.p50_us, measure.p99_us), (20.5, 250e3, 500e3));
-    assert!(tls::read(&format!("{report}\nError distribution:\n  [3]\tfailed")).is_err());
-}
-
-#[test]
 fn the_median_is_a_run() {
     let run = |cost, p99_us| Measure { cost, p99_us, ..Measure::default() };
     let median = Measure::median([run(3.0, 1.0), run(1.0, 2.0), run(2.0, 9.0)]);

@@ -4,7 +4,7 @@
 //! that. Code that it never runs is optimised for size, so it also covers what operators wait for.
 
 use super::driver::{Driver, Measure, RUN_MAX, output};
-use super::launch;
+use super::{kubeadm, launch};
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb::{
     CompactionRequest, LeaseGrantRequest, LeaseRevokeRequest, MemberRemoveRequest, PutRequest,
@@ -56,7 +56,7 @@ const EXIT_MAX: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(program: &Program, driver: &Driver) -> anyhow::Result<String> {
     in_clear(program, driver).await?;
-    over_tls(program).await?;
+    over_tls(program, driver).await?;
     Ok(String::new())
 }
 
@@ -91,10 +91,15 @@ async fn in_clear(program: &Program, driver: &Driver) -> anyhow::Result<()> {
     remove_two(members.map(|member| (member.client(), member.pid())).collect()).await
 }
 
-async fn over_tls(program: &Program) -> anyhow::Result<()> {
-    eprintln!("training: leases, puts and reads over TLS");
+async fn over_tls(program: &Program, driver: &Driver) -> anyhow::Result<()> {
+    eprintln!("training: pods, leases, puts and reads over TLS");
     let authority = Authority::new("training");
     let cluster = SecureCluster::start(program, 3, &authority, &["--client-cert-auth"]).await?;
+    for phase in ["update --rate 100 --total 800 --compact-every 3s", "list --clients 1"] {
+        kubeadm::measure(&cluster, driver, &format!("pods {phase} --keys 2000 --nodes 700"))
+            .await?;
+    }
+
     // All handshakes start at once, which takes long with an instrumented server on a busy machine.
     let client = |n| {
         let config = cluster.client(n, "client")?.with_connect_timeout(RUN_MAX);

@@ -2,31 +2,50 @@
 
 use super::driver::{Driver, Measure, RUN_MAX, pid};
 use anyhow::{Context as _, ensure};
-use drystone_cluster::Cluster;
 use drystone_cluster::process::{self, Thread};
-use serde_json::Value;
+use drystone_cluster::{Cluster, SecureCluster};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// A server is idle if it uses less than 2 % of a core for so long.
+/// A member is idle if it uses less than 2 % of a core for so long.
 const IDLE_PERIOD: Duration = Duration::from_secs(2);
 
+/// A cluster with or without TLS.
+pub(super) trait Members {
+    /// Fails if a member has ended.
+    fn pids(&self) -> anyhow::Result<Vec<i32>>;
+}
+
+impl Members for Cluster {
+    fn pids(&self) -> anyhow::Result<Vec<i32>> {
+        (0..self.members().len()).map(|n| pid(self, n)).collect()
+    }
+}
+
+impl Members for SecureCluster {
+    fn pids(&self) -> anyhow::Result<Vec<i32>> {
+        let members = 0..self.client_addresses().len();
+        members.map(|n| self.pid(n).context("a member has ended")).collect()
+    }
+}
+
 /// The processor time of all members so far.
-pub(super) fn cpu_time(cluster: &Cluster) -> anyhow::Result<Duration> {
-    let member = |n| process::cpu_time(pid(cluster, n)?).context("a member has ended");
-    (0..cluster.members().len()).map(member).sum()
+pub(super) fn cpu_time(cluster: &impl Members) -> anyhow::Result<Duration> {
+    let member = |pid| process::cpu_time(pid).context("a member has ended");
+    cluster.pids()?.into_iter().map(member).sum()
 }
 
 /// Waits until the members have done their background work, and returns the time that it took them.
-pub(super) async fn settle(cluster: &Cluster) -> anyhow::Result<Duration> {
+pub(super) async fn settle(cluster: &impl Members) -> anyhow::Result<Duration> {
     let begun = Instant::now();
+    let members = u32::try_from(cluster.pids()?.len())?;
     let mut work = Duration::ZERO;
     loop {
         let before = cpu_time(cluster)?;
         tokio::time::sleep(IDLE_PERIOD).await;
         let used = cpu_time(cluster)? - before;
         work += used;
-        if used < IDLE_PERIOD / 50 {
+        if used < IDLE_PERIOD / 50 * members {
             return Ok(work);
         }
         ensure!(begun.elapsed() < RUN_MAX, "the server is still busy after {RUN_MAX:?}");
@@ -39,7 +58,6 @@ fn threads(cluster: &Cluster) -> BTreeMap<u64, Thread> {
 
 /// One run of the load generator.
 pub(super) struct Usage {
-    pub(super) report: Value,
     pub(super) measure: Measure,
     pub(super) requests: f64,
     /// What each thread used during the run, unless it has ended.
@@ -61,12 +79,11 @@ impl Usage {
         for (id, before) in threads_before {
             if let Some(thread) = threads.get_mut(&id) {
                 thread.cpu_time -= before.cpu_time;
-                thread.switches -= before.switches;
             }
         }
         let requests = report["load"]["done"].as_f64().context("no requests in the report")?;
         let cost = time.as_secs_f64() * 1e6 / requests;
         let measure = Measure { cost, ..Measure::read(&report, 0)? };
-        Ok(Usage { report, measure, requests, threads: threads.into_values().collect() })
+        Ok(Usage { measure, requests, threads: threads.into_values().collect() })
     }
 }

@@ -1,9 +1,10 @@
 //! The workloads of the table.
 
 use super::driver::{Driver, Measure, pid};
+use super::kubeadm::Shape;
 use super::latencies::Turns;
 use super::table::Target;
-use super::{busiest_thread, bytes_read, compaction, launch, low_load, pods, tls};
+use super::{busiest_thread, bytes_read, compaction, idle, kubeadm, launch, pods};
 use anyhow::Context as _;
 use drystone_cluster::{Cluster, Program, Stop, process};
 use std::time::{Duration, Instant};
@@ -15,8 +16,6 @@ const TURNS: usize = 5;
 const MANY_TURNS: usize = 11;
 /// One stall of a shared machine decides the p99 of a whole compaction.
 const COMPACTIONS: usize = 3;
-/// `--only` still takes the names of the rows that the pods have replaced.
-const FORMER_NAMES_OF_PODS: [&str; 2] = ["Kubernetes' mix", "Kubernetes, 100,000 nodes: p99"];
 
 /// A run on a new cluster, and the rows that it gives.
 #[derive(Debug)]
@@ -36,10 +35,10 @@ enum Kind {
         members: usize,
         loads: Vec<String>,
     },
-    Tls {
-        is_grpc_only: bool,
-        total: u32,
-    },
+    /// CPU time per write and per listed pod.
+    Kubeadm(Shape),
+    /// CPU time per write, and memory.
+    Quiet(Shape),
     ManyKeys {
         keys: u32,
     },
@@ -50,7 +49,6 @@ enum Kind {
         revisions: u32,
     },
     Idle,
-    LowRate,
     BusiestThread,
     BytesRead {
         mib: u32,
@@ -78,7 +76,21 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
         Workload { targets, kind: Kind::Loads { members, loads }, seconds, turns: TURNS }
     };
     let watch = "watch --watchers 1000 --clients 4 --connections 16 --total 2000 --streams";
+    let period = Duration::from_secs(seconds.into());
+    let pods = if quick { 1_000 } else { 30_000 };
     vec![
+        workload(
+            Kind::Kubeadm(Shape { pods, nodes: 1_500, rate: 150, duration: 4 * period }),
+            &[cpu("kubeadm, TLS: write", 0.4, 0.25), cpu("kubeadm, TLS: listed pod", 0.5, 0.25)],
+        ),
+        workload(
+            Kind::Quiet(Shape { pods: 500, nodes: 80, rate: 2, duration: 12 * period }),
+            &[
+                cpu("small cluster, TLS: write, with idle time", 0.38, 0.2),
+                other("small cluster, TLS: resident memory", "MB", 0.75, 0.4),
+                other("small cluster, TLS: anonymous memory", "MB", 0.75, 0.4),
+            ],
+        ),
         workload(
             Kind::Pods { pods: if quick { pods::PODS / 40 } else { pods::PODS } },
             &[
@@ -115,17 +127,6 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
         .turns(many_turns),
         loads(1, &[(cpu("event to 500 watchers", 0.12, 0.05), "watch --watchers 500")]),
         workload(
-            Kind::Tls { is_grpc_only: false, total: keys / 5 },
-            &[cpu("put, TLS", 0.15, 0.12), cpu("point read, TLS", 0.1, 0.07)],
-        ),
-        workload(
-            Kind::Tls { is_grpc_only: true, total: keys / 5 },
-            &[
-                cpu("put, TLS, port for gRPC only", 0.3, 0.2),
-                cpu("point read, TLS, port for gRPC only", 0.2, 0.12),
-            ],
-        ),
-        workload(
             Kind::ManyKeys { keys: 10 * keys },
             &[
                 other("1,000,000 keys: written to disk", "MB", 0.9, 0.4),
@@ -150,13 +151,6 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
         .turns(many_turns),
         workload(Kind::Idle, &[other("three members, idle", "CPU ms/s", 0.4, 0.1)]),
         workload(
-            Kind::LowRate,
-            &[
-                cpu("three members, 100 puts a second", 0.4, 0.25),
-                other("three members, 100 puts a second: memory", "MB", 0.75, 0.5),
-            ],
-        ),
-        workload(
             Kind::BytesRead { mib: mib / 10 },
             &[
                 other("1 GiB: restart", "kB read / stored", 0.1, 0.01),
@@ -173,18 +167,21 @@ impl Workload {
         Self { turns, ..self }
     }
 
-    /// Whether `--only` with this text selects it.
+    /// Whether `--only` with this text selects it. That includes the names of the rows that it has replaced.
     pub(super) fn is_named(&self, part: &str) -> bool {
-        let former = if self.needs_pods() { &FORMER_NAMES_OF_PODS[..] } else { &[] };
+        let former: &[&str] = match self.kind {
+            Kind::Pods { .. } => &["Kubernetes' mix", "Kubernetes, 100,000 nodes: p99"],
+            Kind::Kubeadm(_) => {
+                &["put, TLS, port for gRPC only", "point read, TLS, port for gRPC only"]
+            }
+            Kind::Quiet(_) => &["three members, 100 puts a second: memory"],
+            _ => &[],
+        };
         self.targets.iter().map(|it| &it.name).chain(former).any(|name| name.contains(part))
     }
 
     pub(super) fn needs_pods(&self) -> bool {
-        matches!(self.kind, Kind::Pods { .. })
-    }
-
-    pub(super) fn needs_go(&self) -> bool {
-        matches!(self.kind, Kind::Tls { .. })
+        matches!(self.kind, Kind::Pods { .. } | Kind::Kubeadm(_) | Kind::Quiet(_))
     }
 
     /// The measurements of each row: ours, and those that they are compared with.
@@ -199,16 +196,19 @@ impl Workload {
         let period = Duration::from_secs(self.seconds.into());
         let rows = match &self.kind {
             Kind::Loads { members, loads } => run.loads(programs, *members, loads).await?,
-            Kind::Tls { is_grpc_only, total } => {
-                tls::run(programs, *is_grpc_only, *total, self.turns).await?
+            Kind::Kubeadm(shape) | Kind::Quiet(shape) => {
+                let one = async |program| {
+                    let costs = kubeadm::run(program, *shape, driver, notes).await?;
+                    Ok(match self.kind {
+                        Kind::Quiet(_) => vec![costs.write, costs.resident, costs.anonymous],
+                        _ => vec![costs.write, costs.listed_pod],
+                    })
+                };
+                return one_after_the_other(programs, round, one).await;
             }
             Kind::LargeStore { mib } => run.large_store(programs[0], *mib).await?,
             Kind::Compaction { revisions } => vec![run.compaction(programs[0], *revisions).await?],
-            Kind::Idle => vec![low_load::idle(&start_both(programs, 3).await?, period).await?],
-            Kind::LowRate => {
-                low_load::puts(&start_both(programs, 3).await?, period, self.turns, driver, notes)
-                    .await?
-            }
+            Kind::Idle => vec![idle::run(&start_both(programs, 3).await?, period).await?],
             Kind::BusiestThread => {
                 let clusters = start_both(programs, 1).await?;
                 let puts = run.turn(&format!("put {CROWD}"));

@@ -237,10 +237,10 @@ async fn errors_are_reported() {
     let error = run(&Bench::try_parse_from(line.split_whitespace()).unwrap()).await.unwrap_err();
     assert!(error.to_string().contains("127.0.0.1:1"), "{error}");
 
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let line = format!("bench put --endpoints https://{}", listener.local_addr().unwrap());
+    // A server without TLS.
+    let line = format!("bench put --endpoints https://{}", fake.serve().await);
     let error = run(&Bench::try_parse_from(line.split_whitespace()).unwrap()).await.unwrap_err();
-    assert!(error.to_string().contains("requires TLS"), "{error}");
+    assert!(error.to_string().starts_with("connecting failed: https://"), "{error}");
 }
 
 #[tokio::test]

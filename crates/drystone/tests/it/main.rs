@@ -4,6 +4,7 @@
 
 #[cfg(target_os = "linux")]
 mod admin;
+mod bench;
 mod conversion;
 mod deltas;
 mod docs;
