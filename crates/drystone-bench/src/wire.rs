@@ -277,7 +277,9 @@ impl Wire {
                     let advice = "the server closed the connection; check --cert and --key";
                     return Err(format!("{advice} ({cause})").into());
                 }
-                pong = pings.ping(h2::Ping::opaque()) => drop(pong?),
+                pong = pings.ping(h2::Ping::opaque()) => {
+                    pong?;
+                }
             }
         }
 

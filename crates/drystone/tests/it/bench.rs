@@ -60,7 +60,7 @@ async fn bench_logs_in_and_replaces_a_rejected_token() {
     let root = Client::connect(config).await.unwrap();
     let line = "put TLS --user=root:secret --prefix long --clients 2 --rate 20 --duration 3s";
     let puts = tokio::task::spawn_blocking(move || (report(&cluster, line), cluster));
-    while root.kv().count(Keys::prefix("long")).await.unwrap() == 0 {
+    while root.kv().range(Keys::prefix("long")).await.unwrap().kvs.is_empty() {
         assert!(!puts.is_finished());
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
