@@ -13,6 +13,10 @@ use std::path::{Path, PathBuf};
 const QUICKER: [&str; 4] =
     ["-Cdebuginfo=0", "-Clto=off", "-Clinker-plugin-lto=no", "-Cllvm-args=-inline-threshold=5"];
 
+/// Keeps the code that a member runs apart from the code that it does not, so that fewer of the binary's pages
+/// are resident. GNU ld always does that, and ignores the option.
+const GROUP_HOT_CODE: &str = "-Clink-arg=-Wl,-z,keep-text-section-prefix";
+
 /// Builds an instrumented binary, runs the training load on it, and builds again with its profile.
 /// The result takes the place of the release build, until cargo is asked for that again.
 pub(crate) fn build(root: &Path) -> anyhow::Result<PathBuf> {
@@ -33,7 +37,8 @@ pub(crate) fn build(root: &Path) -> anyhow::Result<PathBuf> {
     let merge = Step::new(root, &merger.to_string_lossy()).args("merge --output");
     merge.path(&merged).path(&profiles.join("raw")).run()?;
 
-    let optimised = compile(root, arch, &[&format!("-Cprofile-use={}", merged.display())])?;
+    let profile = format!("-Cprofile-use={}", merged.display());
+    let optimised = compile(root, arch, &[&profile, GROUP_HOT_CODE])?;
     files::copy(&optimised, &release)?;
     eprintln!("the optimised binary is {}", release.display());
     Ok(release)

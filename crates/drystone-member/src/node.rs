@@ -44,6 +44,8 @@ use watchdog::{Notice, Watchdog};
 /// Of the entries that no peer is known to need, this share of [`NodeConfig::log_bytes_max`] stays in
 /// memory. After a change of leader, it spares peers that are a little behind a read from disk.
 const LOG_PER_REPLICATED: u64 = 16;
+/// Those entries stay for at most so many ticks, so that their memory follows the rate of writes.
+const REPLICATED_TICKS_MAX: usize = 50;
 
 /// Settings of a [`Node`].
 #[derive(Clone, Debug)]
@@ -87,6 +89,8 @@ pub struct Node<R> {
     reads: Reads<Waiter<R>>,
     leadership: Leadership,
     applied: LogIndex,
+    /// `applied` at each of the last [`REPLICATED_TICKS_MAX`] ticks, oldest first.
+    applied_at_ticks: VecDeque<LogIndex>,
     committed: LogIndex,
     flushed: LogIndex,
     compacted: LogIndex,
@@ -145,6 +149,7 @@ impl<R> Node<R> {
             reads,
             leadership: Leadership::default(),
             applied,
+            applied_at_ticks: vec![LogIndex(0); REPLICATED_TICKS_MAX].into(),
             committed: applied,
             flushed,
             compacted: LogIndex(0),
@@ -202,6 +207,8 @@ impl<R> Node<R> {
         self.tick_priorities();
         self.replica.tick();
         self.age_snapshots();
+        self.applied_at_ticks.pop_front();
+        self.applied_at_ticks.push_back(self.applied);
         if let Some(context) = self.reads.tick() {
             self.request_index(context);
         }
@@ -359,6 +366,9 @@ impl<R> Node<R> {
     /// Everything up to `index` was applied.
     pub fn applied(&mut self, index: LogIndex) {
         if index > self.applied {
+            // One tick's entries can take a hundred megabytes. This comes first, because a decision that was made
+            // among the new entries may still be on its way here.
+            self.release_replicated();
             self.applied = index;
             self.stall.apply.done(index.0);
             self.replica.applied_to(index);
@@ -376,10 +386,7 @@ impl<R> Node<R> {
     /// likewise).
     pub fn flushed(&mut self, index: LogIndex) {
         self.flushed = self.flushed.max(index);
-        // A decision that waits is checked against the entries since it was made, or else dropped.
-        if self.unconfirmed == 0 && self.decided.is_empty() {
-            self.replica.release_replicated(self.config.log_bytes_max / LOG_PER_REPLICATED);
-        }
+        self.release_replicated();
         let released = self.replica.release_log(self.config.log_bytes_max);
         if !self.snapshots_under_way.is_empty() {
             mark!("member.log_held_for_snapshot");
@@ -396,6 +403,14 @@ impl<R> Node<R> {
                 mark!("member.log_cut_when_crowded");
             }
             self.cut_log(LogIndex(keep_from));
+        }
+    }
+
+    fn release_replicated(&mut self) {
+        // A decision that waits is checked against the entries since it was made, or else dropped.
+        if self.unconfirmed == 0 && self.decided.is_empty() {
+            let bytes_max = self.config.log_bytes_max / LOG_PER_REPLICATED;
+            self.replica.release_replicated(self.applied_at_ticks[0], bytes_max);
         }
     }
 

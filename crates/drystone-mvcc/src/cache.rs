@@ -47,11 +47,13 @@ struct Recent {
     queue: VecDeque<(Revision, usize)>,
     bytes: usize,
     bytes_max: usize,
+    /// So many revisions at the front were already there at the last [`Recent::expire`].
+    old: usize,
 }
 
 impl Recent {
     fn new(bytes_max: usize) -> Mutex<Self> {
-        Mutex::new(Self { queue: VecDeque::new(), bytes: 0, bytes_max })
+        Mutex::new(Self { queue: VecDeque::new(), bytes: 0, bytes_max, old: 0 })
     }
 
     /// Adds a revision, and passes on those that no longer fit.
@@ -59,11 +61,24 @@ impl Recent {
         self.bytes += length + PAIR_BYTES;
         self.queue.push_back((revision, length + PAIR_BYTES));
         while self.bytes > self.bytes_max
-            && let Some((oldest, bytes)) = self.queue.pop_front()
+            && let Some(oldest) = self.pop()
         {
-            self.bytes -= bytes;
             evicted(oldest);
         }
+    }
+
+    /// Removes the revisions that were added before the last call.
+    fn expire(&mut self) -> Vec<Revision> {
+        let expired = (0..self.old).filter_map(|_| self.pop()).collect();
+        self.old = self.queue.len();
+        expired
+    }
+
+    fn pop(&mut self) -> Option<Revision> {
+        let (oldest, bytes) = self.queue.pop_front()?;
+        self.bytes -= bytes;
+        self.old = self.old.saturating_sub(1);
+        Some(oldest)
     }
 }
 
@@ -171,16 +186,28 @@ impl Cache {
         }
     }
 
+    /// Evicts the replaced pairs, and the large ones that nobody has read, if they were already there at the last call.
+    /// So their memory follows the rate of writes.
+    pub(crate) fn expire_unread(&self) {
+        let replaced = self.replaced.lock().expire();
+        replaced.into_iter().for_each(|revision| self.forget(revision));
+
+        let written = self.written.lock().expire();
+        written.into_iter().for_each(|revision| self.forget_unless_read(revision));
+    }
+
+    fn forget_unless_read(&self, revision: Revision) {
+        let (shard, place) = self.locate(revision);
+        self.shards[shard].write().remove_unread(place);
+    }
+
     /// Caches a pair that was just written.
     pub(crate) fn insert(&self, revision: Revision, pair: Bytes) {
         let (shard, place) = self.locate(revision);
         let length = pair.len();
         self.shards[shard].write().insert(place, pair);
         if length >= LARGE_BYTES {
-            self.written.lock().push(revision, length, |old| {
-                let (shard, place) = self.locate(old);
-                self.shards[shard].write().remove_unread(place);
-            });
+            self.written.lock().push(revision, length, |old| self.forget_unless_read(old));
         }
     }
 

@@ -74,6 +74,13 @@ impl Reader {
         self.shared.cache.shrink();
     }
 
+    /// Evicts the cached pairs that were replaced before the last call, and the large ones that were written before it and
+    /// not read since.
+    #[doc(hidden)]
+    pub fn expire_unread_values(&self) {
+        self.shared.cache.expire_unread();
+    }
+
     /// Marks of the rolling digest, in ascending order. They cover the oldest revision that has a
     /// mark, the newest revision, and revisions in between that get sparser with age. There is at
     /// least one mark, and at most about twenty.

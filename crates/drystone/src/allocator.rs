@@ -13,7 +13,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[cfg(target_os = "linux")]
 pub(crate) fn use_huge_pages_when_large() {
     use rustix::mm::{Advice, madvise};
-    const SMALL_BYTES: usize = 32 << 20;
+    /// The allocator gives each kind of page its own 32 MiB, so even a small heap spreads over three times that.
+    const SMALL_BYTES: usize = 128 << 20;
     /// What the allocator reserves at first. It advises the kernel on later arenas itself.
     const ARENA_BYTES: usize = 1 << 30;
     if !may_use_huge_pages() {
@@ -45,13 +46,14 @@ fn may_use_huge_pages() -> bool {
 pub(crate) fn release() {
     use rustix::time::{ClockId, clock_gettime};
     use std::sync::atomic::{AtomicI64, Ordering};
-    /// CPU time between two calls.
-    const BUSY_SECONDS: i64 = 10;
-    static CPU_SECONDS: AtomicI64 = AtomicI64::new(0);
+    /// CPU time between two calls: a twelfth of a core.
+    const BUSY_MILLIS: i64 = 400;
+    static CPU_MILLIS: AtomicI64 = AtomicI64::new(0);
     if may_use_huge_pages() {
         // The kernel fills the gaps again to make huge pages, which pays only for a busy member.
-        let now = clock_gettime(ClockId::ProcessCPUTime).tv_sec;
-        let is_busy = now - CPU_SECONDS.swap(now, Ordering::Relaxed) >= BUSY_SECONDS;
+        let time = clock_gettime(ClockId::ProcessCPUTime);
+        let now = time.tv_sec * 1_000 + time.tv_nsec / 1_000_000;
+        let is_busy = now - CPU_MILLIS.swap(now, Ordering::Relaxed) >= BUSY_MILLIS;
         let _ = rustix::thread::disable_transparent_huge_pages(!is_busy);
         if is_busy {
             return;

@@ -78,6 +78,37 @@ fn entries_leave_memory_unless_the_leader_knows_of_a_peer_that_needs_them() {
     assert_eq!(cluster.installed, 0);
 }
 
+#[test]
+fn replicated_entries_leave_memory_when_they_are_old() {
+    let mut cluster = Cluster::new(3, 3, 1_000);
+    let (leader, followers) = cluster.elect();
+    let (away, next) = (followers[0], followers[1]);
+    cluster.crash(away, CrashMode::Keep);
+    write(&mut cluster, leader, 1..10);
+    assert!(cluster.log_bytes(next) > 0);
+    cluster.ticks(51);
+    assert_eq!(cluster.log_bytes(next), 0);
+    assert!(cluster.log_bytes(leader) > 0);
+
+    cluster.crash(leader, CrashMode::Keep);
+    cluster.start(away);
+    cluster.ticks(4 * ELECTION_TICKS);
+    assert_eq!(cluster.digest(away), cluster.digest(next));
+    assert_eq!(cluster.installed, 0);
+}
+
+#[test]
+fn entries_do_not_pile_up_between_two_ticks() {
+    let mut cluster = Cluster::narrow(3, 3, 1_000, LOG_BYTES_MAX);
+    let (leader, _) = cluster.elect();
+    for request in 1..200 {
+        assert!(cluster.put(leader, request, "key"));
+        cluster.settle();
+        let bytes = cluster.log_bytes(leader);
+        assert!(bytes <= LOG_BYTES_MAX / 16 + 2 * ENTRY_BYTES_MAX, "{bytes}");
+    }
+}
+
 /// Two of them would take twice the memory.
 #[test]
 fn the_state_that_a_snapshot_replaces_is_gone_before_the_new_one_is_read() {

@@ -34,6 +34,27 @@ fn the_budget_holds_whatever_comes() {
 }
 
 #[test]
+fn unread_large_pairs_and_replaced_ones_expire_at_the_second_call() {
+    let cache = Cache::new(4 << 20);
+    let [unread, read, small, replaced, newer] = [1, 2, 3, 4, 5].map(revision);
+    for (revision, length) in
+        [(unread, LARGE_BYTES), (read, LARGE_BYTES), (small, 9), (replaced, 9)]
+    {
+        cache.insert(revision, pair(length));
+    }
+    cache.replaced([(replaced, 9)]);
+    cache.get(read).unwrap();
+
+    let bytes = cache.bytes();
+    cache.expire_unread();
+    assert_eq!(cache.bytes(), bytes);
+    cache.insert(newer, pair(LARGE_BYTES));
+    cache.expire_unread();
+    let cached = [unread, read, small, replaced, newer].map(|it| cache.get(it).is_some());
+    assert_eq!(cached, [false, true, true, false, true]);
+}
+
+#[test]
 fn what_is_read_stays_longer() {
     let cache = cache_of(10);
     for main in 0..10 {

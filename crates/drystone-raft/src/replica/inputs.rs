@@ -490,16 +490,16 @@ impl Replica {
         LogIndex(self.raw.mut_store().shorten_tail(bytes_max))
     }
 
-    /// Drops entries that no peer is known to need from memory, until the applied entries use at
-    /// most `bytes_max`. The dropped entries still count against the limit of
+    /// Drops entries that no peer is known to need from memory: those up to `old`, and more until the
+    /// applied entries use at most `bytes_max`. The dropped entries still count against the limit of
     /// [`Replica::release_log`].
     #[doc(hidden)]
-    pub fn release_replicated(&mut self, bytes_max: u64) {
+    pub fn release_replicated(&mut self, old: LogIndex, bytes_max: u64) {
         let raft = &self.raw.raft;
         let log = self.raw.store();
         let beyond = log.beyond(bytes_max.saturating_add(log.unapplied_bytes()));
         // Only what is on this member's disk can be read back.
-        let mut index = beyond.min(raft.raft_log.persisted);
+        let mut index = beyond.max(old.0).min(raft.raft_log.persisted);
         if self.leads() {
             index = raft.prs().iter().fold(index, |index, (_, peer)| index.min(peer.matched));
         }
