@@ -237,6 +237,10 @@ impl LogWriter {
         self.wal.tend(budget_bytes)
     }
 
+    pub(crate) fn is_tended(&self) -> bool {
+        self.wal.is_tended()
+    }
+
     /// True when something that needed no sync of its own, such as a commit index, is not durable.
     #[must_use]
     pub fn has_unsynced(&self) -> bool {

@@ -3,12 +3,13 @@
 //! Waking the connection's task on another thread costs more than the write. So a connection is a
 //! future that both its task and a sender may poll.
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, MaybeDone, maybe_done};
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use std::cell::{Cell, RefCell};
+use std::pin::Pin;
 use std::sync::{Arc, Weak};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker, ready};
 use tokio::runtime::Handle;
 
 thread_local! {
@@ -27,11 +28,15 @@ pub fn write_directly(send: impl FnOnce()) {
     }
     READERS.set(Some(Vec::new()));
     send();
-    for reader in READERS.take().into_iter().flatten() {
-        POLLS.set(true);
-        reader.wake();
-        POLLS.set(false);
-    }
+    READERS.take().into_iter().flatten().for_each(poll_here);
+}
+
+/// Polls the connection of this waker on this thread, if it is a [`shared_connection`] that no other thread is polling.
+/// Otherwise wakes its task.
+pub fn poll_here(connection: Waker) {
+    POLLS.set(true);
+    connection.wake();
+    POLLS.set(false);
 }
 
 /// Wakes the reader of a queue.
@@ -42,22 +47,23 @@ pub(crate) fn wake(reader: Waker) {
     });
 }
 
-struct Connection {
-    /// Ends with its task. `None` when it has ended by itself.
-    future: Weak<Mutex<Option<BoxFuture<'static, ()>>>>,
+struct Connection<T> {
+    /// Ends with its task.
+    future: Weak<Mutex<MaybeDone<BoxFuture<'static, T>>>>,
     task: AtomicWaker,
     runtime: Handle,
 }
 
-impl Connection {
-    fn poll(self: &Arc<Self>, future: &mut Option<BoxFuture<'static, ()>>) -> Poll<()> {
-        let waker = Waker::from(self.clone());
-        future.take_if(|it| it.as_mut().poll(&mut Context::from_waker(&waker)).is_ready());
-        if future.is_some() { Poll::Pending } else { Poll::Ready(()) }
+impl<T: Send + 'static> Connection<T> {
+    fn poll(self: &Arc<Self>, future: &mut MaybeDone<BoxFuture<'static, T>>) -> Poll<()> {
+        if matches!(future, MaybeDone::Gone) {
+            return Poll::Ready(());
+        }
+        Pin::new(future).poll(&mut Context::from_waker(&Waker::from(self.clone())))
     }
 }
 
-impl Wake for Connection {
+impl<T: Send + 'static> Wake for Connection<T> {
     fn wake(self: Arc<Self>) {
         if POLLS.take()
             && let Some(future) = self.future.upgrade()
@@ -72,19 +78,22 @@ impl Wake for Connection {
     }
 }
 
-/// Runs a connection that [`write_directly`] may poll too.
-pub(crate) async fn run(future: BoxFuture<'static, ()>) {
-    let future = Arc::new(Mutex::new(Some(future)));
+/// Runs a connection that [`poll_here`] may poll too.
+pub async fn shared_connection<T: Send + 'static>(future: BoxFuture<'static, T>) -> T {
+    let future = Arc::new(Mutex::new(maybe_done(future)));
     let connection = Arc::new(Connection {
         future: Arc::downgrade(&future),
         task: AtomicWaker::new(),
         runtime: Handle::current(),
     });
+
     std::future::poll_fn(|cx| {
         connection.task.register(cx.waker());
-        connection.poll(&mut future.lock())
+        let mut future = future.lock();
+        ready!(connection.poll(&mut future));
+        Poll::Ready(Pin::new(&mut *future).take_output().expect("only the task takes the output"))
     })
-    .await;
+    .await
 }
 
 #[cfg(test)]
@@ -97,7 +106,7 @@ mod tests {
         let connection = move |cx: &mut Context<'_>| {
             polls.send(cx.waker().clone()).map_or(Poll::Ready(()), |()| Poll::Pending)
         };
-        let task = tokio::spawn(run(Box::pin(std::future::poll_fn(connection))));
+        let task = tokio::spawn(shared_connection(Box::pin(std::future::poll_fn(connection))));
         wake(wakers.recv().await.unwrap());
         assert!(wakers.is_empty());
         let reader = wakers.recv().await.unwrap();

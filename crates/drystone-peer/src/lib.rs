@@ -95,6 +95,8 @@ pub use digest::DigestMark;
 #[doc(hidden)]
 pub use digest::{DigestAnswer, Position};
 pub use direct::write_directly;
+#[doc(hidden)]
+pub use direct::{poll_here, shared_connection};
 pub use error::CallError;
 pub use fetch::{Fetch, FetchError, Program};
 pub use handler::{

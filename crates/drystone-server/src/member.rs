@@ -17,6 +17,7 @@ pub(crate) mod hub;
 pub(crate) mod idle;
 pub(crate) mod ids;
 pub(crate) mod inbox;
+mod inline_budget;
 pub(crate) mod inputs;
 pub(crate) mod paced;
 pub(crate) mod proposer;

@@ -27,6 +27,14 @@ pub(crate) fn batch<T>(answer: impl FnOnce() -> T) -> T {
     result
 }
 
+/// [`batch`], but the caller wakes the tasks.
+#[must_use]
+pub(crate) fn collect(answer: impl FnOnce()) -> Vec<Waker> {
+    let outer = DEFERRED.replace(Some(Vec::new()));
+    answer();
+    DEFERRED.replace(outer).unwrap_or_default()
+}
+
 /// Wakes a task at the end of this thread's batch, or now if there is none.
 pub(crate) fn wake(task: Waker) {
     let Some(mut deferred) = DEFERRED.take() else { return task.wake() };

@@ -113,10 +113,14 @@ impl Pool {
         self.sync_dir()
     }
 
+    pub(crate) fn is_tended(&self, config: &Config) -> bool {
+        !self.ready.is_empty() || config.recycle_segments_max == 0
+    }
+
     /// Prepares one spare file for the next segment, writing at most `budget_bytes`. True when one
     /// is ready. The file is not part of the log yet, so a failure is harmless.
     pub(crate) fn tend(&mut self, config: &Config, budget_bytes: u64) -> Result<bool, Error> {
-        if !self.ready.is_empty() || config.recycle_segments_max == 0 {
+        if self.is_tended(config) {
             return Ok(true);
         }
         let mut preallocation = match self.preallocation.take() {

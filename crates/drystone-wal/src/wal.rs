@@ -487,6 +487,13 @@ impl Wal {
         self.pool.tend(&self.config, budget_bytes)
     }
 
+    /// Whether [`Wal::tend`] has nothing to do.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_tended(&self) -> bool {
+        self.skips_syncs || self.pool.is_tended(&self.config)
+    }
+
     /// Syncs the buffer and writes a durable record that confirms it, after which any damage is
     /// detected. Dropping the log instead is safe; it loses the buffered records.
     ///

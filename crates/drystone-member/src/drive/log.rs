@@ -123,7 +123,12 @@ impl LogLoop {
     /// # Errors
     /// [`Error`] of the log.
     pub fn sync(&mut self) -> Result<Persisted, Error> {
-        self.log.sync()
+        let persisted = self.log.sync()?;
+        // This saves the thread a wake-up after every batch.
+        if self.idle_work == (IdleWork::Prepare { then_attest: true }) && self.log.is_tended() {
+            self.idle_work = IdleWork::Attest;
+        }
+        Ok(persisted)
     }
 
     /// Truncates the log as the last input of the batch requested; returns up to which index. Comes

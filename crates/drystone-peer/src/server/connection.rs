@@ -55,7 +55,7 @@ pub(crate) async fn serve(transport: Arc<Inner>, mut listener: impl Listen) {
 
 /// Serves one connection until it ends, or until the transport stops.
 pub(crate) async fn serve_connection(transport: Arc<Inner>, opened: AcceptedStream) {
-    crate::direct::run(Box::pin(serve_http(transport, opened))).await;
+    crate::direct::shared_connection(Box::pin(serve_http(transport, opened))).await;
 }
 
 async fn serve_http(transport: Arc<Inner>, opened: AcceptedStream) {

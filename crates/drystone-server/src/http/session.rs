@@ -22,6 +22,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -109,7 +110,13 @@ async fn start<C: Connection>(
         Err(http2::Error::Io(error)) => failed(address, &error, Some(&error)),
         Err(error) => failed(address, &error, None),
     };
-    Ok(Some(serving.map(ended).boxed()))
+    let serving = serving.map(ended).boxed();
+
+    // An embedder's runtime with one thread may have sockets that work only there, such as simulated ones.
+    if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+        return Ok(Some(serving));
+    }
+    Ok(Some(drystone_peer::shared_connection(serving).boxed()))
 }
 
 async fn stopped(mut stop: watch::Receiver<bool>) {

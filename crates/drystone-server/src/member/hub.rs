@@ -7,6 +7,7 @@ mod unsent;
 
 use crate::member::cluster::Cluster;
 use crate::member::idle::IdleSlot;
+use crate::member::inline_budget::InlineBudget;
 use crate::member::view::{ThisMember, View};
 use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, Sender, TrySendError};
@@ -26,7 +27,7 @@ use drystone_watch::{History, Hub, Lag, Response, Stats, StreamId, WatchId};
 use parking_lot::{Mutex, RwLock};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -91,6 +92,17 @@ pub(crate) enum Command {
     Stop,
 }
 
+impl Command {
+    /// The stream that gets a response, if this is a client's request.
+    fn requester(&self) -> Option<StreamId> {
+        match self {
+            Self::Create(stream, _) | Self::Refuse(stream, _) => Some(*stream),
+            Self::Cancel(stream, _) | Self::Progress(stream) => Some(*stream),
+            _ => None,
+        }
+    }
+}
+
 /// Sends events and commands to the hub.
 #[derive(Clone, Debug)]
 pub(crate) struct HubHandle {
@@ -99,6 +111,8 @@ pub(crate) struct HubHandle {
     is_notified: Arc<AtomicBool>,
     /// Read with the feed locked, and set before the hub takes events for a stream's first watcher.
     has_streams: Arc<AtomicBool>,
+    /// Clients' requests that the hub has not executed yet. It may already have taken them from the queue.
+    requests: Arc<AtomicUsize>,
     /// Notified when the hub has taken commands, or has stopped.
     has_room: Arc<Notify>,
     /// The hub, while its thread waits for a command.
@@ -116,6 +130,7 @@ impl HubHandle {
                 feed,
                 is_notified: Arc::default(),
                 has_streams: Arc::default(),
+                requests: Arc::default(),
                 has_room: Arc::default(),
                 idle: Arc::default(),
             },
@@ -155,9 +170,13 @@ impl HubHandle {
 
     /// Sends a command; waits while the queue is full. False if the hub has stopped.
     pub(crate) async fn send(&self, mut command: Command) -> bool {
+        if matches!(command, Command::Progress(stream) if self.answer_progress(stream)) {
+            return true;
+        }
+
         loop {
             let has_room = self.has_room.notified();
-            match self.commands.try_send(command) {
+            match self.enqueue(command) {
                 Ok(()) => return true,
                 Err(TrySendError::Disconnected(_)) => return false,
                 Err(TrySendError::Full(back)) => command = back,
@@ -168,6 +187,7 @@ impl HubHandle {
 
     /// Sends a command that must not be lost, from code that is not async. Blocks.
     pub(crate) fn send_blocking(&self, command: Command) {
+        assert!(command.requester().is_none(), "only `enqueue` counts requests");
         let _ = self.commands.send(command);
     }
 
@@ -181,7 +201,15 @@ impl HubHandle {
 
     /// Sends a command if there is room.
     pub(crate) fn try_send(&self, command: Command) -> Result<(), Command> {
-        self.commands.try_send(command).map_err(TrySendError::into_inner)
+        self.enqueue(command).map_err(TrySendError::into_inner)
+    }
+
+    fn enqueue(&self, command: Command) -> Result<(), TrySendError<Command>> {
+        let requests = usize::from(command.requester().is_some());
+        self.requests.fetch_add(requests, Ordering::AcqRel);
+        self.commands.try_send(command).inspect_err(|_| {
+            self.requests.fetch_sub(requests, Ordering::AcqRel);
+        })
     }
 }
 
@@ -196,8 +224,7 @@ pub(crate) struct HubThread {
     pause: HubPause,
     /// When its thread runs the next round without a command.
     wakes_at: Duration,
-    /// No other thread runs a round before this time.
-    inline_from: Duration,
+    inline_budget: InlineBudget,
 }
 
 impl HubThread {
@@ -239,7 +266,7 @@ impl HubThread {
             idle_waiters: Vec::new(),
             pause: HubPause::default(),
             wakes_at: Duration::ZERO,
-            inline_from: Duration::ZERO,
+            inline_budget: InlineBudget::default(),
         }
     }
 
@@ -270,7 +297,9 @@ impl HubThread {
                     if matches!(command, Command::Stop) {
                         break 'run;
                     }
+                    let requests = usize::from(command.requester().is_some());
                     hub.take(command);
+                    handle.requests.fetch_sub(requests, Ordering::AcqRel);
                 }
             }
 
@@ -306,11 +335,7 @@ impl HubThread {
     }
 
     fn take(&mut self, command: Command) {
-        let answered = match command {
-            Command::Create(stream, _) | Command::Refuse(stream, _) => Some(stream),
-            Command::Cancel(stream, _) | Command::Progress(stream) => Some(stream),
-            _ => None,
-        };
+        let answered = command.requester();
         self.execute(command);
 
         // These responses cannot be read from history later, so only holding back requests bounds the queue.

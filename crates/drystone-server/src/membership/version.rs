@@ -117,8 +117,13 @@ pub(crate) async fn decided(proposer: &Proposer) {
 /// Updates the cluster's version while this member leads. [`decided`] sets the first one.
 pub(crate) async fn keep(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     loop {
-        let now = cluster(&proposer.cluster.membership());
-        if now.is_some() && proposer.cluster.raft.is_leader() {
+        let membership = proposer.cluster.membership();
+        let now = cluster(&membership);
+        // Asking costs a TLS handshake with each member, and the version never rises above this member's.
+        let may_change = now.is_some_and(|now| {
+            now < release(for_peers(&membership)) || downgrade(&membership).is_some()
+        });
+        if may_change && proposer.cluster.raft.is_leader() {
             update(&proposer, &proposer.cluster.fetch).await;
         }
         let is_oldest = now.is_none_or(|version| version == ApiVersion::OLDEST);

@@ -2,6 +2,7 @@
 //! that wait for them.
 
 mod inline;
+mod respond;
 
 use super::{fatal, release, send, store_failed};
 use crate::member::checkpoint;
@@ -9,6 +10,7 @@ use crate::member::cluster::Cluster;
 use crate::member::hub::HubHandle;
 use crate::member::idle::IdleSlot;
 use crate::member::inbox::INBOX_MAX;
+use crate::member::inline_budget::InlineBudget;
 use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
 use crate::member::proposer::Proposer;
 use crate::member::snapshots::Received;
@@ -59,6 +61,8 @@ pub(crate) struct ApplyThread {
     auth: (u64, bool),
     /// Set while published events await their dispatch: whether they are few.
     undispatched: Option<bool>,
+    /// For writing responses to clients.
+    inline_budget: InlineBudget,
     /// When this thread wakes without an input.
     wakes_at: Duration,
 }
@@ -111,6 +115,7 @@ impl ApplyThread {
             next_quota_check: now,
             auth: (0, false),
             undispatched: None,
+            inline_budget: InlineBudget::default(),
             wakes_at: now,
             cluster,
             proposer,
@@ -224,13 +229,7 @@ impl ApplyThread {
                         let old = batch.entries.partition_point(|it| it.index <= batch.before);
                         on_applied(&batch.entries[old..], self.apply.machine());
                     }
-                    crate::wakeups::batch(|| {
-                        batch.carry_out(self);
-                        // After the responses, so that their connections are woken first.
-                        if let Some(are_few) = self.undispatched.take() {
-                            self.links.hub.dispatch(are_few);
-                        }
-                    });
+                    self.carry_out(batch);
                 }
                 // The store must not be replaced before the log has recorded the snapshot: after a
                 // crash the log would not match the store.
