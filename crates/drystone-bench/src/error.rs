@@ -29,6 +29,15 @@ pub enum Error {
         /// The limit.
         max: u64,
     },
+    /// Only one flag of a pair was given.
+    #[doc(hidden)]
+    #[error("{flag} also needs {missing}")]
+    MissingFlag {
+        /// The one that was given.
+        flag: &'static str,
+        /// The other one.
+        missing: &'static str,
+    },
     /// `--user` has no password.
     #[doc(hidden)]
     #[error("user {user:?} has no password; set ETCDCTL_PASSWORD, or pass --password")]

@@ -73,6 +73,7 @@ pub(crate) struct Txn {
 pub(crate) struct Watch {
     pub(crate) created: bool,
     pub(crate) canceled: bool,
+    pub(crate) cancel_reason: String,
     /// The number at the beginning of each event's value, or 0.
     pub(crate) stamps: Vec<u64>,
 }
@@ -163,6 +164,9 @@ impl Scan for Watch {
             match field.ok()? {
                 (3, Value::Number(created)) => self.created = created != 0,
                 (4, Value::Number(canceled)) => self.canceled = canceled != 0,
+                (6, Value::Bytes(reason)) => {
+                    self.cancel_reason = String::from_utf8_lossy(reason).into()
+                }
                 (11, Value::Bytes(event)) => self.stamps.push(stamp(event)?),
                 _ => {}
             }
@@ -247,7 +251,7 @@ mod tests {
             events: vec![event(stamped), event(vec![1])],
             ..Default::default()
         };
-        let expected = Watch { created: true, canceled: false, stamps: vec![77, 0] };
+        let expected = Watch { created: true, stamps: vec![77, 0], ..Watch::default() };
         assert_eq!(Watch::scan(&watch.encode_to_vec()), Some(expected));
     }
 

@@ -22,20 +22,31 @@ pub(crate) struct SecurityArgs {
     #[arg(long, global = true, value_name = "FILE")]
     cacert: Option<PathBuf>,
     /// Present this client certificate.
-    #[arg(long, global = true, value_name = "FILE", requires = "key")]
+    #[arg(long, global = true, value_name = "FILE")]
     cert: Option<PathBuf>,
     /// The private key of the client certificate.
-    #[arg(long, global = true, value_name = "FILE", requires = "cert")]
+    #[arg(long, global = true, value_name = "FILE")]
     key: Option<PathBuf>,
     /// Log in as this user, given as NAME or NAME:PASSWORD.
     #[arg(long, global = true, value_name = "NAME")]
     user: Option<String>,
     /// The user's password. Default: $ETCDCTL_PASSWORD.
-    #[arg(long, global = true, requires = "user")]
+    #[arg(long, global = true)]
     password: Option<String>,
 }
 
 impl SecurityArgs {
+    /// clap's `requires` does not see a flag on the other side of the subcommand.
+    fn check_pairs(&self) -> Result<(), Error> {
+        let (flag, missing) = match self {
+            Self { cert: Some(_), key: None, .. } => ("--cert", "--key"),
+            Self { cert: None, key: Some(_), .. } => ("--key", "--cert"),
+            Self { user: None, password: Some(_), .. } => ("--password", "--user"),
+            _ => return Ok(()),
+        };
+        Err(Error::MissingFlag { flag, missing })
+    }
+
     fn login(&self) -> Result<Option<Login>, Error> {
         let Some(user) = &self.user else { return Ok(None) };
         let (name, password) = match (&self.password, user.split_once(':')) {
@@ -91,6 +102,7 @@ pub(crate) struct Security {
 
 impl Security {
     pub(crate) fn new(args: &SecurityArgs) -> Result<Security, Error> {
+        args.check_pairs()?;
         let settings = TlsSettings {
             trusted_ca: args.cacert.clone(),
             client_pair: args

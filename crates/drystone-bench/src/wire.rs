@@ -266,16 +266,18 @@ impl Wire {
             .handshake(stream)
             .await?;
 
-        // With TLS 1.3, a server rejects a client's certificate only after the client's handshake has ended.
-        if self.security.uses_tls(&self.endpoint)
-            && let Some(mut pings) = connection.ping_pong()
-        {
+        // Nothing has been received yet. With TLS 1.3, that includes a rejection of the client's certificate.
+        if let Some(mut pings) = connection.ping_pong() {
             tokio::select! {
                 biased;
                 ended = &mut connection => {
                     let cause = ended.map_or_else(|it| it.to_string(), |()| "no error".to_owned());
-                    let advice = "the server closed the connection; check --cert and --key";
-                    return Err(format!("{advice} ({cause})").into());
+                    let advice = if self.security.uses_tls(&self.endpoint) {
+                        "check --cert and --key"
+                    } else {
+                        "if it expects TLS, use an https endpoint"
+                    };
+                    return Err(format!("the server closed the connection; {advice} ({cause})").into());
                 }
                 pong = pings.ping(h2::Ping::opaque()) => {
                     pong?;
@@ -287,6 +289,12 @@ impl Wire {
         tokio::spawn(async move { drop(connection.await) });
         Ok(sender)
     }
+}
+
+/// The error for a watch response that has `canceled` set. After a compaction, it has no reason.
+pub(crate) fn watch_canceled(reason: &str) -> Status {
+    let separator = if reason.is_empty() { "" } else { ": " };
+    Status::aborted(format!("the server canceled a watch{separator}{reason}"))
 }
 
 /// A message with its prefix.

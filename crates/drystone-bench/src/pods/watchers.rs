@@ -17,7 +17,7 @@ use super::trailer::Trailer;
 use crate::keys::under;
 use crate::load::Recorder;
 use crate::scan::Decoded;
-use crate::wire::{Messages, Requests, Watching, Wire};
+use crate::wire::{Messages, Requests, Watching, Wire, watch_canceled};
 use crate::work::Env;
 
 /// A watcher is behind if it lacks an event so long after the write was acknowledged.
@@ -159,7 +159,7 @@ async fn create(wire: &Wire, prefix: &[u8]) -> Result<Watching, Status> {
     let mut stream = wire.watch([pb::WatchRequest { request_union }]).await?;
     match stream.next::<Decoded<pb::WatchResponse>>().await? {
         Some(Decoded(response)) if response.created && !response.canceled => Ok(stream),
-        Some(Decoded(response)) => Err(Status::aborted(response.cancel_reason)),
+        Some(Decoded(response)) => Err(watch_canceled(&response.cancel_reason)),
         None => Err(Status::unavailable("the server closed a watch stream")),
     }
 }
@@ -188,7 +188,7 @@ impl Watcher {
                 ));
             }
             if response.canceled {
-                return Err(Status::aborted("the server canceled a watch"));
+                return Err(watch_canceled(&response.cancel_reason));
             }
             for event in &response.events {
                 match self.check(event) {

@@ -14,7 +14,7 @@ use crate::args::{Scope, WatchArgs};
 use crate::load::{Budget, Recorder, drive};
 use crate::report::Load;
 use crate::scan::{Revision, Watch};
-use crate::wire::{Call, Watching};
+use crate::wire::{Call, Watching, watch_canceled};
 
 /// How long to wait for missing events when none arrives any more.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
@@ -94,7 +94,10 @@ async fn open(
     let begun = Instant::now();
     while shared.created.load(Ordering::Relaxed) < u64::from(args.watchers) {
         let late = begun.elapsed() > env.common.request_timeout;
-        if late || shared.broken.load(Ordering::Relaxed) {
+        if let Some(cause) = shared.recorder.errors().into_keys().next() {
+            return Err(Error::step("watching")(Status::unknown(cause)));
+        }
+        if late {
             let status = Status::deadline_exceeded("not all watchers were created");
             return Err(Error::step("watching")(status));
         }
@@ -116,7 +119,7 @@ fn create(env: &Env, scope: Scope, watcher: u32) -> pb::WatchRequest {
 async fn listen(shared: &Shared, stream: usize, mut responses: Watching) -> Result<(), Status> {
     while let Some(response) = responses.next::<Watch>().await? {
         if response.canceled {
-            return Err(Status::aborted("the server canceled a watch"));
+            return Err(watch_canceled(&response.cancel_reason));
         }
         if response.created {
             shared.created.fetch_add(1, Ordering::Relaxed);

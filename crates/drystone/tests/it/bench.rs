@@ -37,6 +37,10 @@ async fn bench_presents_a_certificate_and_explains_a_rejection() {
     assert!(error.contains("check --cert and --key"), "{error}");
     let error = with_files(&cluster, "bench put --cacert=missing.crt").unwrap_err();
     assert!(error.contains("missing.crt"), "{error}");
+    for (line, advice) in [("put", "use an https endpoint"), ("--cert=c put", "also needs --key")] {
+        let error = with_files(&cluster, &format!("bench {line}")).unwrap_err();
+        assert!(error.contains(advice), "{error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -54,6 +58,10 @@ async fn bench_logs_in_and_replaces_a_rejected_token() {
         let error = with_files(&cluster, &format!("bench put TLS --user={flags}")).unwrap_err();
         assert!(error.contains(cause), "{error}");
     }
+
+    with_files(&cluster, "ctl user add app:secret TLS --user=root:secret").unwrap();
+    let error = with_files(&cluster, "bench --password=secret watch TLS --user=app").unwrap_err();
+    assert!(error.contains("permission denied"), "{error}");
 
     // A change of the password ends the user's tokens.
     let config = cluster.client(0, "client").unwrap().with_password("root", "secret");
