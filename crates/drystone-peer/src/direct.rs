@@ -17,6 +17,8 @@ thread_local! {
     static READERS: RefCell<Option<Vec<Waker>>> = const { RefCell::new(None) };
     /// Whether the connection that is woken next is polled at once.
     static POLLS: Cell<bool> = const { Cell::new(false) };
+    /// Whether this thread is polling a connection instead of its task.
+    static IS_SENDER: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs `send`, and then writes what it has given to [`Transport::send`](crate::Transport::send) on this
@@ -37,6 +39,12 @@ pub fn poll_here(connection: Waker) {
     POLLS.set(true);
     connection.wake();
     POLLS.set(false);
+}
+
+/// Whether the caller runs within [`poll_here`], on a thread that has other work to return to.
+#[must_use]
+pub fn is_polled_by_sender() -> bool {
+    IS_SENDER.get()
 }
 
 /// Wakes the reader of a queue.
@@ -61,20 +69,26 @@ impl<T: Send + 'static> Connection<T> {
         }
         Pin::new(future).poll(&mut Context::from_waker(&Waker::from(self.clone())))
     }
+
+    /// False if the task has to run.
+    fn poll_as_sender(self: &Arc<Self>) -> bool {
+        // First, because the future is dropped here if its task has ended meanwhile.
+        let _context = self.runtime.enter();
+        let Some(future) = self.future.upgrade() else { return false };
+        let Some(mut future) = future.try_lock() else { return false };
+
+        let was_sender = IS_SENDER.replace(true);
+        let is_pending = self.poll(&mut future).is_pending();
+        IS_SENDER.set(was_sender);
+        is_pending
+    }
 }
 
 impl<T: Send + 'static> Wake for Connection<T> {
     fn wake(self: Arc<Self>) {
-        if POLLS.take()
-            && let Some(future) = self.future.upgrade()
-            && let Some(mut future) = future.try_lock()
-        {
-            let _context = self.runtime.enter();
-            if self.poll(&mut future).is_pending() {
-                return;
-            }
+        if !POLLS.take() || !self.poll_as_sender() {
+            self.task.wake();
         }
-        self.task.wake();
     }
 }
 
@@ -99,6 +113,22 @@ pub async fn shared_connection<T: Send + 'static>(future: BoxFuture<'static, T>)
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_connection_can_leave_work_to_its_task() {
+        let (polls, mut polled) = tokio::sync::mpsc::unbounded_channel();
+        let connection = move |cx: &mut Context<'_>| {
+            polls.send((cx.waker().clone(), is_polled_by_sender())).unwrap();
+            if is_polled_by_sender() {
+                cx.waker().wake_by_ref();
+            }
+            Poll::<()>::Pending
+        };
+        tokio::spawn(shared_connection(Box::pin(std::future::poll_fn(connection))));
+        poll_here(polled.recv().await.unwrap().0);
+        assert!(polled.try_recv().unwrap().1 && polled.is_empty());
+        assert!(!polled.recv().await.unwrap().1);
+    }
 
     #[tokio::test]
     async fn a_sender_polls_only_when_it_asks_to_and_the_task_learns_of_the_end() {

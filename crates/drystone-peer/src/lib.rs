@@ -96,7 +96,7 @@ pub use digest::DigestMark;
 pub use digest::{DigestAnswer, Position};
 pub use direct::write_directly;
 #[doc(hidden)]
-pub use direct::{poll_here, shared_connection};
+pub use direct::{is_polled_by_sender, poll_here, shared_connection};
 pub use error::CallError;
 pub use fetch::{Fetch, FetchError, Program};
 pub use handler::{

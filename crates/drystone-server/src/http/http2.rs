@@ -2,6 +2,8 @@
 //!
 //! A turn reads the frames that have arrived, polls the calls that are ready, and writes all their
 //! output at once. Calls have no tasks of their own, so they must not block.
+//!
+//! The thread that has applied a write may run a short turn, which only sends results and events.
 
 mod backpressure;
 mod body;
@@ -52,6 +54,8 @@ const OUTPUT_BYTES: usize = 127 << 10;
 const TURN_WRITES: usize = 8;
 /// Frames that a turn reads, and calls that it polls. Then other connections run.
 const TURN_STEPS: usize = 256;
+/// The same for a short turn, during which nobody's writes are applied.
+const SHORT_TURN_STEPS: usize = 16;
 /// So many bytes count as one more frame: long headers take long to decode.
 const STEP_BYTES: usize = 256;
 /// The same for the keys that a read examines.
@@ -89,6 +93,10 @@ pub(super) fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = ()>>(
     async move {
         let outcome = loop {
             let turn = poll_fn(|cx| {
+                if drystone_peer::is_polled_by_sender() {
+                    driver.short_turn(cx)?;
+                    return Poll::Pending;
+                }
                 if stopped.as_mut().poll(cx).is_ready() {
                     driver.protocol.shut_down();
                 }
@@ -183,6 +191,33 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         }
         buffers::give_back([&mut self.input, self.protocol.output_buffer()]);
         Poll::Pending
+    }
+
+    /// Sends results of writes and watch events, and at most one output of them. Leaves all other work to the
+    /// connection's task, because it may compress, encode JSON or read from the disk.
+    fn short_turn(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        self.ready.resume();
+        buffers::borrow([&mut self.input, self.protocol.output_buffer()]);
+        self.held_ping.poll(cx, &mut self.protocol);
+
+        let mut steps = 0;
+        while steps < SHORT_TURN_STEPS
+            && let Some(stream) = self.ready.peek()
+            && self.calls.get(&stream).is_none_or(|call| call.fits_short_turn())
+        {
+            self.ready.pop();
+            steps += self.poll_call(stream);
+        }
+        self.backpressure.adjust(&mut self.protocol);
+
+        let was_full = !self.protocol.wants_input();
+        let is_finished = self.poll_write(cx)?.is_ready() && self.protocol.is_finished();
+        let has_work = was_full || is_finished || self.protocol.has_writable();
+        if has_work || !self.ready.suspend(cx.waker()) {
+            cx.waker().wake_by_ref();
+        }
+        buffers::give_back([&mut self.input, self.protocol.output_buffer()]);
+        Ok(())
     }
 
     /// Handles frames until the socket has no more. Continues if it stops earlier, and breaks at the

@@ -64,6 +64,11 @@ impl Cost {
         self.keys <= SMALL_KEYS_MAX && self.bytes <= SMALL_BYTES_MAX
     }
 
+    /// A read-only transaction can be resumed by the apply thread, which must not wait for its values.
+    fn may_run_here(self) -> bool {
+        self.is_small() && !drystone_peer::is_polled_by_sender()
+    }
+
     /// What the client is charged in the pool.
     fn work(self) -> usize {
         self.keys.saturating_mul(KEY_BYTES).saturating_add(self.bytes)
@@ -103,7 +108,7 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
     let cost = cost(&snapshot, &query);
     let is_counted = authority.tenant().is_some() && cost.counts_for_rate();
     let has_memory = || caller.memory().is_none_or(|memory| memory.try_expect(cost.bytes));
-    if cost.is_small() && !is_counted && has_memory() {
+    if cost.may_run_here() && !is_counted && has_memory() {
         turn::examine(cost.keys);
         return Admitted { reader, authority, snapshot, cost }.run(query, read);
     }
@@ -124,7 +129,7 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
             let snapshot = own.snapshot(&authority)?;
             Admitted { reader: &own, authority, snapshot, cost }.run(query, read)
         };
-        if cost.is_small() {
+        if cost.may_run_here() {
             turn::examine(cost.keys);
             return work();
         }

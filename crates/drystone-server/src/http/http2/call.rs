@@ -96,6 +96,15 @@ impl Call {
         self.group.as_ref().is_some_and(|group| group.is_canceled())
     }
 
+    /// Whether it waits for the result of a write or for events, and can send them as they are.
+    pub(super) fn fits_short_turn(&self) -> bool {
+        match self.state {
+            State::Running(_) => self.route.is_plain_write,
+            State::SendingBody(_) => self.route.is_plain_watch,
+            _ => false,
+        }
+    }
+
     pub(super) fn upload(&mut self) -> (&Route, &mut Upload) {
         (&self.route, &mut self.upload)
     }

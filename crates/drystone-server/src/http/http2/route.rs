@@ -27,6 +27,10 @@ pub(super) struct Route {
     pub(super) has_request_stream: bool,
     /// Whether the call may wait for a lock or an election, for any time.
     pub(super) may_block: bool,
+    /// Whether it is a put, a delete or a transaction in uncompressed gRPC.
+    pub(super) is_plain_write: bool,
+    /// Whether it is a watch in uncompressed gRPC.
+    pub(super) is_plain_watch: bool,
     /// The method, and the headers of its successful responses.
     pub(super) unary: Option<(Arc<UnaryRoute>, HeaderBlock)>,
 }
@@ -60,18 +64,33 @@ impl Router {
                 is_collected: false,
                 has_request_stream,
                 may_block,
+                is_plain_write: false,
+                is_plain_watch: false,
                 unary: None,
             });
         }
         let request = request(&head, Body::empty());
-        let unary = self.calls.grpc_response_headers(&request).and_then(|headers| {
+        let response_headers = self.calls.grpc_response_headers(&request);
+        let is_plain_watch = response_headers.is_some()
+            && head.uri.path() == "/etcdserverpb.Watch/Watch"
+            && !head.headers.contains_key("grpc-encoding");
+        let unary = response_headers.and_then(|headers| {
             let block = HeaderBlock::response(StatusCode::OK).with(&headers);
             Some((self.unary.route(request, headers)?, block))
         });
         // Without a content type a request is not a stream of messages. An early response would have
         // to reset it, which some clients report as an error.
         let is_collected = unary.is_some() || !head.headers.contains_key(header::CONTENT_TYPE);
-        Arc::new(Route { head, is_collected, has_request_stream, may_block, unary })
+        let is_plain_write = unary.is_some() && !head.uri.path().ends_with("/Range");
+        Arc::new(Route {
+            head,
+            is_collected,
+            has_request_stream,
+            may_block,
+            is_plain_write,
+            is_plain_watch,
+            unary,
+        })
     }
 
     /// Starts a call whose request is complete; `None` if it needs [`Router::call`].

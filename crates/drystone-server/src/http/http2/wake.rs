@@ -33,6 +33,11 @@ impl ReadyCalls {
         self.next.push_back(stream);
     }
 
+    /// The next of the calls that were woken before the last [`ReadyCalls::resume`].
+    pub(super) fn peek(&self) -> Option<StreamId> {
+        self.next.front().copied()
+    }
+
     pub(super) fn pop(&mut self) -> Option<StreamId> {
         if self.next.is_empty() {
             self.resume();

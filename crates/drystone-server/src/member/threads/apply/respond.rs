@@ -1,7 +1,7 @@
 //! Sends the responses and events of an applied batch.
 //!
 //! Under light load, the apply thread writes them to the sockets itself, because waking a worker costs more than the
-//! write. Heartbeats and lease renewals never wait for the apply thread, so they do not wait for this either.
+//! write. A connection limits the work that it does on this thread (`Driver::short_turn`).
 
 use super::{ApplyThread, is_short};
 use crate::member::inputs::Oneshot;
