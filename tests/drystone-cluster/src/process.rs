@@ -73,6 +73,11 @@ pub fn written_bytes(pid: i32) -> Option<u64> {
     number(&std::fs::read_to_string(format!("/proc/{pid}/io")).ok()?, "write_bytes:")
 }
 
+/// Bytes that a process has read from the disk, because they were not in the page cache.
+pub fn uncached_bytes(pid: i32) -> Option<u64> {
+    number(&std::fs::read_to_string(format!("/proc/{pid}/io")).ok()?, "read_bytes:")
+}
+
 /// Bytes that a process has read by system calls, also from the page cache; `None` if the system
 /// does not count them.
 pub fn read_bytes(pid: i32) -> Option<u64> {

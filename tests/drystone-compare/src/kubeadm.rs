@@ -56,9 +56,11 @@ pub(super) async fn run(
     let resident = largest(&cluster, |pid| Some(process::memory(pid).now))?;
     let anonymous = largest(&cluster, process::anonymous_bytes)?;
     notes.push(format!(
-        "{}, three members with {pods} pods: the p99 from a write to its event was {:.1} ms.",
+        "{}, three members with {pods} pods: the p99 from a write to its event was {:.1} ms. \
+         A member read up to {:.0} MB that were not in the page cache.",
         program.title(),
         number(&report, "/updates/events/latency_us/p99")? / 1e3,
+        largest(&cluster, process::uncached_bytes).map_or(f64::NAN, |it| it.cost),
     ));
 
     let (time, report) = phase("list --total 1 --clients 1 --no-fill").await?;

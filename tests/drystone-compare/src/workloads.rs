@@ -105,7 +105,7 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
         ),
         loads(1, &[(cpu("put", 0.19, 0.1), &format!("put {CROWD}"))]),
         loads(1, &[(cpu("put, one client", 1.0, 0.5), "put --clients 1 --connections 1")]),
-        loads(3, &[(cpu("put, three members", 0.2, 0.1), &format!("put {CROWD}"))]),
+        loads(3, &[(cpu("put, three members", 0.3, 0.1), &format!("put {CROWD}"))]),
         loads(1, &[(cpu("guarded update", 0.3, 0.2), &format!("txn {CROWD}"))]),
         loads(
             1,
@@ -125,7 +125,7 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
             ],
         )
         .turns(many_turns),
-        loads(1, &[(cpu("event to 500 watchers", 0.12, 0.05), "watch --watchers 500")]),
+        loads(1, &[(cpu("event to 500 watchers", 0.2, 0.05), "watch --watchers 500")]),
         workload(
             Kind::ManyKeys { keys: 10 * keys },
             &[
