@@ -23,6 +23,10 @@ use tokio_rustls::server::TlsStream;
 /// The supported protocols, in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
+/// Room for all that the server writes at once. With rustls's 64 KiB, each write is just too large for one of the
+/// kernel's packets, and leaves a tiny second one.
+const UNSENT_BYTES_MAX: usize = 128 << 10;
+
 /// Performs the server's handshake on accepted streams. Clones share their state.
 #[derive(Clone)]
 pub struct Acceptor {
@@ -132,7 +136,8 @@ impl Acceptor {
         let configs = self.configs().await?;
         let config = if is_ours { configs.usual } else { configs.silent };
         let stream = started.into_stream(config).await;
-        let stream = stream.map_err(|error| rejected(&error, server_name.clone()))?;
+        let mut stream = stream.map_err(|error| rejected(&error, server_name.clone()))?;
+        stream.get_mut().1.set_buffer_limit(Some(UNSENT_BYTES_MAX));
 
         let (_, connection) = stream.get_ref();
         // A certificate that the client sent was verified, or none was requested.
