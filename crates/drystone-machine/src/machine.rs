@@ -266,6 +266,13 @@ impl Machine {
         self.store.counted_bytes() + leases as u64 * QUOTA_LEASE_BYTES
     }
 
+    /// See [`Store::replaced_bytes`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replaced_bytes(&self) -> u64 {
+        self.store.replaced_bytes()
+    }
+
     /// Users, roles and permissions. A clone is cheap and does not change.
     #[must_use]
     pub fn auth(&self) -> &Auth {

@@ -89,6 +89,8 @@ pub struct Store {
     pub(crate) digest: u64,
     /// Since the store was opened.
     pub(crate) records_written: u64,
+    /// See [`Store::replaced_bytes`].
+    pub(crate) replaced_bytes: u64,
     pub(crate) config: Config,
 }
 
@@ -145,6 +147,13 @@ impl Store {
     #[must_use]
     pub fn live_bytes(&self) -> u64 {
         self.live_bytes
+    }
+
+    /// The total size of the pairs that puts and deletes have replaced since the store was opened. A watcher that
+    /// wants previous pairs reads that much, however small the events are.
+    #[must_use]
+    pub fn replaced_bytes(&self) -> u64 {
+        self.replaced_bytes
     }
 
     /// Loads the index entries of a few dozen keys into the processor's cache, which makes their next

@@ -67,6 +67,7 @@ pub(super) fn open(
         deleted_keys,
         digest: 0,
         records_written: 0,
+        replaced_bytes: 0,
         config,
     };
     store.resume_prefixes();

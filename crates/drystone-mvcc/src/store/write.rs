@@ -204,6 +204,7 @@ impl<'s> Change<'s> {
         }
         let length = pair.len();
         staged.pairs.push((next.revision(), pair));
+        self.store.replaced_bytes += before.map_or(0, |((_, length), _)| length as u64);
 
         let change = |before| Entry::put(before, next, numbers, length);
         match before {
@@ -301,6 +302,7 @@ impl<'s> Change<'s> {
         let staged = &mut self.store.staged;
         staged.replaced.push(newest);
         staged.deltas.push(delta(next.main, false, key));
+        self.store.replaced_bytes += newest.1 as u64;
         self.store.tree.set(key, |before| Entry::delete(before, next.main, next.sub));
         if self.store.has_quotas {
             self.store.shared.quotas.lock().count_change(key, Some(newest.1), None);

@@ -18,6 +18,8 @@ mod operations;
 mod packaging;
 mod process;
 mod repair;
+#[cfg(target_os = "linux")]
+mod threads;
 mod utl;
 
 use drystone_cluster::Program;

@@ -61,6 +61,8 @@ pub(crate) struct ApplyThread {
     auth: (u64, bool),
     /// Set while published events await their dispatch: whether they are few.
     undispatched: Option<bool>,
+    /// The store's count of replaced bytes when events were last published.
+    replaced_bytes: u64,
     /// For writing responses to clients.
     inline_budget: InlineBudget,
     /// When this thread wakes without an input.
@@ -115,6 +117,7 @@ impl ApplyThread {
             next_quota_check: now,
             auth: (0, false),
             undispatched: None,
+            replaced_bytes: 0,
             inline_budget: InlineBudget::default(),
             wakes_at: now,
             cluster,
@@ -407,7 +410,11 @@ impl ApplyDriver<Oneshot> for ApplyThread {
     fn publish(&mut self, events: Vec<RevisionEvents>, revision: i64, compacted: i64) {
         self.record_time(revision);
 
-        let are_few = is_short(events.iter().flat_map(|it| &it.events).map(|event| event.kv.len()));
+        // Watchers may want the previous values, which a tiny delete can make the hub read from the disk.
+        let total = self.apply.machine().replaced_bytes();
+        let replaced = total.abs_diff(std::mem::replace(&mut self.replaced_bytes, total));
+        let are_few = replaced <= SHORT_BYTES_MAX as u64
+            && is_short(events.iter().flat_map(|it| &it.events).map(|event| event.kv.len()));
         self.undispatched = self.links.hub.publish(events, revision, compacted).then_some(are_few);
     }
 
