@@ -44,15 +44,19 @@ fn may_use_huge_pages() -> bool {
 /// Returns free memory to the system, which the allocators otherwise do only while they are in use.
 #[cfg(target_os = "linux")]
 pub(crate) fn release() {
-    use rustix::time::{ClockId, clock_gettime};
     use std::sync::atomic::{AtomicI64, Ordering};
     /// CPU time between two calls: a twelfth of a core.
     const BUSY_MILLIS: i64 = 400;
     static CPU_MILLIS: AtomicI64 = AtomicI64::new(0);
+    // rustix's clocks ask the kernel for the address of the vDSO, and crash under valgrind, which unmaps it.
+    // SAFETY: this is the C library's signature on 64-bit Linux, and the function has no preconditions.
+    unsafe extern "C" {
+        /// The process's CPU time in microseconds.
+        safe fn clock() -> i64;
+    }
     if may_use_huge_pages() {
         // The kernel fills the gaps again to make huge pages, which pays only for a busy member.
-        let time = clock_gettime(ClockId::ProcessCPUTime);
-        let now = time.tv_sec * 1_000 + time.tv_nsec / 1_000_000;
+        let now = clock() / 1_000;
         let is_busy = now - CPU_MILLIS.swap(now, Ordering::Relaxed) >= BUSY_MILLIS;
         let _ = rustix::thread::disable_transparent_huge_pages(!is_busy);
         if is_busy {

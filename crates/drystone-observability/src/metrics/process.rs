@@ -109,8 +109,8 @@ fn times(registry: &Registry, stat: &str) {
     let [Some(user), Some(system), Some(start)] = [11, 12, 19].map(|at| fields.get(at)) else {
         return;
     };
-    #[expect(clippy::cast_precision_loss, reason = "a hundred, most often")]
-    let hertz = rustix::param::clock_ticks_per_second() as f64;
+    // Linux reports these times in hundredths of a second on all supported architectures.
+    let hertz = 100.0;
     let spent = registry.counted_elsewhere(metric!("process_cpu_seconds_total"), &[]);
     spent.set((user + system) / hertz);
     if let Some(booted) = *BOOTED {
