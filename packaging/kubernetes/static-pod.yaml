@@ -1,6 +1,6 @@
 # A member beside a control plane, with kubeadm's paths and certificates, for those who write
 # /etc/kubernetes/manifests/etcd.yaml themselves. `kubeadm upgrade` overwrites that file: where
-# kubeadm manages etcd, set the image in its configuration instead (docs/operate/kubernetes.md).
+# kubeadm manages etcd, set the image in its configuration instead (docs/start/kubernetes.md).
 #
 # Replace IMAGE, and NODE and ADDRESS by this node's. MEMBERS is the same on all nodes, and has
 # NODE=https://ADDRESS:2380 for each, with commas. A node that lists only itself founds its own cluster.

@@ -61,7 +61,7 @@ pub(crate) fn conform(arguments: &Arguments, root: &Path) -> anyhow::Result<()> 
     let step = program("drystone-conformance", release && random.is_some(), root)?;
     let subcommand = arguments.all.first().is_some_and(|it| WITHOUT_PAGE.contains(&it.as_str()));
     if !is_help && !subcommand && !PARTIAL.iter().any(|option| arguments.has(option)) {
-        let page = root.join("docs/use/compatibility.md");
+        let page = root.join("docs/reference/compatibility.md");
         // Last, since `habits` has the option too, and must come before it.
         arguments.all.extend(["--write".to_owned(), page.to_string_lossy().into_owned()]);
     }

@@ -38,7 +38,7 @@
 //!
 //! # Invariants
 //! * Any configuration that etcd accepts is accepted. Any configuration that etcd rejects is
-//!   rejected with etcd's message and exit code. `docs/operate/configuration.md` lists the
+//!   rejected with etcd's message and exit code. `docs/reference/configuration.md` lists the
 //!   exceptions.
 //! * A security setting is honored or refused, unless etcd ignores it in the same place.
 //! * No secret appears in a note, an error or a report.

@@ -5,7 +5,7 @@
 //! Drystone's own metrics, which start with `drystone_`. A [`Registry`] holds one server's values
 //! and hands out handles from the `metrics` crate. It accepts only names in the table, which
 //! [`metric!`] checks at compile time. [`Registry::render`] writes the Prometheus text format,
-//! [`Scrape`] parses that format, and [`page()`] generates `docs/operate/metrics.md`.
+//! [`Scrape`] parses that format, and [`page()`] generates `docs/reference/metrics.md`.
 //!
 //! # What it is not
 //! This crate does not record anything by itself, and has no global recorder or threads. Each

@@ -34,7 +34,7 @@ the metric is *idle* at 0. Of the metrics that `--metrics=extensive` adds in etc
 only `grpc_server_handling_seconds`.
 ";
 
-/// `docs/operate/metrics.md`.
+/// `docs/reference/metrics.md`.
 #[must_use]
 pub fn page() -> String {
     let mut page = HEAD.to_owned();

@@ -8,7 +8,7 @@
 //! and hashes. Beside them [`gateway`]: requests as JSON whose answers are known from etcd 3.7.
 //! [`raw`] compares what no client library shows: headers, trailers, endings and signals.
 //! [`tools`] compares `drystone ctl` and `drystone utl` with etcd's `etcdctl` and `etcdutl`.
-//! [`Comparison`] runs them, and [`Report`] writes `docs/use/compatibility.md`. [`scrapes`] compares
+//! [`Comparison`] runs them, and [`Report`] writes `docs/reference/compatibility.md`. [`scrapes`] compares
 //! the metrics of both, and [`monitoring`] runs Prometheus on them. [`habits`] counts the errors
 //! that etcd's Go client sees on both, over a network with a delay.
 //!

@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// Families that some etcd has and Drystone has not: a name or its beginning, and why.
 const EXCEPTIONS: [(&str, &str); 6] = [
-    ("go_", "Go's runtime; what dashboards use has a counterpart in docs/operate/metrics.md"),
+    ("go_", "Go's runtime; what dashboards use has a counterpart in docs/reference/metrics.md"),
     ("etcd_debugging_mvcc_range_total", "gone since etcd 3.6; etcd_mvcc_range_total stays"),
     ("etcd_debugging_mvcc_put_total", "gone since etcd 3.5; etcd_mvcc_put_total stays"),
     ("etcd_debugging_mvcc_delete_total", "gone since etcd 3.5; etcd_mvcc_delete_total stays"),

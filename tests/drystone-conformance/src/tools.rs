@@ -236,7 +236,7 @@ async fn run(tool: &Path, folder: &Path, case: &Case) -> Result<Vec<String>, Com
         }));
     }
 
-    // Drystone keeps reporting the patch version that it was released with (`docs/use/differences.md`).
+    // Drystone keeps reporting the patch version that it was released with (`docs/reference/differences.md`).
     for line in lines.iter_mut().filter(|line| line.starts_with("etcdutl version: ")) {
         line.truncate(line.rfind('.').unwrap_or(line.len()));
     }

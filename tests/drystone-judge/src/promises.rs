@@ -28,7 +28,7 @@ pub use lock::Lock;
 
 use crate::Violation;
 
-/// One promise. They have the order of `docs/use/guarantees.md`.
+/// One promise. They have the order of `docs/concepts/guarantees.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Promise {
     /// An acknowledged write stays, unless a command announced its loss beforehand.

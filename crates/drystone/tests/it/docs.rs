@@ -40,7 +40,7 @@ fn the_commands_of_the_page_on_recovery_work() {
 #[test]
 fn the_commands_of_the_pages_on_sizing_inspection_and_users_work() {
     let pages = [
-        "operate/quick-start.md",
+        "start/quick-start.md",
         "operate/inspect.md",
         "operate/users.md",
         "operate/sizing.md",
@@ -51,12 +51,12 @@ fn the_commands_of_the_pages_on_sizing_inspection_and_users_work() {
 
 #[test]
 fn the_commands_of_the_page_on_tenants_work() {
-    pages::run(Place::Here, &["operate/quick-start.md", "operate/tenants.md"]);
+    pages::run(Place::Here, &["start/quick-start.md", "operate/tenants.md"]);
 }
 
 #[test]
 fn the_commands_of_the_page_on_zones_work() {
-    pages::run(Place::Here, &["operate/quick-start.md", "operate/zones.md"]);
+    pages::run(Place::Here, &["start/quick-start.md", "operate/zones.md"]);
 }
 
 /// On the second page, etcd joins a reopened cluster in which all members run Drystone.
@@ -73,7 +73,7 @@ fn the_commands_of_the_page_on_a_trial_work() {
 #[test]
 #[ignore = "needs kube-apiserver and kubectl in the PATH; the nightly workflow runs it"]
 fn the_commands_of_the_page_on_kubernetes_work() {
-    on_three_machines(&["operate/kubernetes.md"]);
+    on_three_machines(&["start/kubernetes.md"]);
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn the_commands_of_the_page_on_tls_work() {
 
 #[test]
 fn the_commands_of_the_page_on_configuration_work() {
-    pages::run(Place::Here, &["operate/configuration.md"]);
+    pages::run(Place::Here, &["reference/configuration.md"]);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn blocks_that_move_or_delete_data_stop_at_the_first_failure() {
         "migration/statefulset",
         "operate/members",
         "operate/recovery",
-        "operate/kubernetes",
+        "start/kubernetes",
         "operate/inspect",
     ];
     for page in pages {

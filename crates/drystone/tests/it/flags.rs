@@ -191,7 +191,7 @@ fn every_flag_has_its_row() {
 /// Checks that the page has exactly one line per flag, with its key, its default and its status.
 #[test]
 fn the_page_of_flags_matches_the_help() {
-    let page = include_str!("../../../../docs/operate/configuration.md");
+    let page = include_str!("../../../../docs/reference/configuration.md");
     let entries = help_entries();
     let in_code = |text: &str| if text.is_empty() { String::new() } else { format!("`{text}`") };
     let mut lines = BTreeSet::new();
@@ -211,7 +211,7 @@ fn the_page_of_flags_matches_the_help() {
     let wrong: Vec<_> = found.difference(&lines).collect();
     assert!(
         missing.is_empty() && wrong.is_empty(),
-        "docs/operate/configuration.md lacks\n{missing:#?}\nand should not have\n{wrong:#?}"
+        "docs/reference/configuration.md lacks\n{missing:#?}\nand should not have\n{wrong:#?}"
     );
 }
 

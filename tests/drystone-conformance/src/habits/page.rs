@@ -1,4 +1,4 @@
-//! The last section of `docs/use/compatibility.md`. It is written apart from the others.
+//! The last section of `docs/reference/compatibility.md`. It is written apart from the others.
 
 use super::{Cell, HABITS, Network, Seen};
 use std::fmt::Write as _;

@@ -93,7 +93,7 @@ fn structure(page: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_page_in_the_docs_has_the_lines_of_the_tables() {
-    let page = include_str!("../../../../docs/use/compatibility.md");
+    let page = include_str!("../../../../docs/reference/compatibility.md");
     // The lines of this section are grouped by what the servers answer, so only a run can make them.
     let (before, rest) = page.split_once("\n## Wire behavior and signals\n").unwrap();
     let after = &rest[rest.find("\n## ").unwrap()..];
@@ -103,7 +103,7 @@ fn the_page_in_the_docs_has_the_lines_of_the_tables() {
     let excess: Vec<_> = written.difference(&expected).collect();
     assert!(
         missing.is_empty() && excess.is_empty(),
-        "docs/use/compatibility.md is stale: run `cargo xtask conform`, or `conform habits`\n\
+        "docs/reference/compatibility.md is stale: run `cargo xtask conform`, or `conform habits`\n\
          {missing:#?}\n{excess:#?}"
     );
 }

@@ -1,4 +1,4 @@
-//! bugs.md, destructive-steps.md and advisories.md list the tests that guard against each bug. These tests
+//! regressions.md, destructive-steps.md and advisories.md list the tests that guard against each bug. These tests
 //! and mutants must exist.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -114,7 +114,7 @@ fn check(tests: &BTreeSet<(String, String)>, span: &str) -> bool {
 #[test]
 fn every_known_bug_names_tests_that_are_there_or_has_a_reason_for_none() {
     let tests = tests();
-    let pages = ["docs/internals/bugs.md", "docs/internals/destructive-steps.md"];
+    let pages = ["tests/regressions.md", "docs/internals/destructive-steps.md"];
     let page = pages.map(|page| fs::read_to_string(root().join(page)).unwrap()).concat();
     let (mut rows_read, mut names_read) = (0, 0);
     for (bug, cell) in rows(&page) {

@@ -3,7 +3,7 @@
 use crate::operator::node::{Data, Node};
 use crate::operator::plan::Mistake;
 
-/// The sentence of `docs/use/differences.md` that allows it.
+/// The sentence of `docs/reference/differences.md` that allows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Exemption(&'static str);
 

@@ -5,7 +5,7 @@ const EXEMPT: Option<Exemption> = Some(EXEMPTIONS[0].0);
 
 #[test]
 fn every_exemption_is_a_documented_difference() {
-    let page = include_str!("../../../../../docs/use/differences.md");
+    let page = include_str!("../../../../../docs/reference/differences.md");
     for (exemption, _) in EXEMPTIONS {
         let item = format!("\n- {}", exemption.reason());
         assert!(page.contains(&item), "differences.md lacks the item:{item}");
