@@ -1,17 +1,9 @@
 //! The interface between the transport and its member.
 
-use crate::headers::PeerHistory;
-use crate::{
-    ApiVersion, CommitProof, DigestMark, HashKv, MemberInfo, Position, Replacement, VersionInfo,
-};
+use crate::ApiVersion;
 use bytes::Bytes;
-use drystone_api::etcdserverpb::{
-    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-};
-use drystone_go::origin::Origin;
 use drystone_raft::Message;
 use drystone_types::{Entry, MemberId};
-use futures::future::BoxFuture;
 use std::any::Any;
 use std::fmt;
 use std::io::{self, Write};
@@ -186,144 +178,6 @@ impl fmt::Debug for SnapshotSource {
     }
 }
 
-/// Answers the requests of peers that are not raft messages.
-pub trait Answers: Send + Sync + 'static {
-    /// All members, in any order.
-    fn members(&self) -> Vec<MemberInfo>;
-
-    /// The versions for `/version`.
-    fn version(&self) -> VersionInfo;
-
-    /// Whether a damaged member may count on this one for its repair, for `/members`.
-    fn is_sound(&self) -> bool {
-        false
-    }
-
-    /// The highest feature level that this member supports, for `/version`.
-    fn feature_level(&self) -> u32 {
-        0
-    }
-
-    /// Whether this member's cluster is open to etcd. Then etcd gets no hashes: for one that differs it
-    /// would stop the writes of the whole cluster.
-    fn is_open_to_etcd(&self) -> bool {
-        false
-    }
-
-    /// A hash of the data that this member's cluster was restored from, if it is known. Peers with
-    /// another one are refused. It is asked for once.
-    fn restored_state(&self) -> Option<u64> {
-        None
-    }
-
-    /// Where this member's data comes from, in visible ASCII. It is sent with every raft request.
-    #[doc(hidden)]
-    fn history(&self) -> Option<String> {
-        None
-    }
-
-    /// A peer has named its history.
-    #[doc(hidden)]
-    fn set_peer_history(&self, _peer: MemberId, _history: PeerHistory<'_>) {}
-
-    /// Why the messages and requests of a peer are refused, by the history that it has named last.
-    #[doc(hidden)]
-    fn refuses_history(&self, _peer: MemberId) -> Option<&'static str> {
-        None
-    }
-
-    /// The last applied entry and the revision after it, for `/drystone/digest`.
-    #[doc(hidden)]
-    fn position(&self) -> Option<Position> {
-        None
-    }
-
-    /// This member's state, as an encoded `adminpb.Report`.
-    #[doc(hidden)]
-    fn report(&self) -> BoxFuture<'static, Option<Vec<u8>>> {
-        Box::pin(std::future::ready(None))
-    }
-
-    /// Agrees that `candidate` recovers the cluster, unless another survivor has asked first. Returns the first.
-    #[doc(hidden)]
-    fn promise_recovery(&self, _candidate: MemberId) -> Option<MemberId> {
-        None
-    }
-
-    /// Proposes an entry and waits until this member has synced and applied it, for a member that is
-    /// about to give up its data. The error says why this member cannot be counted on.
-    #[doc(hidden)]
-    fn prove_commit(&self) -> BoxFuture<'static, Result<CommitProof, String>> {
-        Box::pin(std::future::ready(Err("not supported".to_owned())))
-    }
-
-    /// Renews a lease on this member, which the caller assumes to be the leader. Waits until this
-    /// member has applied everything that was committed on arrival.
-    fn lease_keep_alive(
-        &self,
-        request: LeaseKeepAliveRequest,
-    ) -> BoxFuture<'static, Result<LeaseKeepAliveResponse, LeaseRefused>>;
-
-    /// Renews up to [`RENEWALS_MAX`](crate::RENEWALS_MAX) leases at once. Returns the TTL of each, or
-    /// 0 if it does not exist. With `None` the peer renews them one by one.
-    fn renew_leases(
-        &self,
-        _ids: Vec<i64>,
-    ) -> Option<BoxFuture<'static, Result<Vec<i64>, LeaseRefused>>> {
-        None
-    }
-
-    /// Reads a lease on this member, which the caller assumes to be the leader.
-    fn lease_time_to_live(
-        &self,
-        request: LeaseTimeToLiveRequest,
-    ) -> BoxFuture<'static, Result<LeaseTimeToLiveResponse, LeaseRefused>>;
-
-    /// Hashes the key space at a revision; 0 is the newest.
-    fn hash_kv(&self, revision: i64) -> BoxFuture<'static, Result<HashKv, HashKvRefused>>;
-
-    /// The marks of the rolling digest for those of `revisions` that it still has; empty on members
-    /// that keep no digest.
-    fn digests(&self, _revisions: &[i64]) -> Vec<DigestMark> {
-        Vec::new()
-    }
-
-    /// Promotes a learner, if this member leads and `caller` has the permission.
-    fn promote_member(
-        &self,
-        id: MemberId,
-        caller: ForwardedClient,
-    ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>>;
-
-    /// [`Answers::promote_member`] with the client that the audit log names.
-    #[doc(hidden)]
-    fn promote_member_for(
-        &self,
-        id: MemberId,
-        caller: ForwardedClient,
-        _: Option<Origin>,
-    ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>> {
-        self.promote_member(id, caller)
-    }
-
-    /// Replaces a member that lost its data by a new learner, if this member leads. Idempotent.
-    fn replace_member(
-        &self,
-        replacement: Replacement,
-    ) -> BoxFuture<'static, Result<Vec<MemberInfo>, ReplaceRefused>>;
-
-    /// Promotes the learner that replaced a member, if this member leads and the learner has caught
-    /// up.
-    fn promote_replacement(
-        &self,
-        id: MemberId,
-    ) -> BoxFuture<'static, Result<Vec<MemberInfo>, ReplaceRefused>>;
-
-    /// Whether a downgrade is in progress, after a linearizable check. The error is that of the
-    /// check.
-    fn downgrade_enabled(&self) -> BoxFuture<'static, Result<bool, String>>;
-}
-
 /// Why a lease was not renewed or read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -414,9 +268,3 @@ pub enum ReplaceRefused {
     #[error("{0}")]
     Never(String),
 }
-
-/// Everything that a [`Transport`](crate::Transport) needs from its member. Implemented
-/// automatically for types that implement the parts.
-pub trait Handler: Inbox + Snapshots + Answers {}
-
-impl<T: Inbox + Snapshots + Answers> Handler for T {}

@@ -59,6 +59,7 @@
 //! * A snapshot is either passed to the handler complete, verified and synced, or deleted entirely.
 //! * No transport task runs after [`Transport::stop`].
 
+mod answers;
 mod call;
 mod checksum;
 mod clock;
@@ -77,6 +78,8 @@ mod io;
 mod outbox;
 mod peer;
 mod renewals;
+#[doc(hidden)]
+pub mod requests;
 mod reverse;
 mod server;
 mod snapshot;
@@ -89,6 +92,9 @@ mod url;
 mod version;
 
 #[doc(hidden)]
+pub use answers::parts_of;
+pub use answers::{Answers, Handler};
+#[doc(hidden)]
 pub use commit::CommitProof;
 pub use config::{Config, ConfigError};
 pub use digest::DigestMark;
@@ -100,8 +106,8 @@ pub use direct::{is_polled_by_sender, poll_here, shared_connection};
 pub use error::CallError;
 pub use fetch::{Fetch, FetchError, Program};
 pub use handler::{
-    Answers, EtcdSnapshots, ForwardedClient, Handler, HashKvRefused, Inbox, LeaseRefused, Phase,
-    PromoteRefused, ReplaceRefused, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer,
+    EtcdSnapshots, ForwardedClient, HashKvRefused, Inbox, LeaseRefused, Phase, PromoteRefused,
+    ReplaceRefused, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer,
 };
 #[doc(hidden)]
 pub use headers::PeerHistory;

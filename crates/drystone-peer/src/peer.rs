@@ -12,8 +12,9 @@ use crate::call::{Connection, Limits};
 use crate::codec::message_bytes;
 use crate::error::chain;
 use crate::outbox::{Bounds, Outbox, Refused, Weigh};
+use crate::requests::Parts;
 use crate::status::{Counter, Health};
-use crate::{CallError, Config, Dial, Handler, PeerStatus, PeerUrl, ReverseDialer};
+use crate::{CallError, Config, Dial, PeerStatus, PeerUrl, ReverseDialer};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
 use http::HeaderMap;
@@ -33,7 +34,7 @@ pub(crate) const NEXT_URL_DELAY: Duration = Duration::from_millis(200);
 /// State shared by the tasks of a transport.
 pub(crate) struct Shared {
     pub(crate) config: Config,
-    pub(crate) handler: Arc<dyn Handler>,
+    pub(crate) handler: Arc<Parts>,
     pub(crate) dialer: ReverseDialer,
     pub(crate) headers: HeaderMap,
     pub(crate) runtime: runtime::Handle,
@@ -69,7 +70,7 @@ impl Shared {
     /// The headers of every raft request of this member.
     pub(crate) fn request_headers(&self) -> HeaderMap {
         let mut headers = self.headers.clone();
-        crate::headers::add_history(&mut headers, self.handler.history().as_deref());
+        crate::headers::add_history(&mut headers, self.handler.lineage.history().as_deref());
         headers
     }
 
@@ -90,15 +91,15 @@ impl Shared {
     /// too.
     pub(crate) fn refuse_stranger(&self, message: &Message) {
         tracing::debug!(to = %message.to, kind = ?message.kind, "dropped a message to an unknown member");
-        self.handler.report_unreachable(message.to);
+        self.handler.inbox.report_unreachable(message.to);
         if message.kind == MessageKind::Snapshot {
-            self.handler.report_snapshot(message.to, false);
+            self.handler.inbox.report_snapshot(message.to, false);
         }
     }
 
     /// A peer reports that this member was removed. Passed on once.
     pub(crate) fn removed(&self, by: MemberId) {
-        if let Some(reason) = self.handler.refuses_history(by) {
+        if let Some(reason) = self.handler.lineage.refuses_history(by) {
             if self.refusal_pace.is_due() {
                 tracing::error!(
                     peer = %by,
@@ -109,13 +110,13 @@ impl Shared {
             }
             return;
         }
-        self.handler.removal_reported_by(by);
+        self.handler.inbox.removal_reported_by(by);
         if !self.reported_removed.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 peer = %by,
                 "the member has been permanently removed from the cluster"
             );
-            self.handler.removed_from_cluster();
+            self.handler.inbox.removed_from_cluster();
         }
     }
 }
@@ -272,7 +273,7 @@ impl Peer {
     /// Reports messages that were lost between the member and the network.
     pub(crate) fn lost(&self, messages: usize) {
         self.health.counters.dropped_messages.add(messages as u64);
-        self.shared.handler.report_unreachable(self.id);
+        self.shared.handler.inbox.report_unreachable(self.id);
     }
 
     pub(crate) fn stream(&self, kind: StreamKind) -> &Outbox<Message> {

@@ -53,7 +53,7 @@ impl std::fmt::Debug for ReverseDialer {
 }
 
 impl ReverseDialer {
-    /// It receives its offers from [`Transport::with_reverse_dialer`](crate::Transport::with_reverse_dialer).
+    /// It receives its offers from [`Transport::with_parts`](crate::Transport::with_parts).
     #[must_use]
     pub fn new(direct: Arc<dyn Dial>) -> Self {
         Self { direct, offers: Arc::default(), offered: Arc::default() }

@@ -6,6 +6,7 @@ mod offers;
 pub(crate) use inner::Inner;
 
 use crate::peer::{LogPace, NEXT_URL_DELAY, Peer, Shared};
+use crate::requests::Parts;
 use crate::{
     Config, ConfigError, Dial, Handler, Listen, PeerStatus, PeerUrl, ReverseDialer, headers, server,
 };
@@ -49,28 +50,28 @@ impl Transport {
         handler: Arc<dyn Handler>,
         dialer: Arc<dyn Dial>,
     ) -> Result<Self, ConfigError> {
-        Self::with_reverse_dialer(config, handler, ReverseDialer::new(dialer))
+        Self::with_parts(config, crate::parts_of(handler), ReverseDialer::new(dialer))
     }
 
-    /// [`Transport::new`] with a dialer that the caller also uses for its own requests to peers.
+    /// [`Transport::new`] with a member in parts, and with a dialer that the caller also uses for its own requests to peers.
     ///
     /// # Errors
     /// Those of [`Transport::new`].
     #[doc(hidden)]
-    pub fn with_reverse_dialer(
+    pub fn with_parts(
         config: Config,
-        handler: Arc<dyn Handler>,
+        handler: Parts,
         dialer: ReverseDialer,
     ) -> Result<Self, ConfigError> {
         config.check()?;
         let runtime = tokio::runtime::Handle::try_current().map_err(|_| ConfigError::NoRuntime)?;
-        crate::snapshot::dir::remove_partial(&handler.snapshot_dir());
+        crate::snapshot::dir::remove_partial(&handler.snapshots.snapshot_dir());
         let shared = Shared {
-            headers: headers::own(&config, handler.restored_state()),
+            headers: headers::own(&config, handler.lineage.restored_state()),
             large_message_bytes: Default::default(),
             snapshot_sends: Arc::new(Semaphore::new(config.snapshot_sends_max)),
             config,
-            handler,
+            handler: Arc::new(handler),
             dialer,
             runtime,
             tasks: TaskTracker::new(),

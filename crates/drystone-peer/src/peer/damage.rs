@@ -37,7 +37,8 @@ impl Peer {
             return true;
         }
         let handler = &self.shared.handler;
-        let damaged = Vec::from_iter(message.entries.iter().filter(|it| handler.is_damaged(it)));
+        let damaged =
+            Vec::from_iter(message.entries.iter().filter(|it| handler.inbox.is_damaged(it)));
         let Some(last) = damaged.last() else { return true };
 
         let hash = damaged.iter().fold(0, |hash, entry| crc32c::crc32c_append(hash, &entry.data));

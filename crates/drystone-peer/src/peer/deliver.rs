@@ -21,14 +21,14 @@ pub(crate) enum NotDelivered {
 
 /// Checks the sender and the recipient of a message.
 pub(crate) fn admit(shared: &Shared, message: &Message) -> Result<(), NotDelivered> {
-    if shared.handler.is_removed(message.from) {
+    if shared.handler.inbox.is_removed(message.from) {
         return Err(NotDelivered::Removed);
     }
     if message.to != shared.config.member {
         return Err(NotDelivered::Misrouted);
     }
     // A stream may have been opened before one of the two knew its history.
-    if shared.handler.refuses_history(message.from).is_some() {
+    if shared.handler.lineage.refuses_history(message.from).is_some() {
         return Err(NotDelivered::OtherHistory);
     }
     Ok(message.check(shared.config.member)?)
@@ -37,5 +37,5 @@ pub(crate) fn admit(shared: &Shared, message: &Message) -> Result<(), NotDeliver
 /// Passes a message from the network to the member.
 pub(crate) fn deliver(shared: &Shared, message: Message) -> Result<(), NotDelivered> {
     admit(shared, &message)?;
-    Ok(shared.handler.step(message)?)
+    Ok(shared.handler.inbox.step(message)?)
 }

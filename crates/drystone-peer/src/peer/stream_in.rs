@@ -41,7 +41,7 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
             peer.failed("dial stream", Some(&url), &error);
             log_refusal(peer, &url, &error);
             if peer.streams_in.lock().take_if(|open| *open == 0).is_some() {
-                peer.shared.handler.report_disconnected(peer.id);
+                peer.shared.handler.inbox.report_disconnected(peer.id);
             }
             return Err(error);
         }
@@ -99,7 +99,7 @@ async fn open(
     if headers::text(answer.headers(), &headers::CLUSTER_ID) == config.cluster.to_string()
         && let named @ PeerHistory::Named(_) = headers::history(answer.headers())
     {
-        peer.shared.handler.set_peer_history(peer.id, named);
+        peer.shared.handler.lineage.set_peer_history(peer.id, named);
     }
     if answer.status() != StatusCode::OK {
         return Err(refusal(connection, answer).await);
@@ -115,7 +115,7 @@ async fn open(
     };
     // Earlier releases of Drystone lack the header too, so a probe decides.
     if !headers::native_snapshot(answer.headers())
-        && let Some(reason) = peer.shared.handler.refuses_etcd(version)
+        && let Some(reason) = peer.shared.handler.inbox.refuses_etcd(version)
         && let Program::Etcd(_) =
             Fetch::new(peer.shared.dialer.direct.clone(), config.read_timeout).program(url).await?
     {

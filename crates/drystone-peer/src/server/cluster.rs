@@ -46,7 +46,9 @@ pub(crate) async fn probing(transport: &Arc<Inner>, headers: &HeaderMap) -> Answ
     let json = serde_json::to_string(&probe).unwrap_or_default() + "\n";
     let mut answer = reply::body("text/plain; charset=utf-8", json);
     answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
-    answer.headers_mut().insert(OPEN_TO_ETCD, value(&transport.shared.handler.is_open_to_etcd()));
+    answer
+        .headers_mut()
+        .insert(OPEN_TO_ETCD, value(&transport.shared.handler.view.is_open_to_etcd()));
 
     let ids = std::iter::once(transport.shared.config.member).chain(transport.reachable());
     let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
@@ -57,7 +59,8 @@ pub(crate) async fn probing(transport: &Arc<Inner>, headers: &HeaderMap) -> Answ
 async fn refuse_for_room(shared: &Arc<Shared>, announced: Option<u64>) -> Option<Answer> {
     let announced = announced?;
     let handler = Arc::clone(&shared.handler);
-    let room = shared.tasks.spawn_blocking_on(move || handler.snapshot_room(), &shared.runtime);
+    let room =
+        shared.tasks.spawn_blocking_on(move || handler.snapshots.snapshot_room(), &shared.runtime);
     // If the free space is unknown, the snapshot is accepted.
     let room = room.await.ok()?.ok()??;
     if announced <= room {
@@ -84,13 +87,13 @@ async fn refuse_for_room(shared: &Arc<Shared>, announced: Option<u64>) -> Option
 pub(crate) fn members<B>(transport: &Inner, request: &Request<B>) -> Outcome {
     reply::require_method(request.method(), "GET")?;
     let shared = &transport.shared;
-    let json = members_to_json(&shared.handler.members());
+    let json = members_to_json(&shared.handler.view.members());
     let mut answer = reply::body("application/json", json);
-    if shared.handler.is_sound() {
+    if shared.handler.view.is_sound() {
         answer.headers_mut().insert(SOUND_MEMBER, value(&shared.config.member));
     }
     let sender = parse_member(text(request.headers(), &crate::headers::SERVER_FROM));
-    if sender.is_some_and(|id| shared.handler.is_removed(id)) {
+    if sender.is_some_and(|id| shared.handler.inbox.is_removed(id)) {
         answer.headers_mut().insert(crate::headers::SENDER_REMOVED, value(&true));
     }
     if let Some(hash) = shared.config.token_hash {
@@ -103,14 +106,15 @@ pub(crate) fn members<B>(transport: &Inner, request: &Request<B>) -> Outcome {
 pub(crate) fn version<B>(transport: &Inner, request: &Request<B>) -> Outcome {
     reply::require_method(request.method(), "GET")?;
     let handler = &transport.shared.handler;
-    let mut answer = reply::body("application/json", version_to_json(&handler.version()));
-    answer.headers_mut().insert(FEATURE_LEVEL, value(&handler.feature_level()));
+    let mut answer = reply::body("application/json", version_to_json(&handler.view.version()));
+    answer.headers_mut().insert(FEATURE_LEVEL, value(&handler.view.feature_level()));
     Ok(answer)
 }
 
 /// `GET /members/hashkv`, with a body.
 pub(crate) async fn hash_kv(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
-    let is_withheld = is_from_etcd(request.headers()) && transport.shared.handler.is_open_to_etcd();
+    let is_withheld =
+        is_from_etcd(request.headers()) && transport.shared.handler.view.is_open_to_etcd();
     let body = read_in_cluster(transport, request).await?;
     let bad = |text| reply::text(StatusCode::BAD_REQUEST, text);
     if is_withheld {
@@ -120,7 +124,7 @@ pub(crate) async fn hash_kv(transport: &Arc<Inner>, request: Request<Incoming>) 
         ));
     }
     let revision = hash_kv_request_from_json(&body).map_err(|_| reply::malformed())?;
-    let mut hashing = transport.shared.handler.hash_kv(revision);
+    let mut hashing = transport.shared.handler.hashes.hash_kv(revision);
     match timeout(PROGRESS_PAUSE, &mut hashing).await {
         Ok(Ok(hash)) => Ok(reply::body("application/json", hash_kv_to_json(&hash))),
         Ok(Err(refused)) => Err(bad(&refused.to_string())),
@@ -155,15 +159,15 @@ pub(crate) async fn digest(transport: &Arc<Inner>, request: Request<Incoming>) -
     if asked.revisions.len() > REVISIONS_MAX {
         return Err(bad("too many revisions; request at most 256 at a time"));
     }
-    let marks = transport.shared.handler.digests(&asked.revisions);
-    let position = transport.shared.handler.position();
+    let marks = transport.shared.handler.hashes.digests(&asked.revisions);
+    let position = transport.shared.handler.hashes.position();
     Ok(reply::body("application/json", to_json(&DigestAnswer { marks, position })))
 }
 
 /// `GET /drystone/report`
 pub(crate) async fn report(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
     read_in_cluster(transport, request).await?;
-    let report = transport.shared.handler.report().await.ok_or_else(reply::not_found)?;
+    let report = transport.shared.handler.recovery.report().await.ok_or_else(reply::not_found)?;
     Ok(reply::body("application/protobuf", report))
 }
 
@@ -173,7 +177,7 @@ pub(crate) async fn recovery(transport: &Arc<Inner>, request: Request<Incoming>)
     let candidate = parse_member(&String::from_utf8_lossy(&body))
         .ok_or_else(|| reply::text(StatusCode::BAD_REQUEST, "expected a member ID"))?;
 
-    match transport.shared.handler.promise_recovery(candidate) {
+    match transport.shared.handler.recovery.promise_recovery(candidate) {
         Some(holder) => Ok(reply::text(StatusCode::OK, &holder.to_string())),
         None => Err(reply::text(StatusCode::SERVICE_UNAVAILABLE, "the member is stopping")),
     }
@@ -182,7 +186,7 @@ pub(crate) async fn recovery(transport: &Arc<Inner>, request: Request<Incoming>)
 /// `POST /drystone/commit`
 pub(crate) async fn commit(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
     read_in_cluster(transport, request).await?;
-    match transport.shared.handler.prove_commit().await {
+    match transport.shared.handler.recovery.prove_commit().await {
         Ok(proof) => Ok(reply::body("application/json", to_json(&proof))),
         Err(reason) => Err(reply::text(StatusCode::SERVICE_UNAVAILABLE, &reason)),
     }
@@ -239,7 +243,7 @@ pub(crate) async fn promote(
     }
     let common_name = if is_proven { common_name } else { None };
     let caller = ForwardedClient { token, common_name };
-    match shared.handler.promote_member_for(MemberId(id), caller, origin).await {
+    match shared.handler.changes.promote_member(MemberId(id), caller, origin).await {
         Ok(members) => Ok(reply::body("application/json", members_to_json(&members))),
         Err(error) => Err(refuse_promote(&error)),
     }
@@ -260,7 +264,7 @@ fn refuse_promote(error: &PromoteRefused) -> Answer {
 
 /// `GET /downgrade/enabled`
 pub(crate) async fn downgrade_enabled(transport: &Inner) -> Outcome {
-    let enabled = transport.shared.handler.downgrade_enabled().await.map_err(|reason| {
+    let enabled = transport.shared.handler.view.downgrade_enabled().await.map_err(|reason| {
         reply::text(StatusCode::INTERNAL_SERVER_ERROR, &format!("failed linearized read: {reason}"))
     })?;
     Ok(reply::body("text/plain", enabled.to_string()))

@@ -19,7 +19,7 @@ const REQUEST_BYTES_MAX: usize = 64 << 10;
 pub(crate) async fn keep_alive(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
     let body = read(transport, request).await?;
     let request = LeaseKeepAliveRequest::decode(body).map_err(|_| reply::malformed())?;
-    let renewed = transport.shared.handler.lease_keep_alive(request).await;
+    let renewed = transport.shared.handler.leases.lease_keep_alive(request).await;
     let renewed = renewed.map_err(|error| refuse(&error, StatusCode::BAD_REQUEST))?;
     Ok(reply::body("application/protobuf", renewed.encode_to_vec()))
 }
@@ -28,7 +28,8 @@ pub(crate) async fn keep_alive(transport: &Arc<Inner>, request: Request<Incoming
 pub(crate) async fn renew(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
     let body = read(transport, request).await?;
     let ids = renewals::decode(&body).ok_or_else(reply::malformed)?;
-    let renewing = transport.shared.handler.renew_leases(ids).ok_or_else(reply::not_found)?;
+    let renewing =
+        transport.shared.handler.leases.renew_leases(ids).ok_or_else(reply::not_found)?;
     let ttls = renewing.await.map_err(|error| refuse(&error, StatusCode::BAD_REQUEST))?;
     Ok(reply::body("application/octet-stream", renewals::encode(&ttls)))
 }
@@ -39,7 +40,7 @@ pub(crate) async fn time_to_live(transport: &Arc<Inner>, request: Request<Incomi
     let request = LeaseInternalRequest::decode(body).map_err(|_| reply::malformed())?;
     let request = request.lease_time_to_live_request.ok_or_else(reply::malformed)?;
 
-    let found = transport.shared.handler.lease_time_to_live(request).await;
+    let found = transport.shared.handler.leases.lease_time_to_live(request).await;
     let found = found.map_err(|error| refuse(&error, StatusCode::INTERNAL_SERVER_ERROR))?;
     let response = LeaseInternalResponse { lease_time_to_live_response: Some(found) };
     Ok(reply::body("application/protobuf", response.encode_to_vec()))

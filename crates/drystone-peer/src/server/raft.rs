@@ -74,7 +74,7 @@ fn check_sender(shared: &Shared, headers: &HeaderMap) -> Result<(), Answer> {
 
     if let Some(version) = versions.0
         && is_from_etcd(headers)
-        && let Some(reason) = shared.handler.refuses_etcd(version)
+        && let Some(reason) = shared.handler.inbox.refuses_etcd(version)
     {
         if shared.refusal_pace.is_due() {
             let remote_member = text(headers, &SERVER_FROM);
@@ -110,14 +110,14 @@ fn check_sender(shared: &Shared, headers: &HeaderMap) -> Result<(), Answer> {
 /// Tells the handler the history of the sender, and refuses a sender with another one.
 pub(super) fn refuse_history(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
     let from = parse_member(text(headers, &SERVER_FROM))?;
-    shared.handler.set_peer_history(from, history(headers));
-    let reason = shared.handler.refuses_history(from)?;
+    shared.handler.lineage.set_peer_history(from, history(headers));
+    let reason = shared.handler.lineage.refuses_history(from)?;
     if shared.refusal_pace.is_due() {
         tracing::error!(
             remote_member = %from,
             reason,
             remote_history = text(headers, &HISTORY),
-            local_history = shared.handler.history(),
+            local_history = shared.handler.lineage.history(),
             "rejected a member from a different cluster lineage (another history); the rejected \
              member and this member both keep their data. Decide which lineage to keep, and stop \
              the members whose data you do not need. If the remaining members are a majority, \
@@ -145,7 +145,7 @@ pub(crate) fn stream<B>(transport: &Arc<Inner>, request: &Request<B>, path: &str
     let answer = open_stream(transport, request.headers(), path).unwrap_or_else(|refused| refused);
     let mut answer = reply::with_cluster(answer, shared.config.cluster);
     answer.headers_mut().insert(SERVER_VERSION, value(&shared.config.version));
-    add_history(answer.headers_mut(), shared.handler.history().as_deref());
+    add_history(answer.headers_mut(), shared.handler.lineage.history().as_deref());
     answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
     Ok(answer)
 }
@@ -169,7 +169,7 @@ fn known_sender(
     from: MemberId,
 ) -> Result<Arc<Peer>, Answer> {
     let shared = &transport.shared;
-    if shared.handler.is_removed(from) {
+    if shared.handler.inbox.is_removed(from) {
         return Err(reply::text(StatusCode::GONE, "removed member"));
     }
     let Some(peer) = transport.peer(from) else {
@@ -276,7 +276,7 @@ struct IncomingSnapshot<'a> {
 impl IncomingSnapshot<'_> {
     fn report(&self, phase: Phase) {
         let transfer = Transfer { peer: self.from, incoming: true, phase };
-        self.shared.handler.transferred(&transfer);
+        self.shared.handler.snapshots.transferred(&transfer);
     }
 
     fn begin(&mut self, from: MemberId) {
@@ -306,7 +306,7 @@ async fn take_snapshot(transport: &Arc<Inner>, request: Request<Incoming>) -> Ou
     };
     let converter = match native_snapshot(&head.headers) {
         true => None,
-        false => Some(shared.handler.for_etcd().ok_or_else(unsupported)?),
+        false => Some(shared.handler.snapshots.for_etcd().ok_or_else(unsupported)?),
     };
 
     // The permit is held until the member has the files, which limits the disk space of transfers.
@@ -365,7 +365,7 @@ async fn hand_over(shared: &Shared, message: Message, dir: PathBuf) -> Result<()
     let handler = Arc::clone(&shared.handler);
     let handed_on = shared.tasks.spawn_blocking_on(
         move || {
-            let outcome = handler.snapshot_received(message, dir.clone());
+            let outcome = handler.snapshots.snapshot_received(message, dir.clone());
             if outcome.is_err() {
                 crate::snapshot::dir::remove(&dir);
             }

@@ -24,14 +24,14 @@ pub(crate) async fn replace(transport: &Inner, request: Request<Incoming>) -> Ou
     let body = collect(&head.headers, body, REQUEST_BYTES_MAX, shared.config.read_timeout).await;
     let body = body.map_err(|_| unread())?;
     let replacement = replacement_from_json(&body).ok_or_else(reply::malformed)?;
-    Ok(answer(shared.handler.replace_member(replacement).await))
+    Ok(answer(shared.handler.changes.replace_member(replacement).await))
 }
 
 /// `POST /drystone/members/promote/<hex id>`
 pub(crate) async fn promote<B>(transport: &Inner, request: &Request<B>, id: &str) -> Outcome {
     check(transport, request)?;
     let id = crate::headers::parse_member(id).ok_or_else(reply::not_found)?;
-    Ok(answer(transport.shared.handler.promote_replacement(id).await))
+    Ok(answer(transport.shared.handler.changes.promote_replacement(id).await))
 }
 
 /// Common checks: the method, and the cluster of the sender.

@@ -23,7 +23,7 @@ pub(crate) async fn receive(
     let mut message = reader.message().await?;
     admit(&message).map_err(ReceiveError::Refused)?;
     let (pieces, waiting) = mpsc::channel(PIECES_WAITING);
-    let parent = shared.handler.snapshot_dir();
+    let parent = shared.handler.snapshots.snapshot_dir();
     let convert = move || -> io::Result<_> {
         let _permit = permit;
         let scratch = Partial::create(&parent, "etcd")?;

@@ -116,7 +116,7 @@ pub(crate) async fn receive(
     admit(&message).map_err(ReceiveError::Refused)?;
     let meta = message.snapshot.as_ref();
     let (index, term) = meta.map_or((0, 0), |meta| (meta.index.0, meta.term.0));
-    let parent = shared.handler.snapshot_dir();
+    let parent = shared.handler.snapshots.snapshot_dir();
     let stem = format!("{term:016x}-{index:016x}");
     let (pieces, waiting) = mpsc::channel(PIECES_WAITING);
     let writer = shared

@@ -63,7 +63,7 @@ pub(crate) fn start(peer: &Arc<Peer>, message: Message) {
             Err(_) => Phase::Failed,
         };
         let transfer = Transfer { peer: Some(peer.id), incoming: false, phase };
-        peer.shared.handler.transferred(&transfer);
+        peer.shared.handler.snapshots.transferred(&transfer);
         if outcome.as_ref().is_err_and(|error| is_etcd || matches!(error, CallError::NoRoom(_))) {
             // After this report raft requests the next snapshot, which must be created first.
             let pause = sleep(peer.shared.config.snapshot_no_room_pause);
@@ -80,9 +80,9 @@ fn report(peer: &Peer, delivered: bool) {
         counters.snapshots_sent.add(1);
     } else {
         counters.snapshots_failed.add(1);
-        peer.shared.handler.report_unreachable(peer.id);
+        peer.shared.handler.inbox.report_unreachable(peer.id);
     }
-    peer.shared.handler.report_snapshot(peer.id, delivered);
+    peer.shared.handler.inbox.report_snapshot(peer.id, delivered);
 }
 
 async fn send(peer: &Arc<Peer>, message: Message, is_etcd: &mut bool) -> Result<u64, CallError> {
@@ -92,7 +92,7 @@ async fn send(peer: &Arc<Peer>, message: Message, is_etcd: &mut bool) -> Result<
 
     let mut sent = send_to(peer, connection, &message).await;
     if let Err(CallError::NoNativeSnapshot) = sent
-        && let Some(converter) = peer.shared.handler.for_etcd()
+        && let Some(converter) = peer.shared.handler.snapshots.for_etcd()
     {
         *is_etcd = true;
         sent = send_to_etcd(peer, &url, message, converter).await;
@@ -147,7 +147,7 @@ async fn send_to(
     let shared = &peer.shared;
     let source_for = message.clone();
     let opening = Arc::clone(&shared.handler);
-    let open = move || opening.open_snapshot(&source_for);
+    let open = move || opening.snapshots.open_snapshot(&source_for);
     let opened = shared.tasks.spawn_blocking_on(open, &shared.runtime).await;
     let source = opened.map_err(|_| CallError::Stopped)?.map_err(CallError::SnapshotSource)?;
     let bytes = source.files.iter().map(|file| file.bytes).sum::<u64>();

@@ -42,7 +42,7 @@ impl Inner {
         if id.is_none() || id == self.shared.config.member || self.peer_or_remote(id).is_some() {
             return;
         }
-        if self.shared.handler.is_removed(id) {
+        if self.shared.handler.inbox.is_removed(id) {
             return;
         }
         let mut known_peers = self.known_peers.write();

@@ -3,6 +3,7 @@
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
+use drystone_peer::requests::{Lineage, Parts};
 use drystone_peer::{
     Answers, Config, ForwardedClient, HashKv, HashKvRefused, Inbox, LeaseRefused, MemberInfo,
     PeerStatus, PeerUrl, PromoteRefused, ReplaceRefused, Replacement, SnapshotSource, Snapshots,
@@ -126,7 +127,11 @@ impl Snapshots for Member {
     }
 }
 
-impl Answers for Member {
+impl Lineage for Member {
+    fn restored_state(&self) -> Option<u64> {
+        None
+    }
+
     fn history(&self) -> Option<String> {
         self.script.lock().unwrap().history.clone()
     }
@@ -140,7 +145,9 @@ impl Answers for Member {
     fn refuses_history(&self, _: MemberId) -> Option<&'static str> {
         self.script.lock().unwrap().refuses_history.then_some("forked")
     }
+}
 
+impl Answers for Member {
     fn members(&self) -> Vec<MemberInfo> {
         vec![MemberInfo {
             id: self.id.0,
@@ -287,8 +294,9 @@ impl Node {
         let address = listener.local_addr().unwrap().to_string();
         config.peer_urls = vec![format!("http://{address}").parse().unwrap()];
         let member = Member::new(config.member);
-        let transport =
-            Transport::new(config, Arc::clone(&member) as _, Arc::new(TcpDialer)).unwrap();
+        let parts = Parts { lineage: member.clone(), ..drystone_peer::parts_of(member.clone()) };
+        let dialer = drystone_peer::ReverseDialer::new(Arc::new(TcpDialer));
+        let transport = Transport::with_parts(config, parts, dialer).unwrap();
         let serving = transport.clone();
         let accept = tokio::spawn(async move { serving.serve(listener).await });
         Self { member, transport, address, accept }

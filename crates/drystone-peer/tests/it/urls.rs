@@ -119,7 +119,8 @@ async fn a_reverse_connection_is_used_before_the_dead_streams_time_out() {
         let network = Arc::new(Network::default());
         let dialer = ReverseDialer::new(network.clone());
         let config = Config { read_timeout: FOREVER, ..fast(A) };
-        let follower = Transport::with_reverse_dialer(config, Member::new(A), dialer.clone());
+        let follower =
+            Transport::with_parts(config, drystone_peer::parts_of(Member::new(A)), dialer.clone());
         let follower = follower.unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url: PeerUrl = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();

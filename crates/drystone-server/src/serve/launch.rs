@@ -211,7 +211,7 @@ fn connect(
         restored_state: membership.origin().restored_state,
         prover: Prover::default(),
     };
-    let transport = Transport::with_reverse_dialer(config, Arc::new(handler), dialer)?;
+    let transport = Transport::with_parts(config, handler.into_parts(), dialer)?;
     follow(&transport, membership);
     services
         .cluster
