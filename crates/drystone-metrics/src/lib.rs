@@ -8,8 +8,8 @@
 //! [`Scrape`] parses that format, and [`page()`] generates `docs/reference/metrics.md`.
 //!
 //! # What it is not
-//! This crate does not record anything by itself, and has no global recorder or threads. Each
-//! server in a process has its own registry.
+//! This crate does not record anything by itself, and installs no recorder and starts no threads. Each
+//! server in a process has its own registry, which can also forward to the program's recorder.
 //!
 //! # The model
 //! A *family* is a row of the table. A *series* is a family with specific label values. Handles are
@@ -34,6 +34,7 @@
 mod bounds;
 mod deprecated;
 mod family;
+mod forward;
 mod histogram;
 mod number;
 mod page;

@@ -1,6 +1,7 @@
 //! The numbers of one server.
 
 use crate::family::{Family, Kind};
+use crate::forward::Target;
 use crate::histogram::Buckets;
 use crate::{TABLE, number};
 use metrics::{Counter, Gauge, Histogram};
@@ -26,13 +27,38 @@ enum Cell {
     Never,
 }
 
+/// Updates a [`Cell`].
+#[derive(Clone, Debug)]
+enum Handle {
+    Counter(Counter),
+    Gauge(Gauge),
+    Histogram(Histogram),
+    None,
+}
+
+impl Cell {
+    fn handle(&self, target: Option<Target>) -> Handle {
+        match (self.clone(), target) {
+            (Self::Count(cell), None) => Handle::Counter(Counter::from_arc(cell)),
+            (Self::Count(cell), Some(target)) => Handle::Counter(target.counter(cell)),
+            (Self::Level(cell), None) => Handle::Gauge(Gauge::from_arc(cell)),
+            (Self::Level(cell), Some(target)) => Handle::Gauge(target.gauge(cell)),
+            (Self::Buckets(cell), None) => Handle::Histogram(Histogram::from_arc(cell)),
+            (Self::Buckets(cell), Some(target)) => Handle::Histogram(target.histogram(cell)),
+            (Self::Never, _) => Handle::None,
+        }
+    }
+}
+
 /// Series of one family, by the values of its labels in the order of the table.
-type SeriesOf = BTreeMap<Vec<String>, Cell>;
+type SeriesOf = BTreeMap<Vec<String>, (Cell, Handle)>;
 
 /// The numbers of one server, by the names of [`TABLE`].
 #[derive(Debug)]
 pub struct Registry {
     families: Mutex<BTreeMap<&'static str, (&'static Family, SeriesOf)>>,
+    /// The member's name, if updates also go to the program's recorder.
+    forwards_as: Option<String>,
 }
 
 impl Default for Registry {
@@ -47,7 +73,21 @@ impl Registry {
     pub fn new() -> Self {
         let families = TABLE.iter().flat_map(|section| section.iter());
         let families = families.map(|family| (family.name, (family, SeriesOf::new()))).collect();
-        Self { families: Mutex::new(families) }
+        Self { families: Mutex::new(families), forwards_as: None }
+    }
+
+    /// A registry that also passes each update to the global recorder of the `metrics` crate.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn forwarding(member: &str) -> Self {
+        Self { forwards_as: Some(member.to_owned()), ..Self::new() }
+    }
+
+    /// Whether this is a [`Registry::forwarding`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_forwarding(&self) -> bool {
+        self.forwards_as.is_some()
     }
 
     /// The handle of a counter, which is exported from now on. Label values are in the order of the
@@ -58,7 +98,7 @@ impl Registry {
     pub fn counter(&self, name: &'static str, labels: &[&str]) -> Counter {
         let new = || Cell::Count(Arc::new(AtomicU64::new(0)));
         match self.series(name, Kind::Counter, labels, new) {
-            Cell::Count(cell) => Counter::from_arc(cell),
+            Handle::Counter(counter) => counter,
             other => panic!("{name} is kept as {other:?}"),
         }
     }
@@ -87,7 +127,7 @@ impl Registry {
         let bounds = || crate::find(name).map_or_else(Vec::new, |family| family.bounds.values());
         let new = || Cell::Buckets(Arc::new(Buckets::new(bounds())));
         match self.series(name, Kind::Histogram, labels, new) {
-            Cell::Buckets(cell) => Histogram::from_arc(cell),
+            Handle::Histogram(histogram) => histogram,
             other => panic!("{name} is kept as {other:?}"),
         }
     }
@@ -103,7 +143,7 @@ impl Registry {
     fn level(&self, name: &'static str, kind: Kind, labels: &[&str]) -> Gauge {
         let new = || Cell::Level(Arc::new(AtomicU64::new(0_f64.to_bits())));
         match self.series(name, kind, labels, new) {
-            Cell::Level(cell) => Gauge::from_arc(cell),
+            Handle::Gauge(gauge) => gauge,
             other => panic!("{name} is kept as {other:?}"),
         }
     }
@@ -114,7 +154,7 @@ impl Registry {
         kind: Kind,
         labels: &[&str],
         new: impl FnOnce() -> Cell,
-    ) -> Cell {
+    ) -> Handle {
         let mut families = self.families.lock();
         let Some((family, series)) = families.get_mut(name) else {
             panic!("{name} is not in the table of metrics");
@@ -125,7 +165,14 @@ impl Registry {
         if family.open && series.len() >= SERIES_MAX && !series.contains_key(&values) {
             values.iter_mut().for_each(|value| OTHER.clone_into(value));
         }
-        series.entry(values).or_insert_with(new).clone()
+
+        let (_, handle) = series.entry(values).or_insert_with_key(|values| {
+            let cell = new();
+            let member = self.forwards_as.as_deref();
+            let handle = cell.handle(member.and_then(|member| Target::new(family, values, member)));
+            (cell, handle)
+        });
+        handle.clone()
     }
 
     /// Everything, in the text format of Prometheus, version 0.0.4.
@@ -135,7 +182,7 @@ impl Registry {
         let families = self.families.lock();
         for (family, series) in families.values().filter(|(_, series)| !series.is_empty()) {
             heading(&mut out, family);
-            for (values, cell) in series {
+            for (values, (cell, _)) in series {
                 let labels = labels_of(family, values);
                 match cell {
                     #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]

@@ -257,7 +257,15 @@ async fn run_until_stopped(
 async fn start(config: &Config, process: &ProcessConfig, peers: &Handle) -> anyhow::Result<Server> {
     let start = || {
         let unwrapped = std::sync::Arc::new(|it| it);
-        Server::bind_and_start(config.clone(), process.clone(), None, peers.clone(), unwrapped)
+        let registry = drystone_metrics::Registry::new();
+        Server::bind_and_start(
+            config.clone(),
+            process.clone(),
+            None,
+            registry,
+            peers.clone(),
+            unwrapped,
+        )
     };
     if let Some(audit) = &process.audit {
         crate::audit::open_file(audit)?;

@@ -30,6 +30,7 @@ use drystone_datadir::Layout;
 use drystone_datadir::Storage;
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::{Accept, Connection};
+use drystone_metrics::Registry;
 use drystone_observability::metrics::Metrics;
 use drystone_observability::metrics::peers::follow_peers;
 use drystone_peer::{Listen, Transport};
@@ -101,14 +102,7 @@ impl Server {
     /// # Errors
     /// When something cannot be opened or bound.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
-        Ok(Self::bind_and_start(
-            config,
-            ProcessConfig::default(),
-            None,
-            Handle::current(),
-            Arc::new(identity),
-        )
-        .await?)
+        Self::start_wrapped(config, None, Arc::new(identity)).await
     }
 
     /// [`Server::start`] with the log and the store in `storage`.
@@ -129,7 +123,9 @@ impl Server {
         storage: Option<Arc<dyn Storage>>,
         wrap: WrapStream,
     ) -> anyhow::Result<Self> {
-        Ok(Self::bind_and_start(config, ProcessConfig::default(), storage, Handle::current(), wrap)
+        let registry = Registry::forwarding(&config.name);
+        let process = ProcessConfig::default();
+        Ok(Self::bind_and_start(config, process, storage, registry, Handle::current(), wrap)
             .await?)
     }
 
@@ -138,6 +134,7 @@ impl Server {
         mut config: Config,
         process: ProcessConfig,
         storage: Option<Arc<dyn Storage>>,
+        registry: Registry,
         peer_runtime: Handle,
         wrap: WrapStream,
     ) -> Result<Self, StartError> {
@@ -174,7 +171,7 @@ impl Server {
         let mut probes: Vec<_> = probes.into_iter().map(probe).collect();
 
         // Opening a large store takes a while, and probes must be answered meanwhile.
-        let metrics = Metrics::new(config.metrics_extensive);
+        let metrics = Metrics::in_registry(registry, config.metrics_extensive);
         let starting = Self::start_at(
             config,
             process,
@@ -203,7 +200,8 @@ impl Server {
     ) -> anyhow::Result<Self> {
         let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
         let clients = clients.into_iter().map(listener).collect();
-        let metrics = Metrics::new(config.metrics_extensive);
+        let metrics =
+            Metrics::in_registry(Registry::forwarding(&config.name), config.metrics_extensive);
         let peers =
             PeerSide { listeners: peers, runtime: Handle::current(), wrap: Arc::new(identity) };
         Ok(Self::start_at(config, ProcessConfig::default(), None, metrics, peers, clients).await?)
@@ -355,6 +353,7 @@ impl Server {
                 self.services.observers.sampler.clone(),
                 stop(),
             )),
+            tokio::spawn(crate::http::sample_for_recorder(self.services.clone(), stop())),
             tokio::spawn(crate::member::shrink::periodically(cluster.clone(), stop())),
             tokio::spawn(crate::member::save_timers::periodically(cluster.clone(), stop())),
             tokio::spawn(watch_for_moves(cluster.layout.clone(), stop())),

@@ -3,6 +3,7 @@
 mod sample;
 mod tenants;
 
+use crate::periodic::sleep_unless_stopped;
 use crate::services::Services;
 use drystone_limits::connection::ConnectionInfo;
 use flate2::Compression;
@@ -14,8 +15,11 @@ use http_body_util::Full;
 use sample::sample;
 use std::io::Write as _;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
 use tonic::body::Body;
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The text format, as etcd's library names it.
 const TEXT: HeaderValue =
@@ -56,6 +60,17 @@ pub(crate) async fn respond(
         answer.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }
     answer
+}
+
+/// Updates the sampled metrics of an embedded server. A recorder does not say when it reads them.
+pub(crate) async fn sample_for_recorder(services: Arc<Services>, mut stop: watch::Receiver<bool>) {
+    if !services.cluster.metrics.registry.is_forwarding() {
+        return;
+    }
+    while sleep_unless_stopped(SAMPLE_INTERVAL, &mut stop).await {
+        let services = services.clone();
+        let _ = tokio::task::spawn_blocking(move || sample(&services)).await;
+    }
 }
 
 fn render(services: &Services, compressed: bool, with_prefixes: bool) -> Vec<u8> {

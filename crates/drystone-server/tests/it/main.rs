@@ -15,6 +15,7 @@ mod ledger;
 mod members;
 mod metrics;
 mod quota;
+mod recorder;
 mod refusals;
 mod renewals;
 mod rounds;
