@@ -146,6 +146,10 @@ pub mod methods;
 pub mod raw;
 mod secrets;
 
+// The crates whose types and traits the messages use.
+pub use bytes;
+pub use prost;
+
 /// The compiled descriptors of everything in `proto/` but [`drystonepb`]: a serialized
 /// `google.protobuf.FileDescriptorSet` without source information.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("generated/descriptor.bin");

@@ -99,6 +99,25 @@ impl MemBackend {
         Ok(Self::holding(Arc::new(checkpoint::read(dir)?), MemConfig::default()))
     }
 
+    /// All records as one value with a checksum, for example for a raft snapshot.
+    ///
+    /// # Panics
+    /// If a key or a value has 4 GiB or more.
+    #[must_use]
+    pub fn to_bytes(&self) -> Bytes {
+        let state = Arc::clone(&self.lock().visible);
+        checkpoint::encode(&state, Vec::new()).expect("each record is shorter than 4 GiB").into()
+    }
+
+    /// Opens the result of [`MemBackend::to_bytes`].
+    ///
+    /// # Errors
+    /// [`BackendError::Corrupt`] for any other bytes.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BackendError> {
+        let state = checkpoint::decode(bytes, "serialized store")?;
+        Ok(Self::holding(Arc::new(state), MemConfig::default()))
+    }
+
     fn holding(state: Arc<State>, config: MemConfig) -> Self {
         let inner = Inner {
             visible: Arc::clone(&state),

@@ -8,7 +8,7 @@ use crate::keys::Keys;
 use crate::record::{self, Record};
 use crate::{Config, Error};
 use bytes::Bytes;
-use drystone_backend::{Batch, Table};
+use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
 use primary::{Primary, Timing};
@@ -114,6 +114,15 @@ impl Lessor {
             lessor.leases.insert(record.id, lease);
         }
         Ok(lessor)
+    }
+
+    /// [`Lessor::open`] with the records that a backend has.
+    ///
+    /// # Errors
+    /// When the backend fails, or has an invalid record.
+    pub fn load(store: &dyn Read, config: Config) -> Result<Self, BackendError> {
+        Self::open(drystone_backend::own::records(store, Table::Lease, b"")?, config)
+            .map_err(|error| BackendError::corrupt("table lease", error))
     }
 
     /// Attaches the keys found while rebuilding, each with the lease of its newest version. Returns

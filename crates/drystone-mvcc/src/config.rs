@@ -50,7 +50,6 @@ impl Config {
     }
 
     /// This config with another bound on the memory of deletes.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_delete_bytes_max(mut self, bytes: usize) -> Self {
         self.delete_bytes_max = bytes;
@@ -58,7 +57,6 @@ impl Config {
     }
 
     /// This config with another bound on the events of deletes that are written in parts.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_delete_event_bytes_max(mut self, bytes: usize) -> Self {
         self.delete_event_bytes_max = bytes;

@@ -76,7 +76,6 @@ impl Reader {
 
     /// Evicts the cached pairs that were replaced before the last call, and the large ones that were written before it and
     /// not read since.
-    #[doc(hidden)]
     pub fn expire_unread_values(&self) {
         self.shared.cache.expire_unread();
     }
@@ -313,7 +312,6 @@ impl Snapshot {
     ///
     /// # Errors
     /// [`OpError::Store`] only.
-    #[doc(hidden)]
     pub fn values_at(&self, revisions: &[Revision]) -> Result<Vec<Option<Bytes>>, OpError> {
         Ok(self.view().values.find_many(revisions)?)
     }

@@ -28,6 +28,7 @@ mod copy;
 mod open;
 mod prefixes;
 mod preload;
+mod read;
 mod renumber;
 mod room;
 mod standby;
@@ -293,7 +294,6 @@ impl Store {
 
     /// Calls `visit` for the changes of the newest revision, in the order of keys. Call it before that
     /// revision is published or compacted.
-    #[doc(hidden)]
     pub fn for_each_newest_change(&self, visit: &mut dyn FnMut(&[u8], EventKind)) {
         if let Some(staged) = self.staged.events.last().filter(|it| it.revision == self.revision) {
             if staged.events.is_sorted_by_key(|event| &event.key) {
@@ -317,7 +317,6 @@ impl Store {
     ///
     /// # Errors
     /// When the backend fails.
-    #[doc(hidden)]
     pub fn pair_at(&self, key: &[u8], revision: i64) -> Result<Option<Bytes>, Error> {
         let version = self.tree.get(key).and_then(|entry| entry.live_at(revision));
         version.map(|version| self.view().values.get(version.revision())).transpose()

@@ -56,7 +56,6 @@ pub fn range(query: &RangeQuery) -> Result<(), InvalidRequest> {
 ///
 /// # Errors
 /// The same.
-#[doc(hidden)]
 pub fn range_fields(
     key: &[u8],
     order: SortOrder,

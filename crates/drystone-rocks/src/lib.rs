@@ -72,7 +72,6 @@
 //! * A directory can be open only once; a second opening fails with
 //!   [`BackendError::InUse`](drystone_backend::BackendError::InUse).
 
-mod backend;
 mod barrier;
 mod buffered;
 mod config;
@@ -91,12 +90,17 @@ mod read;
 mod read_only;
 mod reclaim;
 mod rewriter;
+mod rocks_backend;
 mod store;
 mod view;
 mod waste;
 
-pub use backend::RocksBackend;
 pub use buffered::BufferedBackend;
 pub use config::Config;
 pub use metrics::Metrics;
 pub use read_only::ReadOnlyStore;
+pub use rocks_backend::RocksBackend;
+
+// The crates whose types are in the signatures.
+pub use drystone_backend as backend;
+pub use drystone_types as types;

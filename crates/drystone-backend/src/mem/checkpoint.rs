@@ -32,7 +32,11 @@ pub(super) fn write(state: &State, dir: &Path) -> Result<(), BackendError> {
 }
 
 fn write_file(state: &State, path: &Path) -> io::Result<()> {
-    let mut out = Summing { inner: BufWriter::new(File::create_new(path)?), sum: 0 };
+    encode(state, BufWriter::new(File::create_new(path)?))?.into_inner()?.sync_all()
+}
+
+pub(super) fn encode<W: Write>(state: &State, inner: W) -> io::Result<W> {
+    let mut out = Summing { inner, sum: 0 };
     out.write_all(MAGIC)?;
     for table in Table::ALL {
         let position = u8::try_from(table.position()).expect("there are ten tables");
@@ -47,7 +51,7 @@ fn write_file(state: &State, path: &Path) -> io::Result<()> {
     out.write_all(&[END])?;
     let sum = out.sum;
     out.write_all(&sum.to_le_bytes())?;
-    out.inner.into_inner()?.sync_all()
+    Ok(out.inner)
 }
 
 fn length(bytes: &Bytes) -> io::Result<u32> {
@@ -78,7 +82,12 @@ impl<W: Write> Write for Summing<W> {
 pub(super) fn read(dir: &Path) -> Result<State, BackendError> {
     let path = file(dir);
     let content = fs::read(&path).map_err(|error| failed("open a checkpoint", &path, &error))?;
-    let corrupt = |reason: &str| BackendError::corrupt(path.display(), reason);
+    decode(&content, &path.display().to_string())
+}
+
+/// `place` names the content in errors.
+pub(super) fn decode(content: &[u8], place: &str) -> Result<State, BackendError> {
+    let corrupt = |reason: &str| BackendError::corrupt(place, reason);
     let Some((body, sum)) = content.split_last_chunk::<4>() else {
         return Err(corrupt("the file is too short to contain a checksum"));
     };

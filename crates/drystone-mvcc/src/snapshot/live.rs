@@ -16,7 +16,6 @@ impl Snapshot {
 
     /// The lowest `count_max` revisions above `after` that hold a live key of `range`, in ascending order.
     /// Every call visits the whole range.
-    #[doc(hidden)]
     #[must_use]
     pub fn live_revisions(
         &self,
@@ -40,7 +39,6 @@ impl Snapshot {
     }
 
     /// The IDs of the leases that keys of `range` are attached to.
-    #[doc(hidden)]
     #[must_use]
     pub fn leases_in(&self, range: &KeyRange) -> BTreeSet<i64> {
         let mut leases = BTreeSet::new();

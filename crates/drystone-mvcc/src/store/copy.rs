@@ -46,12 +46,6 @@ impl Store {
         self.shared.quotas.lock().limit_of(prefix).is_some_and(|(_, limit)| used_bytes > limit)
     }
 
-    /// Whether a key exists and is attached to a lease.
-    #[must_use]
-    pub fn is_leased(&self, key: &[u8]) -> bool {
-        self.tree.get(key).is_some_and(|entry| entry.is_live() && entry.numbers().lease != 0)
-    }
-
     /// Visits the live keys below a prefix, without that prefix, each with its create revision, version and lease.
     pub fn for_each_below(&self, prefix: &[u8], mut visit: impl FnMut(&[u8], [i64; 3])) {
         let mut rest = Vec::new();

@@ -60,19 +60,6 @@ impl Store {
         self.has_quotas
     }
 
-    /// The first keys of a range: as many as one entry can delete without delaying others.
-    #[must_use]
-    pub fn first_keys(&self, range: &KeyRange) -> Vec<Bytes> {
-        let (keys, _) = self.view().first_live_keys(range);
-        keys.into_iter().map(|(key, _)| key.into()).collect()
-    }
-
-    /// Whether a key with this prefix exists.
-    #[must_use]
-    pub fn has_keys(&self, prefix: &[u8]) -> bool {
-        self.tree.count(Span::of(&KeyRange::prefix(prefix))) > 0
-    }
-
     /// Whether any change of a key with this prefix can still be read.
     #[must_use]
     pub fn has_history(&self, prefix: &[u8]) -> bool {

@@ -26,19 +26,6 @@ impl Store {
         Arc::downgrade(&self.shared) as _
     }
 
-    /// The number of keys and their size. Unlike [`Store::live_bytes`], both are equal on all members.
-    pub fn count_keys(&self) -> (u64, u64) {
-        let (mut keys, mut bytes) = (0, 0);
-        let _ = self.tree.visit(crate::index::Span::ALL, true, &mut |_, entry| {
-            // Only the record of a raised revision is empty.
-            let (_, length) = entry.newest_pair();
-            keys += u64::from(length > 0);
-            bytes += length as u64;
-            ControlFlow::Continue(())
-        });
-        (keys, bytes)
-    }
-
     pub fn set_standby_bytes(&mut self, bytes: u64) {
         self.standby_bytes = bytes;
     }
@@ -94,23 +81,6 @@ impl Store {
             }
         }
         Ok(())
-    }
-
-    /// The keys that have a lease, in the order of their modification.
-    pub fn leased_keys(&self) -> Vec<Bytes> {
-        let mut keys = Vec::new();
-        self.for_each_leased(&mut |_, key| keys.push(Bytes::copy_from_slice(key)));
-        keys.sort_by_cached_key(|key| self.tree.get(key).map(|entry| entry.newest().revision()));
-        keys
-    }
-
-    /// The newest version of a key, if it exists.
-    pub fn pair(&self, key: &[u8]) -> Result<Option<KeyValue>, Error> {
-        let decode = |pair| {
-            KeyValue::decode(&pair)
-                .map_err(|_| Error::corrupt(Table::Key, key, "not a valid key-value record"))
-        };
-        self.pair_at(key, self.revision)?.map(decode).transpose()
     }
 
     /// Fails if [`Store::go_live`] would fail on the quotas in `records`.

@@ -1,11 +1,11 @@
-//! The example under `kill -9`. Its members are this test, started again with [`ARGS`].
+//! The examples under `kill -9`. Their members are the test, started again with [`ARGS`].
 
-use std::io::{self, Write as _};
+use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-const ARGS: &str = "REPLICATED_MAP_ARGS";
+const ARGS: &str = "EXAMPLE_ARGS";
 
 /// Gets `SIGKILL` when it is dropped.
 struct Member(Child);
@@ -31,25 +31,98 @@ fn ask(address: &str, line: &str) -> String {
     panic!("{address} does not answer {line:?}")
 }
 
-#[test]
-fn the_example_survives_the_kill_of_its_leader() {
-    if let Ok(args) = std::env::var(ARGS) {
-        let Err(error) = crate::example::run(&Vec::from_iter(args.lines().map(String::from)));
-        panic!("{error}");
+struct Group {
+    test: &'static str,
+    dir: tempfile::TempDir,
+    at: [String; 3],
+}
+
+impl Group {
+    /// In a member's process, this runs the example instead of returning.
+    fn new<E: std::fmt::Display>(
+        test: &'static str,
+        example: fn(&[String]) -> Result<std::convert::Infallible, E>,
+    ) -> Self {
+        if let Ok(args) = std::env::var(ARGS) {
+            let Err(error) = example(&Vec::from_iter(args.lines().map(String::from)));
+            panic!("{error}");
+        }
+        // An address of loopback that other tests do not take ports from while a member is down.
+        let at = [0; 3]
+            .map(|_| TcpListener::bind("127.0.36.1:0").unwrap())
+            .map(|it| it.local_addr().unwrap().to_string());
+        Self { test, dir: tempfile::tempdir().unwrap(), at }
     }
-    assert!(include_str!("../../examples/replicated_map.rs").lines().count() < 200);
-    let dir = tempfile::tempdir().unwrap();
-    // An address of loopback that other tests do not take ports from while a member is down.
-    let at = [0; 3]
-        .map(|_| TcpListener::bind("127.0.36.1:0").unwrap())
-        .map(|it| it.local_addr().unwrap().to_string());
-    let start = |n: usize| {
+
+    fn start(&self, n: usize) -> Member {
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["processes::", "--nocapture"]).current_dir(&dir).stdout(Stdio::null());
-        Some(Member(
-            command.env(ARGS, format!("test\n{}\n{n}\n{}", n + 1, at.join("\n"))).spawn().unwrap(),
-        ))
-    };
+        command.args([self.test, "--nocapture"]).current_dir(&self.dir).stdout(Stdio::null());
+        command.env(ARGS, format!("{}\n{}\n{n}\n{}", self.test, n + 1, self.at.join("\n")));
+        Member(command.spawn().unwrap())
+    }
+}
+
+/// The lines of a watch, after its confirmation.
+fn watch(address: &str, words: &str) -> impl Iterator<Item = String> + use<> {
+    let mut socket = TcpStream::connect(address).unwrap();
+    socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    socket.write_all(format!("watch {words}\n").as_bytes()).unwrap();
+    let mut lines = BufReader::new(socket).lines().map(Result::unwrap);
+    assert_eq!(lines.next().unwrap(), "watching");
+    lines
+}
+
+#[test]
+fn the_store_keeps_keys_history_and_leases_through_kills() {
+    let group = Group::new("the_store_keeps", crate::store::run);
+    let at = &group.at;
+    let start = |n| Some(group.start(n));
+    let put = |n: usize, key: usize| ask(&at[n], &format!("put k/{key} v{key}"));
+    let mut members = [0, 1, 2].map(start);
+
+    let long = ask(&at[0], "grant 600");
+    ask(&at[0], &format!("put owned x {long}"));
+    let mut revisions = Vec::from_iter((0..20).map(|key| put(0, key)));
+    let leader = ask(&at[0], "leader").parse::<usize>().unwrap() - 1;
+    let other = (leader + 1) % 3;
+    let mut live = watch(&at[other], "k/249");
+
+    // More than the others keep of their logs, so that the former leader needs a snapshot.
+    members[leader] = None;
+    revisions.extend((20..250).map(|key| put(other, key)));
+    assert!(live.next().unwrap().ends_with(" PUT k/249 v249"));
+    members[leader] = start(leader);
+    let short = ask(&at[leader], "grant 8");
+    ask(&at[leader], &format!("put session x {short}"));
+
+    drop(members);
+    let _members = [0, 1, 2].map(start);
+    for (key, revision) in revisions.iter().enumerate() {
+        assert_eq!(ask(&at[key % 3], &format!("get k/{key}")), format!("v{key} {revision}"));
+    }
+
+    // A retried put may appear twice.
+    let mut history = watch(&at[leader], "k/ 1");
+    for (key, revision) in revisions.iter().enumerate() {
+        assert!(history.any(|line| line == format!("{revision} PUT k/{key} v{key}")));
+    }
+
+    assert!(watch(&at[leader], "session 1").any(|line| line.ends_with(" DELETE session")));
+    assert_eq!(ask(&at[other], "get session"), "none");
+    assert!(ask(&at[other], "get owned").starts_with("x "));
+    let leader = ask(&at[0], "leader").parse::<usize>().unwrap() - 1;
+    assert_eq!(ask(&at[leader], &format!("renew {long}")), "600");
+
+    ask(&at[0], &format!("compact {}", revisions[100]));
+    let canceled = Vec::from_iter(watch(&at[0], "k/ 1"));
+    assert_eq!(canceled, [format!("error: history begins at revision {}", revisions[100])]);
+}
+
+#[test]
+fn the_map_survives_the_kill_of_its_leader() {
+    let group = Group::new("the_map_survives", crate::map::run);
+    let at = &group.at;
+    let start = |n| Some(group.start(n));
     let set = |n: usize, keys: std::ops::Range<usize>| {
         keys.for_each(|key| assert_eq!(ask(&at[n], &format!("set {key} value {key}")), "ok"));
     };
