@@ -77,24 +77,12 @@ pub(crate) const LIBRARIES: &[&str] = &[
     "drystone-mvcc",
     "drystone-raft",
     "drystone-raft-wal",
+    "drystone-rocks",
     "drystone-server",
     "drystone-testing",
     "drystone-types",
     "drystone-wal",
     "drystone-watch",
-];
-
-/// The binary, and the crates that it needs only for its commands. All others are parts of the server.
-const TOOLS: &[&str] = &[
-    "drystone",
-    "drystone-bench",
-    "drystone-console",
-    "drystone-ctl",
-    "drystone-init",
-    "drystone-inspect",
-    "drystone-proxy",
-    "drystone-utl",
-    "drystone-values",
 ];
 
 /// The only dependencies of the product on `tests/` other than dev-dependencies. They must be
@@ -266,7 +254,7 @@ fn violations(from: &Crate, crates: &[Crate]) -> Vec<String> {
 
 /// Entries of the tables above that no manifest needs.
 fn unused_rows(crates: &[Crate]) -> Vec<String> {
-    let names = LAYERS.iter().flat_map(|(_, _, names)| *names).chain(LIBRARIES).chain(TOOLS);
+    let names = LAYERS.iter().flat_map(|(_, _, names)| *names).chain(LIBRARIES);
     let missing = names.filter(|name| find(crates, name).is_none());
     let mut errors: Vec<_> = missing.map(|name| format!("no such crate: {name}")).collect();
     for (to, users) in EXTERNAL {
@@ -342,18 +330,6 @@ mod tests {
         let unused = unused_rows(&[package("drystone-raft", true, &[])]);
         assert!(unused.contains(&"allowed but not used, remove it: drystone-raft -> raft".into()));
         assert!(unused.contains(&"no such crate: drystone-wal".into()));
-    }
-
-    #[test]
-    fn the_page_has_each_crate_once_under_its_heading() {
-        let names = ["drystone-wal", "drystone-peer", "drystone-ctl", "drystone-sim"];
-        let page = page::text(&names.map(|name| package(name, name != "drystone-sim", &[])));
-        let sections: Vec<&str> = page.split("\n## ").skip(1).collect();
-        assert_eq!(sections.len(), names.len());
-        for (section, name) in sections.iter().zip(names) {
-            assert!(section.contains(&format!("[{name}](")), "{section}");
-            assert_eq!(section.matches("| Text |").count(), 1, "{section}");
-        }
     }
 
     #[test]

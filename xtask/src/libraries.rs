@@ -27,6 +27,10 @@ pub(crate) fn semver(args: &SemverArgs, root: &Path) -> anyhow::Result<()> {
     args.against.iter().try_for_each(|release| public_items::check_release(root, release))?;
     let metadata = cargo_metadata::MetadataCommand::new().current_dir(root).no_deps().exec()?;
     let published = metadata.packages.iter().filter(|package| package.publish.is_none());
+    for package in published.clone() {
+        let license = package.manifest_path.with_file_name("LICENSE");
+        ensure!(license.exists(), "{license} is missing: link it to the repository's LICENSE");
+    }
     // `target/package` itself has the Debian package.
     let step = Step::cargo(root).args("package --allow-dirty --target-dir target/crates");
     published.fold(step, |step, package| step.arg("--package").arg(&*package.name)).run()

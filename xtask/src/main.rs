@@ -62,7 +62,8 @@ enum Verb {
     Chaos(programs::Arguments),
     /// Test the images, the chart and the migration guides under real kubelets.
     Kubelet(kubelet::Args),
-    /// Benchmark Drystone and etcd under the same workloads.
+    /// Benchmark Drystone and etcd under the same workloads. Use --crates for the criterion benchmarks, and add
+    /// --once to only check that they work.
     Bench(programs::Arguments),
     /// Compare Drystone's responses with etcd's. Use --random to send a random stream of requests.
     Conform(programs::Arguments),

@@ -70,6 +70,10 @@ pub(crate) fn conform(arguments: &Arguments, root: &Path) -> anyhow::Result<()> 
 
 /// Runs `cargo xtask bench`.
 pub(crate) fn bench(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
+    if arguments.has("--crates") {
+        return bench_crates(arguments, root);
+    }
+
     // The program only waits for others: its own optimisation changes nothing.
     let step = program("drystone-compare", false, root)?;
     let server = if arguments.is_help() {
@@ -80,6 +84,16 @@ pub(crate) fn bench(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
         Server::of(!arguments.has("--debug"))
     };
     arguments.run(step, server, root)
+}
+
+/// Runs the criterion benchmarks. With `--once`, each runs a single time in the test build.
+fn bench_crates(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
+    prerequisites::build(root)?;
+    let command = if arguments.has("--once") { "test" } else { "bench" };
+    let step = Step::cargo(root).arg(command).args("--workspace --bench * --");
+    let for_criterion =
+        arguments.all.iter().filter(|it| !["--crates", "--once"].contains(&it.as_str()));
+    for_criterion.fold(step, Step::arg).run()
 }
 
 /// Builds a program of `tests/`. The step runs it in the caller's working directory, so that relative paths among

@@ -1,56 +1,40 @@
-//! The page that sorts the crates by who uses them.
+//! The page that lists the crates by subject.
 
-use super::{Crate, LAYERS, LIBRARIES, TOOLS, find};
-use std::cmp::Reverse;
+use super::{Crate, LAYERS, LIBRARIES, find};
 
 pub(super) const PATH: &str = "crates/README.md";
 
 const HEAD: &str = "\
-<!-- Written by `cargo xtask fix` from xtask/src/layers.rs and the manifests. -->
+<!-- Written by `cargo xtask fix` from xtask/src/layers/page.rs and the manifests. -->
 
 # Crates
 
 [ARCHITECTURE.md](../ARCHITECTURE.md) introduces the eight most important crates. A crate may depend only on crates with a lower rank.
+
+You can [use the crates that are marked as libraries](../docs/use/embedding.md) in your own programs. The others are internal.
 ";
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Group {
-    Library,
-    ServerPart,
-    Tool,
-    Test,
-}
-
-/// Each group's heading and first paragraph.
-const SECTIONS: [(Group, &str, &str); 4] = [
-    (
-        Group::Library,
-        "Libraries for users",
-        "You can [use these crates in your own programs](../docs/use/embedding.md). Their public APIs stay backward compatible.",
-    ),
-    (
-        Group::ServerPart,
-        "Parts of the server",
-        "These crates and the tools are internal. New items in them are hidden from the API docs, and may change at any time.",
-    ),
-    (
-        Group::Tool,
-        "Tools",
-        "These crates implement the binary and all of its commands except the server.",
-    ),
-    (Group::Test, "Tests and development", "These crates are in `tests/` and `xtask/`."),
+/// Each heading, and its crates without their prefix.
+const SUBJECTS: &[(&str, &str)] = &[
+    ("Consensus and the log", "raft wal raft-wal peer"),
+    ("Keys and storage", "mvcc backend rocks delta"),
+    ("Watches, leases and users", "watch lease auth access"),
+    ("The member", "machine member server datadir config discovery limits"),
+    ("Backups, restores and moves", "archive snapshot admin transfer"),
+    ("etcd's files and Go's conventions", "etcd bolt go"),
+    ("Protocols and the network", "api http2 gateway tls net"),
+    ("Metrics and logs", "metrics observability logging audit"),
+    ("For applications", "client testing"),
+    ("Commands", "drystone ctl utl init inspect values console proxy bench"),
+    ("Shared by all crates", "types probe"),
+    ("Tests and development", "sim judge stress conformance compat compare cluster process xtask"),
 ];
 
-fn group(of: &Crate) -> Group {
-    if !of.is_product {
-        Group::Test
-    } else if LIBRARIES.contains(&of.name.as_str()) {
-        Group::Library
-    } else if TOOLS.contains(&of.name.as_str()) {
-        Group::Tool
-    } else {
-        Group::ServerPart
-    }
+fn names(listed: &str) -> impl Iterator<Item = String> {
+    listed.split(' ').map(|name| match name {
+        "drystone" | "xtask" => name.to_owned(),
+        _ => format!("drystone-{name}"),
+    })
 }
 
 fn folder(of: &Crate) -> String {
@@ -61,20 +45,34 @@ fn folder(of: &Crate) -> String {
     }
 }
 
+fn row(of: &Crate) -> Option<String> {
+    let Crate { name, description, .. } = of;
+    let (rank, ..) = LAYERS.iter().find(|(.., names)| names.contains(&name.as_str()))?;
+    let library = if LIBRARIES.contains(&name.as_str()) { "yes" } else { "" };
+    Some(format!("| [{name}]({}) | {description} | {library} | {rank} |\n", folder(of)))
+}
+
 pub(super) fn text(crates: &[Crate]) -> String {
-    let mut layers = LAYERS.to_vec();
-    layers.sort_by_key(|(rank, ..)| Reverse(*rank));
     let mut page = HEAD.to_owned();
-    for (wanted, heading, paragraph) in SECTIONS {
-        page += &format!("\n## {heading}\n\n{paragraph}\n\n");
-        page += "| crate | purpose | rank | layer |\n|---|---|---|---|\n";
-        for (rank, layer, names) in &layers {
-            let listed = names.iter().filter_map(|name| find(crates, name));
-            for it in listed.filter(|it| group(it) == wanted) {
-                let link = format!("[{}]({})", it.name, folder(it));
-                page += &format!("| {link} | {} | {rank} | {layer} |\n", it.description);
-            }
-        }
+    for (heading, listed) in SUBJECTS {
+        page +=
+            &format!("\n## {heading}\n\n| crate | purpose | library | rank |\n|---|---|---|---|\n");
+        page.extend(names(listed).filter_map(|name| row(find(crates, &name)?)));
     }
     page
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_crate_has_exactly_one_subject() {
+        let mut listed = Vec::from_iter(SUBJECTS.iter().flat_map(|(_, listed)| names(listed)));
+        let mut ranked =
+            Vec::from_iter(LAYERS.iter().flat_map(|(.., names)| names.iter().copied()));
+        listed.sort_unstable();
+        ranked.sort_unstable();
+        assert_eq!(listed, ranked);
+    }
 }
