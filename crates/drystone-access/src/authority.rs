@@ -8,6 +8,7 @@ use drystone_api::errors::EtcdError;
 use drystone_auth::{Auth, Identity, Need};
 use drystone_go::origin::Origin;
 use drystone_limits::fair::ClientId;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Tenant, ToTenant, tenant_of};
 use drystone_machine::{Attachments, Author, AuthorKind, Call, NoAttachments, convert};
 use drystone_observability::calls::Record;

@@ -4,7 +4,7 @@ use drystone_api::adminpb;
 use drystone_api::errors::EtcdError;
 use drystone_api::{activitypb, drystonepb, etcdserverpb as pb, transferpb};
 use drystone_auth::Need;
-use drystone_auth::Privilege;
+use drystone_machine::Privilege;
 use drystone_machine::tenancy::{Tenant, ToStore as _, needs_of};
 use drystone_machine::{Attachments, Call};
 

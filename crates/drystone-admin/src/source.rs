@@ -5,6 +5,7 @@ use drystone_api::mvccpb::KeyValue;
 use drystone_backend::own::records;
 use drystone_backend::{Backend, Table};
 use drystone_machine::restore::{TABLES, fingerprint, is_valid};
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{Auth, FeatureLevel, HistoryId};
 use drystone_mvcc::Store;
 use drystone_types::lease_rule::queue_of;
@@ -114,7 +115,8 @@ impl Source {
             revision: keys.revision(),
             ..pb::Source::default()
         };
-        let (history, auth) = (HistoryId::of(&*store)?, Auth::open(&*store)?);
+        let (history, auth) =
+            (HistoryId::of(&*store)?, drystone_machine::tenancy::open_auth(&*store)?);
         Ok(Self {
             description,
             history,

@@ -1,9 +1,9 @@
 //! Permission checks: the caller, the needed permissions, and the decision.
 
 use crate::auth::{Auth, ROOT};
+use crate::policy::Policy;
 use crate::record::{Role, User};
 use crate::spans::{self, Spans};
-use crate::tenant::Tenant;
 use drystone_types::KeyRange;
 
 /// The caller of a request, as stored in a log entry.
@@ -104,12 +104,11 @@ impl Auth {
             Need::SelfOrRoot(_) => is_root(user),
             Need::RoleOrRoot(role) if user.is_some_and(|user| user.has_role(role)) => Ok(()),
             Need::RoleOrRoot(_) => is_root(user),
-            // Watches continue during a restore. The caller refuses other reads by the tenant's state.
             Need::Read(range) => {
-                self.may_use(caller, user, range, Role::readable, Tenant::may_watch)
+                self.may_use(caller, user, range, Role::readable, Policy::allows_reads)
             }
             Need::Write(range) => {
-                self.may_use(caller, user, range, Role::writable, Tenant::is_online)
+                self.may_use(caller, user, range, Role::writable, Policy::allows_writes)
             }
         }
     }
@@ -120,7 +119,7 @@ impl Auth {
         user: Option<&User>,
         range: &KeyRange,
         kind: fn(&Role) -> &Spans,
-        is_served: fn(&Tenant) -> bool,
+        is_allowed: fn(&dyn Policy, &str) -> bool,
     ) -> Result<(), Denied> {
         if caller.revision == 0 {
             return Err(Denied::UserEmpty);
@@ -132,7 +131,7 @@ impl Auth {
         if user.has_role(ROOT) {
             return Ok(());
         }
-        if self.tenant(&caller.user).is_some_and(|tenant| !is_served(tenant)) {
+        if self.rules().is_some_and(|rules| !is_allowed(rules, &caller.user)) {
             return Err(Denied::PermissionDenied);
         }
         let roles = || user.roles().iter().filter_map(|role| self.role(role)).map(kind);

@@ -7,13 +7,12 @@ mod tests;
 
 use crate::Error;
 use crate::corrupt::corrupt;
+use crate::policy::{AnyPolicy, Policy};
 use crate::record::{Permission, Role, User};
-use crate::tenant::{Tenant, lease_owners, store_lease_owner};
 use crate::{name, order};
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
-use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
-use std::collections::BTreeSet;
+use rpds::RedBlackTreeMapSync;
 use std::fmt;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -36,10 +35,7 @@ pub struct Auth {
     revision: u64,
     users: RedBlackTreeMapSync<String, Arc<User>>,
     roles: RedBlackTreeMapSync<String, Arc<Role>>,
-    /// They are here, so that readers see them change together with their users.
-    tenants: RedBlackTreeMapSync<String, Arc<Tenant>>,
-    /// The prefixes of the tenants that another cluster serves.
-    prefixes_elsewhere: RedBlackTreeSetSync<Vec<u8>>,
+    policy: Option<AnyPolicy>,
     /// The revisions at which users got their passwords. The store has no place for them, so members
     /// differ in what they know: see [`Auth::password_revision`].
     password_revisions: RedBlackTreeMapSync<String, u64>,
@@ -51,7 +47,7 @@ impl PartialEq for Auth {
         (self.enabled, self.revision) == (other.enabled, other.revision)
             && self.users == other.users
             && self.roles == other.roles
-            && self.tenants == other.tenants
+            && self.policy == other.policy
     }
 }
 
@@ -63,7 +59,7 @@ impl fmt::Debug for Auth {
             .field("revision", &self.revision)
             .field("users", &self.users)
             .field("roles", &self.roles)
-            .field("tenants", &self.tenants)
+            .field("policy", &self.rules())
             .finish()
     }
 }
@@ -76,8 +72,7 @@ impl Default for Auth {
             revision: FIRST_REVISION,
             users: RedBlackTreeMapSync::new_sync(),
             roles: RedBlackTreeMapSync::new_sync(),
-            tenants: RedBlackTreeMapSync::new_sync(),
-            prefixes_elsewhere: RedBlackTreeSetSync::new_sync(),
+            policy: None,
             password_revisions: RedBlackTreeMapSync::new_sync(),
         }
     }
@@ -114,9 +109,6 @@ impl Auth {
         }
         for (name, role) in load(store, Table::AuthRoles, Role::decode)? {
             auth.roles.insert_mut(name, Arc::new(role));
-        }
-        for tenant in Tenant::load_all(store)? {
-            auth.insert_tenant(tenant);
         }
         Ok(auth)
     }
@@ -218,7 +210,7 @@ impl Auth {
         }
         self.enabled = false;
         out.put(Table::Auth, ENABLED_KEY, &[0][..]);
-        self.changed(out);
+        self.increment_revision(out);
         true
     }
 
@@ -244,7 +236,7 @@ impl Auth {
         let password = chosen(password, no_password)?;
         let user = User { password, roles: Vec::new(), no_password: Some(no_password) };
         self.put_user(out, name, user);
-        self.changed(out);
+        self.increment_revision(out);
         self.password_revisions.insert_mut(name.to_owned(), self.revision);
         Ok(())
     }
@@ -255,7 +247,7 @@ impl Auth {
     /// [`Error::InvalidManagement`] for `root` while auth is enabled,
     /// [`Error::UserNotFound`].
     pub fn delete_user(&mut self, out: &mut Batch, name: &str) -> Result<(), Error> {
-        if self.enabled && name == ROOT || self.tenants.contains_key(name) {
+        if self.enabled && name == ROOT || self.is_confined(name) {
             return Err(Error::InvalidManagement);
         }
         if !self.users.remove_mut(name) {
@@ -263,7 +255,7 @@ impl Auth {
         }
         self.password_revisions.remove_mut(name);
         out.delete(Table::AuthUsers, name::to_bytes(name).into_owned());
-        self.changed(out);
+        self.increment_revision(out);
         Ok(())
     }
 
@@ -282,7 +274,7 @@ impl Auth {
         let mut user = self.user(name).ok_or(Error::UserNotFound)?.clone();
         user.password = chosen(password, user.has_no_password())?;
         self.put_user(out, name, user);
-        self.changed(out);
+        self.increment_revision(out);
         self.password_revisions.insert_mut(name.to_owned(), self.revision);
         Ok(())
     }
@@ -291,10 +283,10 @@ impl Auth {
     /// user already has changes nothing.
     ///
     /// # Errors
-    /// [`Error::UserNotFound`], [`Error::RoleNotFound`], [`Error::InvalidManagement`] for `root` to a tenant's user.
+    /// [`Error::UserNotFound`], [`Error::RoleNotFound`], [`Error::InvalidManagement`] for `root` to a user that the [`Policy`] confines.
     pub fn grant_role(&mut self, out: &mut Batch, name: &str, role: &str) -> Result<(), Error> {
         let mut user = self.user(name).ok_or(Error::UserNotFound)?.clone();
-        if role == ROOT && self.tenants.contains_key(name) {
+        if role == ROOT && self.is_confined(name) {
             return Err(Error::InvalidManagement);
         }
         if role != ROOT && !self.roles.contains_key(role) {
@@ -306,7 +298,7 @@ impl Auth {
         user.roles.push(role.to_owned());
         user.roles.sort();
         self.put_user(out, name, user);
-        self.changed(out);
+        self.increment_revision(out);
         Ok(())
     }
 
@@ -316,8 +308,8 @@ impl Auth {
     /// [`Error::InvalidManagement`] for the role `root` of the user `root` while auth is enabled,
     /// [`Error::UserNotFound`], [`Error::RoleNotGranted`].
     pub fn revoke_role(&mut self, out: &mut Batch, name: &str, role: &str) -> Result<(), Error> {
-        let is_of_tenant = role == name && self.tenants.contains_key(name);
-        if self.enabled && name == ROOT && role == ROOT || is_of_tenant {
+        let is_tied = role == name && self.is_confined(name);
+        if self.enabled && name == ROOT && role == ROOT || is_tied {
             return Err(Error::InvalidManagement);
         }
         let mut user = self.user(name).ok_or(Error::UserNotFound)?.clone();
@@ -326,7 +318,7 @@ impl Auth {
         }
         user.roles.retain(|has| has != role);
         self.put_user(out, name, user);
-        self.changed(out);
+        self.increment_revision(out);
         Ok(())
     }
 
@@ -342,7 +334,7 @@ impl Auth {
             return Err(Error::RoleAlreadyExist);
         }
         self.put_role(out, name, Role::default());
-        self.changed(out);
+        self.increment_revision(out);
         Ok(())
     }
 
@@ -352,7 +344,7 @@ impl Auth {
     /// [`Error::InvalidManagement`] for `root` while auth is enabled,
     /// [`Error::RoleNotFound`].
     pub fn delete_role(&mut self, out: &mut Batch, name: &str) -> Result<(), Error> {
-        if self.enabled && name == ROOT || self.tenants.contains_key(name) {
+        if self.enabled && name == ROOT || self.is_confined(name) {
             return Err(Error::InvalidManagement);
         }
         if !self.roles.remove_mut(name) {
@@ -367,7 +359,7 @@ impl Auth {
             user.roles.retain(|has| has != name);
             self.put_user(out, &holder, user);
         }
-        self.changed(out);
+        self.increment_revision(out);
         Ok(())
     }
 
@@ -395,7 +387,7 @@ impl Auth {
             permissions.insert(place, permission);
         }
         self.put_role(out, role, Role::new(permissions));
-        self.changed(out);
+        self.increment_revision(out);
         Ok(())
     }
 
@@ -416,7 +408,7 @@ impl Auth {
             _ => order::insert(&mut permissions, permission),
         }
         self.put_role(out, role, Role::new(permissions));
-        self.changed(out);
+        self.increment_revision(out);
         Ok(())
     }
 
@@ -451,7 +443,7 @@ impl Auth {
             return Err(Error::PermissionNotGranted);
         }
         self.put_role(out, role, Role::new(permissions));
-        self.changed(out);
+        self.increment_revision(out);
         Ok(())
     }
 
@@ -465,11 +457,6 @@ impl Auth {
         self.roles.insert_mut(name.to_owned(), Arc::new(role));
     }
 
-    fn changed(&mut self, out: &mut Batch) {
-        self.revision += 1;
-        self.store_revision(out);
-    }
-
     /// Writes the auth revision, which is otherwise stored only after the first change. If etcd
     /// receives a snapshot without it, etcd counts from 0 instead of 1.
     pub fn store_revision(&self, out: &mut Batch) {
@@ -477,48 +464,39 @@ impl Auth {
     }
 }
 
-#[doc(hidden)]
 impl Auth {
-    /// The tenant whose user has this name.
+    /// Sets or removes the policy. Unless you are restoring the policy after [`Auth::open`], also call
+    /// [`Auth::increment_revision`].
+    pub fn set_policy<P: Policy + PartialEq>(&mut self, policy: Option<P>) {
+        self.policy = policy.map(AnyPolicy::new);
+    }
+
+    /// The policy, if it has the type `P`.
     #[must_use]
-    pub fn tenant(&self, name: &str) -> Option<&Arc<Tenant>> {
-        self.tenants.get(name)
+    pub fn policy<P: Policy>(&self) -> Option<&P> {
+        self.policy.as_ref()?.get()
     }
 
-    /// All tenants, by ascending name.
-    pub fn tenants(&self) -> impl Iterator<Item = &Arc<Tenant>> {
-        self.tenants.values()
+    /// Increments the auth revision, so that permissions that were checked earlier are checked again.
+    pub fn increment_revision(&mut self, out: &mut Batch) {
+        self.revision += 1;
+        self.store_revision(out);
     }
 
-    /// Whether there is any tenant.
-    #[must_use]
-    pub fn has_tenants(&self) -> bool {
-        !self.tenants.is_empty()
-    }
-
-    /// Whether a user has the same password, permissions and tenant here as in `other`.
-    #[must_use]
-    pub fn treats_alike(&self, other: &Self, name: &str) -> bool {
-        let roles = self.user(name).map_or(&[][..], User::roles);
-        self.enabled == other.enabled
-            && self.users.get(name) == other.users.get(name)
-            && self.tenant(name) == other.tenant(name)
-            && roles.iter().all(|role| self.roles.get(role) == other.roles.get(role))
-    }
-
-    /// Replaces `old` after an online restore. Returns the users whose logins become invalid; all
-    /// other users stay logged in.
-    pub fn succeed(&mut self, out: &mut Batch, old: &Self) -> Vec<String> {
+    /// Prepares a restored state to replace `old` in a running cluster. Users stay logged in if their password is
+    /// unchanged and `is_same_user` accepts their name. Returns the others.
+    pub fn take_over_from(
+        &mut self,
+        out: &mut Batch,
+        old: &Self,
+        is_same_user: impl Fn(&str) -> bool,
+    ) -> Vec<String> {
         self.revision = self.revision.max(old.revision);
-        self.changed(out);
+        self.increment_revision(out);
 
-        let login = |auth: &Self, name: &str| {
-            (
-                auth.user(name).map(|user| user.password.clone()),
-                auth.tenant(name).map(|tenant| tenant.id),
-            )
-        };
-        let is_unchanged = |name: &str| login(self, name) == login(old, name);
+        let password = |auth: &Self, name: &str| auth.user(name).map(|user| user.password.clone());
+        let is_unchanged =
+            |name: &str| password(self, name) == password(old, name) && is_same_user(name);
         let since = |name| old.password_revision(name).filter(|_| is_unchanged(name));
 
         let ended = old.users().filter(|name| !is_unchanged(name)).map(str::to_owned).collect();
@@ -529,79 +507,12 @@ impl Auth {
         ended
     }
 
-    /// Adds or replaces a tenant.
-    pub fn set_tenant(&mut self, out: &mut Batch, tenant: Tenant) {
-        let tenant = Tenant { version: self.revision(), ..tenant };
-        tenant.store(out);
-        self.insert_tenant(tenant);
-        self.changed(out);
+    pub(crate) fn rules(&self) -> Option<&dyn Policy> {
+        self.policy.as_ref().map(|policy| &*policy.rules)
     }
 
-    fn insert_tenant(&mut self, tenant: Tenant) {
-        if tenant.is_elsewhere() {
-            self.prefixes_elsewhere.insert_mut(tenant.prefix.clone().into());
-        } else {
-            self.prefixes_elsewhere.remove_mut(tenant.prefix.as_bytes());
-        }
-        self.tenants.insert_mut(tenant.name.clone(), Arc::new(tenant));
-    }
-
-    /// Whether there is more than one tenant.
-    #[must_use]
-    pub fn has_several_tenants(&self) -> bool {
-        self.tenants.size() > 1
-    }
-
-    /// Whether another cluster serves any tenant.
-    #[must_use]
-    pub fn has_tenants_elsewhere(&self) -> bool {
-        !self.prefixes_elsewhere.is_empty()
-    }
-
-    /// Whether any of these keys belongs to a tenant that another cluster serves.
-    #[must_use]
-    pub fn is_served_elsewhere(&self, keys: &drystone_types::KeyRange) -> bool {
-        // The prefixes of tenants do not nest.
-        let before = self.prefixes_elsewhere.range(..=keys.start.to_vec()).next_back();
-        let after = self.prefixes_elsewhere.range(keys.start.to_vec()..).next();
-        before.is_some_and(|prefix| keys.start.starts_with(prefix))
-            || after.is_some_and(|prefix| keys.contains(prefix))
-    }
-
-    /// Removes the tenants of a restored store whose users can no longer be confined to their
-    /// prefix, and returns their names. When etcd runs on a snapshot, it preserves the tenant
-    /// records but does not enforce the rules for tenant users.
-    ///
-    /// # Errors
-    /// Any error from [`Auth::open`].
-    pub fn delete_broken_tenants(
-        store: &dyn Read,
-        out: &mut Batch,
-    ) -> Result<Vec<String>, BackendError> {
-        let mut broken = Tenant::load_all(store)?;
-        if broken.is_empty() {
-            return Ok(Vec::new());
-        }
-        let auth = Self::open(store)?;
-        broken.retain(|Tenant { name, .. }| {
-            let is_confined = |user: &User| user.has_role(name) && !user.has_role(ROOT);
-            !auth.enabled || !auth.user(name).is_some_and(is_confined)
-        });
-        broken.iter().for_each(|tenant| tenant.delete(out));
-        let ids = BTreeSet::from_iter(broken.iter().map(|tenant| tenant.id));
-        for (lease, _) in lease_owners(store)?.iter().filter(|(_, owner)| ids.contains(owner)) {
-            store_lease_owner(out, *lease, None);
-        }
-        Ok(broken.into_iter().map(|tenant| tenant.name).collect())
-    }
-
-    /// Removes a tenant. Its user becomes an ordinary user.
-    pub fn delete_tenant(&mut self, out: &mut Batch, name: &str) {
-        let Some(tenant) = self.tenants.get(name) else { return };
-        tenant.delete(out);
-        self.prefixes_elsewhere.remove_mut(tenant.prefix.as_bytes());
-        self.tenants.remove_mut(name);
-        self.changed(out);
+    fn is_confined(&self, user: &str) -> bool {
+        self.rules().is_some_and(|rules| rules.confines(user))
     }
 }
 

@@ -147,8 +147,10 @@ impl Jwt {
         self.sign_login(user, revision, None, now)
     }
 
-    /// [`Jwt::sign`] with a claim that identifies the password of the login.
-    #[doc(hidden)]
+    /// [`Jwt::sign`] with a claim that identifies the password of the login, so that a token can end with its password.
+    ///
+    /// # Errors
+    /// Those of [`Jwt::sign`].
     pub fn sign_login(
         &self,
         user: &str,
@@ -184,7 +186,9 @@ impl Jwt {
     }
 
     /// [`Jwt::verify`] with the claim of [`Jwt::sign_login`].
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    /// Those of [`Jwt::verify`].
     pub fn verify_login(
         &self,
         token: &str,

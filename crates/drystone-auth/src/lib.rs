@@ -19,6 +19,8 @@
 //! ranges of the user's roles cover it. A user with the `root` role may do anything, even if that
 //! role was never created.
 //!
+//! A [`Policy`] can restrict users further. Drystone's server uses one for its tenants.
+//!
 //! Clones share their data: a snapshot for readers costs two reference counts, and a change after
 //! it copies only the path to one user or role.
 //!
@@ -66,11 +68,10 @@ mod jwt;
 pub mod name;
 mod order;
 mod password;
-mod privilege;
+mod policy;
 mod record;
 mod simple;
 mod spans;
-mod tenant;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
@@ -85,18 +86,13 @@ pub use password::{
     COMPARE_COST_MAX, COST_MAX, COST_MIN, PASSWORD_BYTES_MAX, PasswordError, decode_hash,
     encode_hash, hash_password, is_comparable, password_matches,
 };
+pub use policy::Policy;
 pub use record::{Permission, PermissionKind, Role, User};
 pub use simple::{SIMPLE_TOKENS_MAX, SimpleTokens, WORD_LETTERS, random_word, token_index};
-#[doc(hidden)]
-pub use tenant::{
-    Lifecycle, Origin, Phase, Tenant, TenantState, Transfer, lease_owners, store_lease_owner,
-};
 
 // The crates whose types are in the signatures.
 pub use bytes;
 pub use drystone_backend as backend;
 pub use drystone_types as types;
-#[doc(hidden)]
-pub use privilege::Privilege;
 #[cfg(feature = "testing")]
 pub use rand;

@@ -50,7 +50,6 @@ pub fn password_matches(password: &[u8], hash: &[u8], cost_max: u32) -> bool {
 }
 
 /// False if [`password_matches`] returns at once, without running bcrypt.
-#[doc(hidden)]
 #[must_use]
 pub fn is_comparable(hash: &[u8], cost_max: u32) -> bool {
     let parts = std::str::from_utf8(hash).ok().and_then(|it| it.parse::<bcrypt::HashParts>().ok());

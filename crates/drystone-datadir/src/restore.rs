@@ -6,7 +6,7 @@ use drystone_backend::own::{OnRestore, OwnRecord, TENANCY_PREFIX, meta_records};
 use drystone_backend::{Backend, Batch, Read, Table};
 use drystone_config::Config;
 use drystone_discovery::find_members;
-use drystone_machine::{Auth, ClusterOrigin, FeatureLevel};
+use drystone_machine::{ClusterOrigin, FeatureLevel};
 use drystone_member::start::Origin;
 use drystone_types::MemberId;
 use rand::Rng;
@@ -85,7 +85,7 @@ pub fn complete_restore(
     }
 
     drystone_machine::tenancy::Tenant::release_all(store, &mut batch)?;
-    let broken = Auth::delete_broken_tenants(store, &mut batch)?;
+    let broken = drystone_machine::tenancy::delete_broken_tenants(store, &mut batch)?;
     store.write(&batch)?;
     store.flush()?;
 

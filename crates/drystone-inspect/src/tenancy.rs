@@ -7,7 +7,7 @@ mod rewrite;
 mod site;
 
 pub use contents::Contents;
-pub use drystone_auth::Origin;
+pub use drystone_machine::tenancy::Origin;
 pub use export::{Exported, Purpose, export};
 pub use import::{Import, Method};
 pub use site::TenantSite;
@@ -54,7 +54,8 @@ impl Tenancy {
     /// A tenant's state, as `tenant list` prints it.
     #[must_use]
     pub fn status(&self, tenant: &pb::Tenant) -> &str {
-        let listed = drystone_auth::Tenant { state: state(tenant), ..Default::default() };
+        let listed =
+            drystone_machine::tenancy::Tenant { state: state(tenant), ..Default::default() };
         self.1.get(&tenant.name).map_or(listed.lifecycle().name(), String::as_str)
     }
 
@@ -113,7 +114,7 @@ impl Tenancy {
     }
 }
 
-pub use drystone_auth::TenantState;
+pub use drystone_machine::tenancy::TenantState;
 
 /// The state of a listed tenant. The list has no import IDs, so they are 0.
 #[must_use]

@@ -83,6 +83,7 @@ mod migration;
 mod origin;
 mod outcome;
 mod priority;
+mod privilege;
 pub mod quota;
 #[doc(hidden)]
 pub mod restore;
@@ -121,4 +122,6 @@ pub use origin::ClusterOrigin;
 pub use outcome::{Answer, AuthReply, Outcome, Output, TokenChange};
 #[doc(hidden)]
 pub use priority::Priorities;
+#[doc(hidden)]
+pub use privilege::Privilege;
 pub use settings::EntrySettings;

@@ -187,7 +187,7 @@ impl Machine {
 
         let auth = match mutant!("machine.rights_missing_after_reopening") {
             true => Auth::default(),
-            false => Auth::open(backend.as_ref())?,
+            false => crate::tenancy::open_auth(backend.as_ref())?,
         };
         let mut leases = LeaseTable { lessor, owners: LeaseOwners::load(backend.as_ref())? };
         leases.follow_all(&auth);

@@ -8,16 +8,20 @@
 mod check;
 mod leases;
 mod messages;
+mod registry;
 mod steps;
+mod tenant;
 mod translate;
 
 pub use check::{Keys, Refusal, check};
-pub use drystone_auth::{Lifecycle, Phase, Tenant, TenantState, Transfer};
 pub(crate) use leases::{LeaseOwners, OwnLeases, UsableLeases};
 pub use leases::{LeaseTable, SharedLeases};
 pub use messages::{changes_of, tenant_message};
+pub use registry::{Tenancy, delete_broken_tenants, open_auth};
 pub(crate) use steps::settings_of;
 pub use steps::{Verdict, check_step};
+pub(crate) use tenant::store_lease_owner;
+pub use tenant::{Lifecycle, Origin, Phase, Tenant, TenantState, Transfer, lease_owners};
 pub use translate::{ToStore, ToTenant, pairs_to_tenant};
 
 use crate::call::{Attachments, Call, needs};

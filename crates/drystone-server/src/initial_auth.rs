@@ -17,6 +17,7 @@ use drystone_config::Config;
 use drystone_config::initial_auth::InitialAuth;
 use drystone_machine::FeatureLevel;
 use drystone_machine::command::{Command, TenancyChange};
+use drystone_machine::tenancy::Tenancy as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

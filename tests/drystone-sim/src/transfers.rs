@@ -18,6 +18,7 @@ use drystone_api::drystonepb::{self as own, TenantName, tenancy_change::Change};
 use drystone_api::transferpb::{Empty, Phase, Step, step::Action};
 use drystone_backend::Backend;
 use drystone_machine::tenancy;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_transfer::{Move, Snapshot, Transfer};
 use futures::FutureExt as _;
 use rand::Rng;

@@ -3,6 +3,7 @@
 use super::*;
 use drystone_api::etcdserverpb as pb;
 use drystone_limits::connection::{ConnectionInfo, PeerIdentity};
+use drystone_machine::tenancy::Tenancy as _;
 use parking_lot::Mutex;
 use tonic::Extensions;
 use tonic::metadata::MetadataMap;
@@ -230,7 +231,8 @@ fn a_certificate_without_a_user_can_do_nothing_while_there_are_tenants() {
 #[test]
 fn a_read_fails_if_its_tenant_has_moved_or_gone_offline_since_it_was_authorized() {
     use EtcdError::{PermissionDenied, TenantElsewhere, TenantImporting};
-    use drystone_auth::{Permission, PermissionKind, Phase, TenantState, Transfer};
+    use drystone_auth::{Permission, PermissionKind};
+    use drystone_machine::tenancy::{Phase, TenantState, Transfer};
 
     let active = TenantState::Active;
     // The errors of the read, and of a new call of Drystone's own.

@@ -159,7 +159,7 @@ pub struct AdvanceResponse {
     #[prost(int64, tag = "1")]
     pub revision: i64,
 }
-/// See drystone_auth::Phase.
+/// See drystone_machine::tenancy::Phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Phase {

@@ -255,33 +255,47 @@ fn the_revision_of_a_password_follows_its_user_and_is_never_too_old_after_a_rest
     assert_eq!(revisions(&Auth::open(&store).unwrap()), [Some(9), Some(9)]);
 }
 
-#[test]
-fn a_restore_keeps_only_the_tenants_whose_users_etcd_has_left_alone() {
-    let changes: [fn(&mut Auth, &mut Batch); 6] = [
-        |_, _| {},
-        |auth, out| assert!(auth.disable(out)),
-        |auth, out| auth.delete_user(out, "ada").unwrap(),
-        |auth, out| auth.delete_role(out, "ada").unwrap(),
-        |auth, out| auth.revoke_role(out, "ada", "ada").unwrap(),
-        |auth, out| auth.grant_role(out, "ada", "root").unwrap(),
-    ];
-    for (n, change) in changes.into_iter().enumerate() {
-        let Bench { mut auth, mut out, store } = Bench::new();
-        auth.add_role(&mut out, "ada").unwrap();
-        auth.grant_role(&mut out, "ada", "ada").unwrap();
-        auth.enable(&mut out).unwrap();
-        // As in etcd, only the store has the tenant.
-        Tenant { name: "ada".into(), prefix: "a/".into(), id: 7, ..Tenant::default() }
-            .store(&mut out);
-        store_lease_owner(&mut out, drystone_types::LeaseId(1), Some(7));
-        change(&mut auth, &mut out);
-        store.write(&out).unwrap();
+/// Suspends one user's writes, and confines it.
+#[derive(Debug, PartialEq)]
+struct ReadOnly(&'static str);
 
-        let mut out = Batch::new();
-        let deleted = Auth::delete_broken_tenants(&store, &mut out).unwrap();
-        store.write(&out).unwrap();
-        let kept = usize::from(n == 0);
-        let left = [Tenant::load_all(&store).unwrap().len(), lease_owners(&store).unwrap().len()];
-        assert_eq!((deleted.len(), left), (1 - kept, [kept; 2]), "change {n}");
+impl Policy for ReadOnly {
+    fn allows_reads(&self, _: &str) -> bool {
+        true
     }
+
+    fn allows_writes(&self, user: &str) -> bool {
+        user != self.0
+    }
+
+    fn confines(&self, user: &str) -> bool {
+        user == self.0
+    }
+}
+
+#[test]
+fn a_policy_restricts_users_beyond_their_roles_and_is_compared() {
+    let mut bench = Bench::new();
+    bench.grant(PermissionKind::ReadWrite, "a", "");
+    let Bench { mut auth, mut out, .. } = bench;
+    auth.enable(&mut out).unwrap();
+    let unrestricted = auth.clone();
+    let ada = Identity { user: "ada".into(), revision: auth.revision() };
+    let decide = |auth: &Auth| {
+        [Need::Read, Need::Write].map(|need| auth.decide(Some(&ada), &[need(KeyRange::key("a"))]))
+    };
+
+    auth.set_policy(Some(ReadOnly("ada")));
+    assert_eq!(decide(&auth), [Ok(()), Err(Denied::PermissionDenied)]);
+    assert_eq!(decide(&unrestricted), [Ok(()), Ok(())]);
+    assert_eq!(auth.delete_user(&mut out, "ada"), Err(Error::InvalidManagement));
+    assert_eq!(auth.grant_role(&mut out, "ada", ROOT), Err(Error::InvalidManagement));
+    assert_eq!(auth.policy(), Some(&ReadOnly("ada")));
+
+    let mut other = auth.clone();
+    assert_eq!(other, auth);
+    other.set_policy(Some(ReadOnly("bob")));
+    assert_ne!(other, auth);
+    other.set_policy(None::<ReadOnly>);
+    assert_eq!(other, unrestricted);
 }

@@ -77,12 +77,12 @@ pub(crate) async fn revoke_privilege(context: &mut Context<'_>) -> Result<Exit, 
 
 fn role_and_privilege(
     context: &Context<'_>,
-) -> Result<(String, drystone_auth::Privilege), Failure> {
+) -> Result<(String, drystone_machine::Privilege), Failure> {
     let [role, privilege] = exact_args(
         context,
         "expected two arguments: a role name and a privilege (snapshot, maintenance or monitor)",
     )?;
-    Ok((role, privilege.parse::<drystone_auth::Privilege>().map_err(Failure::arguments)?))
+    Ok((role, privilege.parse::<drystone_machine::Privilege>().map_err(Failure::arguments)?))
 }
 
 async fn grant(context: &mut Context<'_>, role: String, perm: Permission) -> Result<Exit, Failure> {

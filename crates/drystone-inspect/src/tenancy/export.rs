@@ -10,8 +10,8 @@ use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
 use drystone_api::leasepb::Lease;
 use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{self, Empty, step::Action};
-use drystone_auth::{Origin, Phase, Tenant};
 use drystone_backend::{Backend as _, BackendError, KeyBounds, MemBackend, Read, Table, Visit};
+use drystone_machine::tenancy::{Origin, Phase, Tenant};
 use drystone_snapshot::Export;
 use drystone_snapshot::tenant::{STORAGE_VERSION, small_tables};
 use drystone_transfer::Transfer;
@@ -205,7 +205,7 @@ async fn tenant_in(view: &View, name: &str) -> Result<(Tenant, BTreeMap<i64, i64
     })?;
     let mut ttls = BTreeMap::new();
     for (id, owner) in
-        drystone_auth::lease_owners(&file.records).map_err(read_failed(&file.name))?
+        drystone_machine::tenancy::lease_owners(&file.records).map_err(read_failed(&file.name))?
     {
         if owner == tenant.id {
             ttls.extend(file.ttl(id.0)?.map(|ttl| (tenant.translate_lease(id.0), ttl)));

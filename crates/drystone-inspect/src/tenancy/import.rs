@@ -5,8 +5,8 @@ use super::{Contents, ENTRY_OVERHEAD_BYTES, Tenancy, TenantSite, TenantState, ne
 use crate::error::{Error, Result};
 use drystone_api::drystonepb::{self as pb, TenantImport, TenantName, tenancy_change::Change};
 use drystone_api::transferpb::{Empty, Phase, step::Action};
-use drystone_auth::Origin;
 use drystone_go::format_bytes;
+use drystone_machine::tenancy::Origin;
 use drystone_mvcc::RAISED_REVISION_MAX;
 use drystone_transfer::{Replaced, Site as _, Transfer, tenant_of};
 use drystone_types::text::escape;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use drystone_api::drystonepb::{ImportedKey, TenantImport, tenancy_change::Change};
 use drystone_api::etcdserverpb::LeaseRevokeRequest;
 use drystone_api::mvccpb::KeyValue;
-use drystone_auth::Tenant;
+use drystone_machine::tenancy::Tenant;
 use drystone_transfer::is_in_a_queue;
 use drystone_types::KeyRange;
 use drystone_types::text::escape;

@@ -12,8 +12,8 @@ use drystone_api::transferpb::transfer_client::TransferClient;
 use drystone_api::transferpb::{
     ChangesRequest, ChangesResponse, DescribeRequest, Description, Step,
 };
-use drystone_auth::Tenant;
 use drystone_client::{Code, ErrorKind, EtcdError, Transport};
+use drystone_machine::tenancy::Tenant;
 use drystone_transfer::{self as transfer, Keys, Page, Result, Site};
 use drystone_types::KeyRange;
 use drystone_types::text::escape;

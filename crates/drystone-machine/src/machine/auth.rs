@@ -5,6 +5,7 @@ use crate::call::{Attachments as _, Call, NoAttachments, needs};
 use crate::command::{AuthCommand, Command, Permission};
 use crate::convert;
 use crate::outcome::{Answer, AuthReply, Output, TokenChange};
+use crate::tenancy::Tenancy as _;
 use crate::tenancy::tenant_of;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;

@@ -7,6 +7,7 @@ use super::{ApplyResult, Machine, answer};
 use crate::alarm::Alarm;
 use crate::convert;
 use crate::outcome::Answer;
+use crate::tenancy::Tenancy as _;
 use crate::tenancy::tenant_of;
 use drystone_api::drystonepb::TenantCompaction;
 use drystone_api::errors::EtcdError;

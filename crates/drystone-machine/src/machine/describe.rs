@@ -2,6 +2,7 @@
 
 use super::Machine;
 use crate::level::FeatureLevel;
+use crate::tenancy::Tenancy as _;
 use crate::tenancy::{Phase, Tenant, tenant_message};
 use bytes::Bytes;
 use drystone_api::transferpb::{self as pb, Account, Description};

@@ -2,10 +2,10 @@
 //!
 //! Where a tenant is served is a fact about two clusters. An old state of one of them must not change it.
 
+use crate::tenancy::{Lifecycle, Phase, Tenant, Transfer};
 use bytes::Bytes;
 use drystone_api::adminpb::whereabouts::Place;
 use drystone_api::adminpb::{Restores, Whereabouts};
-use drystone_auth::{Lifecycle, Phase, Tenant, Transfer};
 use drystone_backend::own::{OwnRecord, meta_records, standby_prefix};
 use drystone_backend::{BackendError, Read, Table};
 use std::collections::BTreeMap;
@@ -109,7 +109,7 @@ pub fn records(store: &dyn Read, kept: Option<i64>) -> Result<Vec<Bytes>, Backen
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_auth::TenantState;
+    use crate::tenancy::TenantState;
 
     const PHASES: [Phase; 8] = [
         Phase::Done,

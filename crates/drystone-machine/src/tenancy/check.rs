@@ -3,9 +3,11 @@
 
 use crate::level::FeatureLevel;
 use crate::membership::Membership;
+use crate::tenancy::Tenancy as _;
+use crate::tenancy::{Lifecycle, Tenant};
 use bytes::Bytes;
 use drystone_api::drystonepb::{self as pb, TenantImport, TenantSettings, tenancy_change::Change};
-use drystone_auth::{Auth, Lifecycle, Tenant};
+use drystone_auth::Auth;
 use drystone_lease::TTL_SECONDS_MAX;
 use drystone_mvcc::{PrefixQuota, QuotaError, RAISED_REVISION_MAX, RangeQuery, Snapshot, Store};
 use drystone_probe::mutant;

@@ -1,8 +1,9 @@
 //! Which tenant has granted a lease. To all other tenants it does not exist.
 
 use crate::call::Attachments;
+use crate::tenancy::Tenancy as _;
+use crate::tenancy::{Tenant, lease_owners, store_lease_owner};
 use bytes::Bytes;
-use drystone_auth::{Tenant, lease_owners, store_lease_owner};
 use drystone_backend::{BackendError, Batch, Read};
 use drystone_lease::Granted;
 use drystone_lease::Lessor;

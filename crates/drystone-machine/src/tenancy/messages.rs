@@ -1,10 +1,10 @@
 //! Tenants and their history as messages for the operator's commands.
 
+use crate::tenancy::Tenant;
 use drystone_api::drystonepb;
 use drystone_api::errors::EtcdError;
 use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::ChangesResponse;
-use drystone_auth::Tenant;
 use drystone_mvcc::Snapshot;
 use prost::Message as _;
 

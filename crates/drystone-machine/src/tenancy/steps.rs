@@ -6,9 +6,11 @@
 use super::check::{Keys, Refusal, check_new, ensure};
 use crate::level::FeatureLevel;
 use crate::membership::Membership;
+use crate::tenancy::Tenancy as _;
+use crate::tenancy::{Lifecycle, Phase, Tenant, TenantState};
 use drystone_api::drystonepb::TenantSettings;
 use drystone_api::transferpb::{Account, Step, Write, step::Action};
-use drystone_auth::{Auth, Lifecycle, Phase, Tenant, TenantState};
+use drystone_auth::Auth;
 use drystone_lease::TTL_SECONDS_MAX;
 use drystone_mvcc::RAISED_REVISION_MAX;
 use drystone_probe::mutant;

@@ -1,11 +1,11 @@
 //! Between what a tenant sees and what the store has: the prefix of keys, and the ids of leases.
 
+use crate::tenancy::Tenant;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::compare::{CompareResult, TargetUnion};
 use drystone_api::etcdserverpb::{self as pb, request_op::Request};
 use drystone_api::raw::{self, response_op::Response};
-use drystone_auth::Tenant;
 use drystone_mvcc::KeyValue;
 use drystone_probe::mutant;
 use drystone_types::prefix_end;

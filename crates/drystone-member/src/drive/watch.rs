@@ -4,6 +4,7 @@ use crate::watch::{EventBatch, watch_create};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Lifecycle, Tenant};
 use drystone_machine::{Auth, Identity, Need, convert};
 use drystone_types::KeyRange;

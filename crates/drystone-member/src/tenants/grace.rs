@@ -4,6 +4,7 @@
 
 use drystone_api::drystonepb::TenantCompaction;
 use drystone_machine::Auth;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_mvcc::Reader;
 use drystone_probe::mutant;
 use std::collections::VecDeque;

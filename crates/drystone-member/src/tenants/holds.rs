@@ -4,6 +4,7 @@
 
 use drystone_api::transferpb::{Empty, Step, step::Action};
 use drystone_machine::Auth;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Phase, Transfer};
 use drystone_probe::mutant;
 use std::collections::BTreeMap;

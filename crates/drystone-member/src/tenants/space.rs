@@ -8,6 +8,7 @@ use super::grace::deferred_compactions;
 use drystone_api::drystonepb::TenantCompaction;
 use drystone_api::transferpb::{Step, step::Action};
 use drystone_machine::Auth;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::TenantState;
 use drystone_mvcc::Reader;
 use drystone_probe::{mark, mutant};

@@ -3,6 +3,7 @@ use drystone_api::drystonepb::TenantCompaction;
 use drystone_api::transferpb::{Step, Write, step::Action};
 use drystone_backend::{Backend as _, Batch, MemBackend};
 use drystone_machine::Auth;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Phase, Tenant, TenantState, Transfer};
 use drystone_mvcc::{NoLeases, PrefixQuota, Put, Store};
 use drystone_types::Quota;

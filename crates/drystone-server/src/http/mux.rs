@@ -13,6 +13,7 @@ use drystone_access::Caller;
 use drystone_auth::Need;
 use drystone_limits::connection::ConnectionInfo;
 use drystone_limits::memory::counted_response;
+use drystone_machine::tenancy::Tenancy as _;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use std::sync::Arc;
@@ -41,7 +42,7 @@ impl Visitor {
     async fn of(services: &Services, head: &Parts) -> Self {
         let caller = Caller::of(&MetadataMap::from_headers(head.headers.clone()), &head.extensions);
         let authorizer = &services.authorizer;
-        if authorizer.authorize(&caller, drystone_auth::Privilege::Monitor).await.is_ok() {
+        if authorizer.authorize(&caller, drystone_machine::Privilege::Monitor).await.is_ok() {
             return Self::Operator;
         }
         match authorizer.authorize(&caller, Need::User).await {

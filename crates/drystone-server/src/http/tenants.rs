@@ -7,6 +7,7 @@ use crate::services::Services;
 use crate::services::accounts::{Anonymous, CallGroup, CloseSignal};
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::ConnectionInfo;
+use drystone_machine::tenancy::Tenancy as _;
 use http::{HeaderMap, HeaderValue, Uri};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -5,10 +5,11 @@
 use drystone_api::authpb::{Permission, permission::Type};
 use drystone_api::drystonepb::{Tenant, TenantSettings};
 use drystone_api::etcdserverpb as pb;
-use drystone_auth::{Identity, Privilege, ROOT};
+use drystone_auth::{Identity, ROOT};
 use drystone_backend::own::OwnRecord;
 use drystone_backend::{Backend as _, Batch, MemBackend, Table};
 use drystone_config::initial_auth::{InitialAuth, Role, Text};
+use drystone_machine::Privilege;
 use drystone_machine::command::{AuthCommand, Command, TenancyChange};
 use drystone_machine::tenancy::Refusal;
 use drystone_machine::{FeatureLevel, Machine, MachineConfig, header};

@@ -8,10 +8,12 @@
 use crate::member::cluster::Cluster;
 use crate::periodic::sleep_unless_stopped;
 use drystone_api::errors::EtcdError;
-use drystone_auth::{Auth, Tenant};
+use drystone_auth::Auth;
 use drystone_limits::account::Account;
 use drystone_limits::connection::ConnectionInfo;
 use drystone_limits::memory::MemoryLimitLayer;
+use drystone_machine::tenancy::Tenancy as _;
+use drystone_machine::tenancy::Tenant;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use std::collections::HashMap;

@@ -19,6 +19,7 @@ use drystone_api::etcdserverpb::auth_server::Auth;
 use drystone_api::etcdserverpb::*;
 use drystone_auth::JwtError;
 use drystone_machine::command::{AuthCommand, Command};
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{Answer, AuthReply, AuthorKind, convert};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};

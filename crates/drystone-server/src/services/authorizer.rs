@@ -9,6 +9,7 @@ use drystone_access::tokens::Tokens;
 use drystone_access::{AttachedKeys, Authority, Authorized, Caller, ClientRequest, check, decide};
 use drystone_api::errors::EtcdError;
 use drystone_auth::token_index;
+use drystone_machine::tenancy::Tenancy as _;
 use prost::Message;
 use std::sync::Arc;
 use tokio::time::Instant;

@@ -20,6 +20,7 @@ use drystone_api::etcdserverpb::{
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, lease_server::Lease,
 };
 use drystone_machine::command::Command;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{Answer, convert};
 use drystone_peer::{FetchError, LeaseRefused, PeerUrl};
 use drystone_types::LeaseId;

@@ -16,6 +16,7 @@ use drystone_api::drystonepb::{
 use drystone_api::errors::EtcdError;
 use drystone_datadir::version;
 use drystone_machine::command::ClusterChange;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{FeatureLevel, HistoryId, Membership};
 use drystone_peer::{ApiVersion, Program};
 use drystone_types::MemberId;

@@ -14,6 +14,7 @@ use drystone_api::drystonepb::{self as pb, tenancy_change::Change, tenancy_serve
 use drystone_api::errors::EtcdError;
 use drystone_machine::Answer;
 use drystone_machine::command::Command;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Refusal, check, tenant_message};
 use drystone_mvcc::{PrefixQuota, PrefixUse};
 use prost::Message as _;

@@ -14,6 +14,7 @@ use drystone_access::{Caller, cancel_reason};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use drystone_api::raw::WatchResponse;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Tenant, ToTenant as _};
 use drystone_member::watch_response;
 use drystone_observability::metrics::Sent;

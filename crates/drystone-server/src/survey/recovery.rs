@@ -6,6 +6,7 @@ use drystone_admin::local::Request;
 use drystone_admin::recover::best_survivor;
 use drystone_admin::survey::label;
 use drystone_api::adminpb as pb;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_types::MemberId;
 use drystone_types::text::with_sources;
 use std::time::Duration;

@@ -7,6 +7,7 @@ use crate::world::tasks::GRACE;
 use drystone_backend::own::{meta_records, records};
 use drystone_backend::{Backend, Batch, MemBackend, Table};
 use drystone_machine::command::{ClusterChange, Command, Proposal, TenancyChange};
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{EntrySettings, Machine, MachineConfig};
 use drystone_mvcc::{KeyValue, Store};
 use std::collections::BTreeMap;

@@ -13,6 +13,7 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{self as pb, InternalRaftRequest};
 use drystone_backend::Backend;
 use drystone_machine::command::{AuthCommand, Command, TenancyChange};
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::Tenant;
 use drystone_machine::{Answer, FeatureLevel, Identity, Machine, header};
 use drystone_probe::mark;

@@ -10,6 +10,7 @@ use drystone_delta::{Collection, Mode, Progress};
 use drystone_machine::command::{Command, Proposal, TenancyChange};
 use drystone_machine::restore::is_complete;
 use drystone_machine::tenancy::Lifecycle;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_mvcc::DigestMark;
 use drystone_probe::mark;
 use drystone_types::{Entry, Term};

@@ -6,9 +6,11 @@ use crate::commands::inspect::keys;
 use drystone_admin::restore::{Restore, has_safe_switch};
 use drystone_admin::survey::{label, problem};
 use drystone_api::adminpb::{Account, ClusterSurvey, RestoresDescription};
-use drystone_auth::{ROOT, Tenant};
+use drystone_auth::ROOT;
 use drystone_client::Credentials;
 use drystone_go::format_bytes;
+use drystone_machine::tenancy::Tenancy as _;
+use drystone_machine::tenancy::Tenant;
 
 pub(super) struct Plan<'a> {
     pub(super) restore: &'a Restore<'a>,

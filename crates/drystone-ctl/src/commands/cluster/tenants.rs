@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use drystone_admin::restore::tenants::{Fate, fates};
 use drystone_api::adminpb::RestoresDescription;
-use drystone_auth::Tenant;
+use drystone_machine::tenancy::Tenant;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn parse(records: &[Bytes]) -> Vec<Tenant> {
@@ -96,7 +96,7 @@ pub(super) fn missed_moves(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_auth::{Phase, Transfer};
+    use drystone_machine::tenancy::{Phase, Transfer};
 
     #[test]
     fn a_move_is_reported_as_missed_only_if_the_source_has_the_newer_record() {

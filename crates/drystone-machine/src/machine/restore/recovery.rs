@@ -5,8 +5,8 @@
 //! TTL, so its keys stay for that long, under a lease that the holder cannot renew.
 
 use crate::machine::{Machine, MachineError};
+use crate::tenancy::Tenant;
 use bytes::Bytes;
-use drystone_auth::Tenant;
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
 use drystone_types::lease_rule::{lost_lock_lease, queue_of};

@@ -13,10 +13,11 @@
 use crate::machine::{Machine, MachineError};
 use crate::restore::tenants::{Fate, fates};
 use crate::restore::{TABLES, is_copied, reserved, reserved_for_copy};
+use crate::tenancy::Tenancy as _;
+use crate::tenancy::{Tenant, lease_owners};
 use crate::{Auth, AuthReader, Output, TokenChange};
 use bytes::Bytes;
 use drystone_api::adminpb::{Kept, Switch, Switched};
-use drystone_auth::{Tenant, lease_owners};
 use drystone_backend::own::{OwnRecord, meta_records, records, standby_prefix};
 use drystone_backend::{Backend as _, BackendError, Batch, MemBackend, Table};
 use drystone_lease::Lessor;
@@ -51,12 +52,14 @@ impl Incoming {
         let store = MemBackend::new();
         store.write(tables).ok()?;
         let mut repairs = Batch::new();
-        Auth::delete_broken_tenants(&store, &mut repairs).ok()?;
+        crate::tenancy::delete_broken_tenants(&store, &mut repairs).ok()?;
         store.write(&repairs).ok()?;
 
         Store::check_stored_quotas(&store).ok()?;
         Some(Self {
-            auth: Auth::open(&store).ok().filter(|auth| auth.revision() < 1 << 62)?,
+            auth: crate::tenancy::open_auth(&store)
+                .ok()
+                .filter(|auth| auth.revision() < 1 << 62)?,
             leases: Lessor::open(records(&store, Table::Lease, b"").ok()?, Default::default())
                 .ok()?,
             owners: lease_owners(&store).ok()?.into_iter().collect(),

@@ -2,9 +2,10 @@
 
 use crate::machine::{Machine, MachineError};
 use crate::restore::tenants::{Fate, departure};
+use crate::tenancy::Tenancy as _;
+use crate::tenancy::{Phase, Tenant};
 use crate::{Auth, Output};
 use drystone_api::adminpb::Whereabouts;
-use drystone_auth::{Phase, Tenant};
 use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_mvcc::{KeyValue, Store};

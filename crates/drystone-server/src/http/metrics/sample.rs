@@ -3,6 +3,7 @@
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::services::Services;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_member::health::Health;
 use drystone_metrics::{Registry, metric};
 use drystone_observability::metrics::{peers, process};

@@ -1,7 +1,8 @@
 //! The metrics of tenants. Those of requests exist only for the tenants that have used this member.
 
 use crate::services::Services;
-use drystone_auth::Lifecycle;
+use drystone_machine::tenancy::Lifecycle;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_metrics::{Registry, metric};
 
 /// `registry` must be new for each scrape, so that a purged tenant leaves no series.

@@ -1,5 +1,6 @@
 //! What the apply thread publishes. Every call reads some of it, and need not take the view's lock for that.
 
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{FeatureLevel, Machine, Membership, Migration};
 use drystone_member::Position;
 use drystone_types::{Applied, LeaderPriorities, MemberId, Term};

@@ -3,6 +3,7 @@
 use super::Cluster;
 use drystone_api::errors::EtcdError;
 use drystone_machine::tenancy::Phase;
+use drystone_machine::tenancy::Tenancy as _;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -2,8 +2,9 @@
 //! still keep the processors and the disk busy, which delays each step of the others.
 
 use super::Cluster;
-use drystone_auth::Tenant;
 use drystone_limits::rate::RateLimit;
+use drystone_machine::tenancy::Tenancy as _;
+use drystone_machine::tenancy::Tenant;
 use std::sync::Arc;
 
 /// A write counts once for each so many bytes.

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use drystone_access::Authority;
 use drystone_api::etcdserverpb::compare::CompareTarget;
 use drystone_api::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
-use drystone_auth::Tenant;
 use drystone_machine::command::{Command, TenancyChange};
+use drystone_machine::tenancy::Tenant;
 use drystone_mvcc::RangeQuery;
 use drystone_types::{KeyRange, LeaseId};
 

@@ -7,6 +7,7 @@ use drystone_api::drystonepb::TenantCompaction;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_machine::command::{Command, TenancyChange};
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{FeatureLevel, Machine, header};
 use drystone_member::tenants::Reclaim;
 use tokio::time::Instant;

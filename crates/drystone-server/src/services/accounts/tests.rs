@@ -1,8 +1,9 @@
 //! Which connections a sweep closes.
 
 use super::*;
-use drystone_auth::{Phase, TenantState, Transfer};
 use drystone_limits::connection::PeerIdentity;
+use drystone_machine::tenancy::Tenancy as _;
+use drystone_machine::tenancy::{Phase, TenantState, Transfer};
 
 #[derive(Default)]
 struct Member {

@@ -7,6 +7,7 @@ use crate::member::reader::Reader;
 use crate::services::slots::{Eviction, Slot, Slots};
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_snapshot::tenant::STORAGE_VERSION;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

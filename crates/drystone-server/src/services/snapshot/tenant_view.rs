@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use drystone_api::leasepb::Lease;
-use drystone_auth::{Origin, Tenant};
 use drystone_backend::own::OwnRecord;
 use drystone_backend::{Backend as _, BackendError, KeyBounds, MemBackend, Read, Table, Visit};
+use drystone_machine::tenancy::{Origin, Tenant};
 use drystone_mvcc::{KeyValue, Snapshot};
 use drystone_types::{ClusterId, KeyRange, Revision};
 use prost::Message as _;

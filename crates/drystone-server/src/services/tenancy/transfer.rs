@@ -6,6 +6,7 @@ use drystone_api::drystonepb::tenancy_change::Change;
 use drystone_api::errors::EtcdError;
 use drystone_api::transferpb::{self as pb, transfer_server::Transfer};
 use drystone_machine::command::Command;
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Refusal, Verdict, changes_of, check_step};
 use drystone_member::tenants::room_for_step;
 use prost::Message as _;

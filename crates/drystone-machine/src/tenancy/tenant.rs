@@ -16,6 +16,7 @@ use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_types::{KeyRange, LeaseId};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
 
 /// In [`Table::Meta`], with the name behind it.
@@ -75,11 +76,10 @@ impl Tenant {
     }
 
     /// What a tenant may know of its ID. With the ID itself, it could choose the IDs that its leases have in the store.
-    #[doc(hidden)]
     #[must_use]
     pub fn public_id(id: i64) -> i64 {
-        let hash = ring::digest::digest(&ring::digest::SHA256, &id.to_le_bytes());
-        u64::from_le_bytes(hash.as_ref().as_chunks().0[0]).max(1).cast_signed()
+        let hash = Sha256::digest(id.to_le_bytes());
+        u64::from_le_bytes(hash[..].as_chunks().0[0]).max(1).cast_signed()
     }
 
     /// The tenant's key range in the store.
@@ -214,7 +214,7 @@ pub fn lease_owners(store: &dyn Read) -> Result<Vec<(LeaseId, i64)>, BackendErro
 }
 
 /// Records which tenant owns a lease, or that no tenant owns it.
-pub fn store_lease_owner(out: &mut Batch, lease: LeaseId, tenant: Option<i64>) {
+pub(crate) fn store_lease_owner(out: &mut Batch, lease: LeaseId, tenant: Option<i64>) {
     let key = [LEASE_RECORD, &lease.0.to_be_bytes()].concat();
     match tenant {
         Some(tenant) => out.put(Table::Meta, key, tenant.to_be_bytes().to_vec()),

@@ -104,7 +104,7 @@ mod tests {
             let record = format!(
                 r#"{{"name":"a","prefix":"a/","id":1,"leasesMax":2,"watchersMax":3,"writeRateMax":4,"readRateMax":5,"isFrozen":{frozen},"isRemoved":{removed},"import":{import},"version":6}}"#
             );
-            let tenant: crate::Tenant = serde_json::from_str(&record).unwrap();
+            let tenant: crate::tenancy::Tenant = serde_json::from_str(&record).unwrap();
             assert_eq!(serde_json::to_string(&tenant).unwrap(), record);
             assert_eq!(tenant.is_online(), bits < 2);
         }

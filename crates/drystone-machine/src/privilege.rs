@@ -3,7 +3,8 @@
 //! A privilege is stored as a permission on one reserved key. So etcd's tools can grant it, and snapshots keep it. A
 //! range that merely contains the key does not count.
 
-use crate::Auth;
+use crate::tenancy::Tenancy as _;
+use drystone_auth::Auth;
 use std::str::FromStr;
 
 /// The right to make certain requests that otherwise require the `root` role.

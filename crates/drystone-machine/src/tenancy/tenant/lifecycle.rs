@@ -93,7 +93,7 @@ impl Lifecycle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Transfer;
+    use crate::tenancy::Transfer;
 
     #[test]
     fn every_reachable_record_keeps_its_released_name() {

@@ -27,7 +27,6 @@ pub struct Origin {
 
 impl Origin {
     /// Whether the file is from the tenant with this ID.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_of(&self, id: i64) -> bool {
         [super::Tenant::public_id(id), id].contains(&self.tenant_id)
