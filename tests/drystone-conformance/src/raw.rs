@@ -54,3 +54,8 @@ pub async fn compare(drystone: &Program, etcd: &Program) -> anyhow::Result<Vec<F
     };
     Ok(ours.into_iter().zip(theirs).map(finding).collect())
 }
+
+/// The reason for a known difference, without the two responses that [`compare`] appends to it.
+pub(crate) fn without_responses(reason: &str) -> &str {
+    reason.split_once(". Drystone: `").map_or(reason, |(start, _)| start)
+}

@@ -57,6 +57,8 @@ const DIGEST_BYTES: usize = 32;
 
 /// The story of the tool that needs no server.
 const ETCDUTL: &str = "etcdutl";
+/// How the name of a finding starts if it reports which commands and flags the cases use.
+pub(crate) const COVERAGE: &str = "the cases cover all";
 
 const FORMATS: [&str; 5] = ["simple", "json", "fields", "table", "protobuf"];
 

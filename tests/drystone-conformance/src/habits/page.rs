@@ -1,6 +1,7 @@
 //! The last section of `docs/reference/compatibility.md`. It is written apart from the others.
 
 use super::{Cell, HABITS, Network, Seen};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 const HEADING: &str = "\n## Client workloads\n";
@@ -18,11 +19,12 @@ and `--path` to run other combinations.
 Each cell shows Drystone's error count, then etcd's. Errors include failed attempts (even if a \
 client retry hides the failure), failed calls, lost leases, missed events, disconnections and \
 leader elections. A cell is marked **worse** if Drystone has more errors than etcd for at least \
-one error type. Nonzero counts vary from run to run. The list below the table breaks them down \
-by error type.
+one error type. Nonzero counts vary from run to run. Workloads that had no errors \
+are listed below the table.
 ";
 
-/// The table, with a column for each network, and the kinds of the errors below it.
+/// A table of the habits that had errors, with a column for each network. The kinds of the errors
+/// and the habits without errors follow it.
 pub fn section(networks: &[Network], cells: &[Cell]) -> String {
     let mut page = format!("{HEADING}\n{TEXT}\n| Workload | What the client does |");
     for network in networks {
@@ -30,22 +32,36 @@ pub fn section(networks: &[Network], cells: &[Cell]) -> String {
     }
     let _ = writeln!(page, "\n|---|---|{}", "---|".repeat(networks.len()));
     let total = |seen: &Seen| seen.errors.values().sum::<u64>();
+    let mut clean = Vec::new();
     for habit in HABITS {
         let text = habit.text.replace('N', &habit.sizes[0].to_string());
-        let _ = write!(page, "| {} | {text} |", habit.name);
+        let mut results = Vec::new();
         for network in networks {
             let found = cells.iter().find(|it| it.habit == habit.name && it.network == *network);
-            let text = found.map_or("not run".to_owned(), |cell| {
+            results.push(found.map_or("not run".to_owned(), |cell| {
                 let verdict = if cell.is_worse() { " **worse**" } else { "" };
                 format!("{} / {}{verdict}", total(&cell.ours), total(&cell.theirs))
-            });
-            let _ = write!(page, " {text} |");
+            }));
         }
-        page.push('\n');
+        if results.iter().all(|result| result == "0 / 0") {
+            clean.push(format!("- `{}` {text}", habit.name));
+        } else {
+            let _ = writeln!(page, "| `{}` | {text} | {} |", habit.name, results.join(" | "));
+        }
     }
-    let failed = cells.iter().filter(|cell| total(&cell.ours) + total(&cell.theirs) > 0);
-    for (n, cell) in failed.enumerate() {
-        let _ = writeln!(page, "{}- {cell}", if n == 0 { "\n" } else { "" });
+    let failed: Vec<String> =
+        cells.iter().filter(|it| total(&it.ours) > 0).map(|cell| format!("- {cell}")).collect();
+    if !failed.is_empty() {
+        let _ = writeln!(page, "\nDrystone had errors in these runs:\n\n{}", failed.join("\n"));
+    }
+    let kinds: BTreeSet<&String> = cells.iter().flat_map(|it| it.theirs.errors.keys()).collect();
+    let kinds: Vec<String> = kinds.iter().map(|kind| format!("`{kind}`")).collect();
+    if !kinds.is_empty() {
+        let _ = writeln!(page, "\nAcross all runs, etcd had these errors: {}.", kinds.join(", "));
+    }
+    if !clean.is_empty() {
+        let clean = clean.join("\n");
+        let _ = writeln!(page, "\nNeither server had errors in these workloads:\n\n{clean}");
     }
     page
 }
@@ -79,6 +95,23 @@ mod tests {
         ];
         let page = section(NETWORKS, &cells);
         assert!(page.contains("| 1 / 9 **worse** | 9 / 9 | 9 / 1 **worse** | not run |"), "{page}");
+    }
+
+    #[test]
+    fn only_habits_with_errors_have_a_row() {
+        let seen = |kind: &str| Seen { errors: [(kind.to_owned(), 1)].into(), ..Seen::default() };
+        let cell = |habit, ours, theirs| Cell { habit, network: NETWORKS[0], ours, theirs };
+        let cells = [
+            cell("leases", Seen::default(), Seen::default()),
+            cell("pages", Seen::default(), seen("election")),
+            cell("slow", seen("failed call"), seen("failed call")),
+        ];
+        let page = section(&NETWORKS[..1], &cells);
+        assert!(page.contains("\n- `leases` keeps ") && !page.contains("| `leases` |"), "{page}");
+        assert!(page.contains("| `pages` |") && page.contains("| 0 / 1 |\n"), "{page}");
+        assert!(page.contains("| `watches` |") && page.contains("| not run |\n"), "{page}");
+        assert!(page.contains("Workload `slow`") && !page.contains("Workload `pages`"), "{page}");
+        assert!(page.contains("etcd had these errors: `election`, `failed call`.\n"), "{page}");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Asks etcd's tools for their commands and flags, and finds those that no case uses.
 
+use super::COVERAGE;
 use crate::commands::{Step, Story};
 use crate::comparison::{Finding, Verdict};
 use std::path::Path;
@@ -59,7 +60,7 @@ pub(super) async fn check(tool: &Path, story: &Story) -> anyhow::Result<Finding>
         true => Verdict::Same,
         false => Verdict::Differs { what: format!("no case has: {}", missing.join(", ")) },
     };
-    let name = format!("the cases cover all {commands} commands and {flags} flags of etcd's tool");
+    let name = format!("{COVERAGE} {commands} commands and {flags} flags of etcd's tool");
     Ok(Finding { group: story.name.clone(), name, verdict })
 }
 
