@@ -3,7 +3,6 @@
 use super::*;
 use drystone_api::etcdserverpb as pb;
 use drystone_limits::connection::{ConnectionInfo, PeerIdentity};
-use drystone_machine::tenancy::Tenancy as _;
 use parking_lot::Mutex;
 use tonic::Extensions;
 use tonic::metadata::MetadataMap;

@@ -2,7 +2,6 @@
 
 use super::*;
 use drystone_limits::connection::PeerIdentity;
-use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Phase, TenantState, Transfer};
 
 #[derive(Default)]
