@@ -178,7 +178,7 @@ fn lock(file: &File) -> io::Result<()> {
     })
 }
 
-/// Copies the mode, owner, group and ACL of the file that `new` replaces.
+/// Copies the mode, owner, group and ACL of the file that `new` replaces. A step that fails does not stop the others.
 fn inherit(new: &File, path: &Path, previous: Option<&File>) -> io::Result<()> {
     let old = match previous {
         Some(previous) => previous.try_clone()?,
@@ -189,10 +189,26 @@ fn inherit(new: &File, path: &Path, previous: Option<&File>) -> io::Result<()> {
     };
 
     let mut acl = [0_u8; 4096];
-    if let Ok(length) = fgetxattr(&old, ACCESS_ACL, &mut acl[..]) {
-        fsetxattr(new, ACCESS_ACL, &acl[..length], XattrFlags::empty())?;
+    if let Ok(length) = fgetxattr(&old, ACCESS_ACL, &mut acl[..])
+        && let Err(error) = fsetxattr(new, ACCESS_ACL, &acl[..length], XattrFlags::empty())
+    {
+        tracing::warn!(
+            %error,
+            "cannot copy the previous audit log file's ACL to the new file. \
+             Set a default ACL on the directory instead"
+        );
     }
-    inherit_access(new, &old.metadata()?)
+
+    let old = old.metadata()?;
+    let inherited = inherit_access(new, &old);
+    if new.metadata()?.gid() != old.gid() {
+        tracing::warn!(
+            gid = old.gid(),
+            "cannot give the new audit log file the previous file's group. \
+             Add the member's user to that group, or grant access with an ACL"
+        );
+    }
+    inherited
 }
 
 fn read(file: &File, start: u64, end: u64) -> io::Result<Vec<u8>> {
