@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 pub(crate) const SUITE: &str = "bookworm";
 /// What is done with the package once the system has booted.
 const INSIDE: &str = include_str!("inside.sh");
-/// The service that does it. Its end is the system's, and its exit code too.
+/// The functions of that script. Each runs in a boot of its own.
+const STAGES: [&str; 3] = ["machine_image", "one_member", "three_members"];
+/// The service that runs a stage. Its end is the system's, and its exit code too.
 const SERVICE: &str = "\
 [Unit]
 After=multi-user.target
@@ -19,38 +21,42 @@ SuccessAction=exit
 FailureAction=exit
 [Service]
 Type=exec
-ExecStart=/bin/sh /root/inside.sh
-StandardOutput=file:/root/output
-StandardError=file:/root/output
+ExecStart=/bin/sh /root/inside.sh STAGE
+StandardOutput=truncate:/root/output
+StandardError=inherit
 ";
-/// How long the system may run.
-const RUN_MAX: Duration = Duration::from_secs(300);
+/// How long the system may run in one boot.
+const RUN_MAX: Duration = Duration::from_secs(600);
 /// Pause between two looks whether it ended.
 const LOOK_PAUSE: Duration = Duration::from_millis(200);
 
 /// Boots a fresh system below `into` and runs the script [`INSIDE`] there.
 pub(crate) fn run(package: &Path, into: &Path) -> anyhow::Result<()> {
     let path = into.join("booted");
-    let root =
-        Root::debootstrap(&path, SUITE, &["systemd-sysv", "curl", "rsyslog", "logrotate", "cron"])?;
+    let packages = ["systemd-sysv", "acl", "curl", "rsyslog", "logrotate", "cron"];
+    let root = Root::debootstrap(&path, SUITE, &packages)?;
     let file = |name: &str| root.inside(Path::new(name));
     std::fs::copy(package, file("/root/drystone.deb"))?;
     std::fs::write(file("/root/inside.sh"), INSIDE)?;
     let units = file("/etc/systemd/system");
-    std::fs::write(units.join("inside.service"), SERVICE)?;
     let wants = units.join("multi-user.target.wants");
     std::fs::create_dir_all(&wants)?;
     std::os::unix::fs::symlink("/etc/systemd/system/inside.service", wants.join("inside.service"))?;
-    eprintln!("package: booting {}", path.display());
-    let ended = boot(&path, &into.join("console"));
-    let output = std::fs::read_to_string(file("/root/output")).unwrap_or_default();
-    if let Err(error) = ended {
-        eprintln!("{output}");
-        return Err(
-            error.context("the last line above is the command that failed, if it got there")
-        );
+
+    for stage in STAGES {
+        std::fs::write(units.join("inside.service"), SERVICE.replace("STAGE", stage))?;
+        eprintln!("package: booting {} for the stage {stage}", path.display());
+        let ended = boot(&path, &into.join("console"));
+        let output = std::fs::read_to_string(file("/root/output")).unwrap_or_default();
+        // A system that shuts down before the script has ended also exits successfully.
+        if ended.is_err() || !output.ends_with(&format!("\n{stage} has passed\n")) {
+            eprintln!("{output}");
+            let hint = format!("{stage} failed. If it started, its last command is shown above");
+            ended.context(hint.clone())?;
+            bail!(hint);
+        }
     }
-    eprintln!("package: installed, started, crashed, stopped, upgraded, removed and purged");
+    eprintln!("package: all stages have passed");
     Ok(())
 }
 

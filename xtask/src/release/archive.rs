@@ -7,9 +7,10 @@ use anyhow::Context as _;
 use std::path::{Path, PathBuf};
 
 /// The files of the repository that lie beside the binary, and their paths there.
-const FILES: [(&str, &str); 6] = [
+const FILES: [(&str, &str); 7] = [
     ("LICENSE", "LICENSE"),
     ("packaging/systemd/drystone.default", "systemd/drystone.default"),
+    ("packaging/systemd/drystone.preset", "systemd/drystone.preset"),
     ("packaging/systemd/drystone.service", "systemd/drystone.service"),
     ("packaging/systemd/drystone.sysusers", "systemd/drystone.sysusers"),
     ("deploy/monitoring/alerts.yaml", "monitoring/alerts.yaml"),

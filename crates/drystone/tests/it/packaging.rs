@@ -41,7 +41,8 @@ fn every_flag_and_variable_that_packaging_names_is_one_of_the_server() {
     let chart = folder("../deploy/helm/drystone/templates/statefulset.yaml");
     for path in ["kubernetes", "systemd"].into_iter().flat_map(files).chain([chart]) {
         let text = std::fs::read_to_string(&path).unwrap();
-        let settings = text.lines().filter(|line| line.contains('='));
+        // The flags in this line of postinst are not the server's.
+        let settings = text.lines().filter(|it| it.contains('=') && !it.contains("deb-systemd"));
         for line in settings {
             for flag in tokens(line, "--", |c| c.is_ascii_lowercase() || c == '-') {
                 assert!(flags.contains(flag), "{} names {flag}", path.display());
@@ -77,6 +78,7 @@ fn the_service_is_started_again_for_as_long_as_it_fails() {
     };
     assert!(section("Unit").contains(&"StartLimitIntervalSec=0".to_owned()), "{unit}");
     assert!(section("Service").contains(&"Restart=on-failure".to_owned()), "{unit}");
+    assert!(section("Service").contains(&"RestartForceExitStatus=SIGHUP".to_owned()), "{unit}");
 }
 
 #[test]
