@@ -53,12 +53,17 @@ impl Arch {
         format!("{}-unknown-linux-gnu", self.processor())
     }
 
+    /// The name of Debian's library directory, and the prefix of the cross compiler.
+    pub(crate) fn multiarch(self) -> String {
+        format!("{}-linux-gnu", self.processor())
+    }
+
     /// A program of the GNU toolchain, such as `strip`.
     pub(crate) fn tool(self, name: &str) -> String {
         if self.is_host() {
             return name.to_owned();
         }
-        format!("{}-linux-gnu-{name}", self.processor())
+        format!("{}-{name}", self.multiarch())
     }
 
     /// The program that starts a binary of this architecture on this machine.

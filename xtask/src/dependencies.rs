@@ -1,5 +1,6 @@
 //! The third-party code in the binary. The dependency list, the license notices and the SBOM all come from here.
 
+pub(crate) mod debian;
 mod notices;
 pub(crate) mod sbom;
 pub(crate) mod toolchain;
@@ -15,6 +16,9 @@ use toolchain::Toolchain;
 
 /// The name of the file with [`Dependencies::licenses`] in archives, packages and images.
 pub(crate) const LICENSES: &str = "THIRD-PARTY-LICENSES";
+/// The release file to which the notices refer for source code.
+pub(crate) const SOURCE_ARCHIVE: &str =
+    concat!("drystone-", env!("CARGO_PKG_VERSION"), "-source.tar");
 
 /// Crates that bundle a C or C++ library and have its version after the `+` in their own: the crate, the library's
 /// GitHub repository, and its license.
@@ -52,7 +56,7 @@ impl Dependencies {
         let packages = linked_crates(root, arch)?;
         let crates = packages.iter().map(crate_component).collect::<Result<_, _>>()?;
 
-        let mut others = toolchain.components()?;
+        let mut others = toolchain.components(root)?;
         others.extend(bundled_libraries(&packages)?);
         others.extend(console_libraries(root)?);
         others.push(Component {
@@ -188,6 +192,8 @@ mod tests {
         }
         for (name, expected) in [
             ("glibc", "GNU LESSER GENERAL PUBLIC LICENSE"),
+            ("glibc", "Regents of the University of California"),
+            ("glibc", "Internet Software Consortium"),
             ("librocksdb-sys", "Copyright (C) 2012-2021 Yann Collet"),
             ("librocksdb-sys", "The LevelDB Authors"),
             ("ring", "fiat-crypto"),
@@ -199,6 +205,7 @@ mod tests {
         ] {
             assert!(notices_of(name).contains(expected), "{name} lacks {expected:?}");
         }
+        assert!(text.contains(SOURCE_ARCHIVE));
         assert!(!text.contains("GNU AFFERO"), "Drystone uses RocksDB under Apache-2.0");
 
         let sbom = dependencies

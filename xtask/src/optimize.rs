@@ -62,16 +62,22 @@ pub(crate) fn compile(root: &Path, arch: Arch, flags: &[&str]) -> anyhow::Result
     flags.extend(sysroot.as_deref());
 
     // `--target` also keeps the flags away from build scripts and macros.
-    let build = Step::cargo(root)
+    let mut build = Step::cargo(root)
         .env("CARGO_ENCODED_RUSTFLAGS", &flags.join("\x1f"))
         .env(rocksdb::LIB_DIR, &rocksdb::for_static_binary(root, arch)?.to_string_lossy())
         .args("rustc --locked --release --package drystone --bin drystone --target")
         .arg(arch.target());
     match Toolchain::installed(root, arch) {
-        Ok(toolchain) => build
-            .args("-- -Clink-arg=-Xlinker")
-            .arg(format!("-Clink-arg={}", toolchain.linker_option()))
-            .run()?,
+        Ok(mut toolchain) => {
+            build = build.arg("--");
+            if !arch.is_host() {
+                let glibc = toolchain.replace_cross_glibc(root, arch)?;
+                // Unlike -L, this also applies to the startup files, such as crt1.o.
+                build = build.arg(format!("-Clink-arg=-B{}", glibc.display()));
+            }
+            let note = format!("-Clink-arg={}", toolchain.linker_option());
+            build.arg("-Clink-arg=-Xlinker").arg(note).run()?;
+        }
         Err(error) => {
             eprintln!("this binary cannot be packaged, because its glibc is unknown: {error:#}");
             build.run()?;

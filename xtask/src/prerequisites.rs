@@ -1,6 +1,7 @@
 //! What the build needs beyond the Rust toolchain, checked and, where possible, installed.
 
 use crate::arch::Arch;
+use crate::dependencies::debian::KEYRING;
 use crate::etcd;
 use crate::process::{Step, is_ci, is_there};
 use crate::{rocksdb, unpacked};
@@ -160,7 +161,7 @@ const SHELLCHECK: &[Need] = &[Need {
 const IMAGES: &[Need] = &[Need {
     what: "mmdebstrap, for the Debian packages in the images",
     packages: &["mmdebstrap", "debian-archive-keyring", "uidmap"],
-    found: || in_path("mmdebstrap"),
+    found: || in_path("mmdebstrap") && Path::new(KEYRING).exists(),
 }];
 
 const KUBELET: &[Need] = &[Need {
@@ -206,12 +207,17 @@ pub(crate) fn build(root: &Path) -> anyhow::Result<()> {
     build_beside(root, || Ok(()))
 }
 
+/// As [`build`], without compiling RocksDB.
+pub(crate) fn compilers(root: &Path) -> anyhow::Result<()> {
+    ensure(root, BUILD)
+}
+
 /// As [`build`]; `other` runs while RocksDB is compiled, if it has to be.
 pub(crate) fn build_beside(
     root: &Path,
     other: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    ensure(root, BUILD)?;
+    compilers(root)?;
     rocksdb::ensure(root, other)
 }
 

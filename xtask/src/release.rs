@@ -3,12 +3,15 @@
 mod archive;
 pub(crate) mod images;
 mod notes;
+mod source;
 
 use crate::arch::Arch;
 use crate::dependencies::Dependencies;
+use crate::dependencies::toolchain::Toolchain;
 use crate::process::Step;
 use crate::{docs, files, optimize, package, prerequisites, tools};
 use anyhow::{Context as _, ensure};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -27,7 +30,7 @@ pub(crate) struct Args {
     /// Allow uncommitted changes and binaries of another commit, to try a change of the packaging.
     #[arg(long)]
     allow_dirty: bool,
-    /// Also test the archives in an empty root, the images' files, and the package in a bare Debian. Needs root.
+    /// Also test the archives in an empty root, the images' files, the source archive, and the package in a bare Debian. Needs root.
     #[arg(long)]
     check: bool,
 }
@@ -46,6 +49,14 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
     if args.check {
         prerequisites::check_release(root)?;
     }
+    let mut given = Vec::new();
+    for binary in &args.binary {
+        given.push((Arch::of(binary)?, binary.canonicalize()?));
+    }
+    let given = |arch| given.iter().find(|(of, _)| *of == arch).map(|(_, binary)| binary);
+    for &arch in &args.arch {
+        check_glibc(root, arch, given(arch))?;
+    }
     let helm = tools::ensure_helm(root)?;
     let registry = registry(root)?;
     let work = root.join("target/release-work");
@@ -53,13 +64,10 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
     files::empty_folder(&work)?;
     files::empty_folder(&dist)?;
 
-    let mut given = Vec::new();
-    for binary in &args.binary {
-        given.push((Arch::of(binary)?, binary.canonicalize()?));
-    }
+    let mut sources = BTreeSet::new();
     for &arch in &args.arch {
-        let binary = match given.iter().find(|(of, _)| *of == arch) {
-            Some((_, binary)) => binary.clone(),
+        let binary = match given(arch) {
+            Some(binary) => binary.clone(),
             None if arch.is_host() => optimize::build(root)?,
             None => optimize::compile(root, arch, &[])?,
         };
@@ -69,6 +77,11 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
         let etcd_version = archive::etcd_version(root, &binary)?;
         archive::etcd_layout(&unpacked, &etcd_version, arch, &work, &dist)?;
         let packages = images::write(root, &unpacked, &registry, &work, &dist)?;
+        let toolchain = Toolchain::of(root, &binary)?;
+        // Debian may have published an update during the build.
+        toolchain.check_glibc_against(&packages.glibc, &binary.to_string_lossy())?;
+        sources.extend(packages.sources.into_iter().chain(toolchain.source_packages()));
+        let packages = packages.list;
 
         let dependencies = Dependencies::of(root, &binary)?;
         let digest = Step::new(&unpacked, "sha256sum").arg("drystone").output()?;
@@ -81,6 +94,7 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
             format!("{:#}\n", dependencies.sbom(arch, &digest, committed.trim(), &packages)),
         )?;
     }
+    source::write(root, &sources, &work, &dist)?;
     chart(root, &helm, &registry, &work, &dist)?;
     docs::run(root)?;
     let manual = format!("drystone-{VERSION}-manual");
@@ -105,6 +119,19 @@ fn registry(root: &Path) -> anyhow::Result<String> {
     let metadata = cargo_metadata::MetadataCommand::new().current_dir(root).no_deps().exec()?;
     let registry = metadata.workspace_metadata["images"]["registry"].as_str();
     Ok(registry.context("Cargo.toml has no workspace.metadata.images.registry")?.to_owned())
+}
+
+/// Refuses an outdated glibc before anything is built.
+fn check_glibc(root: &Path, arch: Arch, given: Option<&PathBuf>) -> anyhow::Result<()> {
+    if let Some(binary) = given {
+        return Toolchain::of(root, binary)?.check_glibc(root, &binary.to_string_lossy());
+    }
+    prerequisites::compilers(root)?;
+    let mut toolchain = Toolchain::installed(root, arch)?;
+    if !arch.is_host() {
+        toolchain.replace_cross_glibc(root, arch)?;
+    }
+    toolchain.check_glibc(root, "this machine")
 }
 
 /// Refuses a binary that needs shared libraries, or is of another version or commit.

@@ -94,7 +94,7 @@ fn is_notice(file: &Path) -> bool {
         && !NOT_CHOSEN.iter().any(|name| file.ends_with(name))
 }
 
-fn read(file: &Path) -> anyhow::Result<String> {
+pub(super) fn read(file: &Path) -> anyhow::Result<String> {
     let bytes = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -3,12 +3,13 @@
 //! Their versions depend on the machine that builds, which need not be the one that packages. So the linker
 //! records them in the binary, where `readelf --notes` shows them.
 
-use super::{Component, notices, sbom};
+use super::debian::{Debian, is_older};
+use super::{Component, SOURCE_ARCHIVE, notices, sbom};
 use crate::arch::Arch;
 use crate::process::Step;
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub(crate) struct Toolchain {
     /// The distribution's ID in os-release.
@@ -31,6 +32,65 @@ impl Toolchain {
         })
     }
 
+    /// Debian's cross compilers come with a glibc that gets no security updates. This downloads the current glibc of
+    /// the architecture itself, and returns the directory that the linker must search first.
+    pub(crate) fn replace_cross_glibc(
+        &mut self,
+        root: &Path,
+        arch: Arch,
+    ) -> anyhow::Result<PathBuf> {
+        let debian = Debian::get(root)?;
+        self.glibc = debian.latest_glibc(&self.glibc)?;
+        let installed = format!("usr/lib/{}", arch.multiarch());
+        let libraries = debian.unpack("libc6-dev", arch, &self.glibc)?.join(&installed);
+        ensure!(libraries.join("libc.a").exists(), "{} has no libc.a", libraries.display());
+
+        // On x86-64, libm.a is a linker script with absolute paths.
+        let libm = libraries.join("libm.a");
+        if let Ok(script) = std::fs::read_to_string(&libm) {
+            std::fs::write(libm, script.replace(&format!("/{installed}/"), ""))?;
+        }
+        Ok(libraries)
+    }
+
+    /// Refuses a glibc that Debian has since updated, because users cannot update the glibc in a static binary.
+    pub(crate) fn check_glibc(&self, root: &Path, subject: &str) -> anyhow::Result<()> {
+        self.check_glibc_against(&Debian::get(root)?.latest_glibc(&self.glibc)?, subject)
+    }
+
+    /// Refuses a glibc that is older than `current`. The `subject` is what has this toolchain.
+    pub(crate) fn check_glibc_against(&self, current: &str, subject: &str) -> anyhow::Result<()> {
+        ensure!(
+            !is_older(&self.glibc, current),
+            "cannot make a release: {subject} has glibc {}, which lacks the updates in Debian's {current}.\n\
+             Run `apt-get update && apt-get install libc6-dev` on the machine that builds the binary, \
+             and then build it again.",
+            self.glibc
+        );
+        Ok(())
+    }
+
+    /// The Debian source packages of the static libraries, each as `NAME=VERSION`.
+    pub(crate) fn source_packages(&self) -> [String; 2] {
+        [format!("glibc={}", self.glibc), format!("{}={}", self.gcc_package(), self.gcc)]
+    }
+
+    fn gcc_package(&self) -> String {
+        format!("gcc-{}", self.gcc.split('.').next().unwrap_or_default())
+    }
+
+    /// The notices of the parts of glibc that have BSD-style licenses. This machine may have another glibc.
+    fn glibc_copyright(&self, root: &Path) -> anyhow::Result<String> {
+        let host = Arch::host()?;
+        let query = Step::new(root, "dpkg-query").args("--showformat=${source:Version} --show");
+        let files = if query.arg(format!("libc6:{}", host.name())).output()? == self.glibc {
+            PathBuf::from("/")
+        } else {
+            Debian::get(root)?.unpack("libc6", host, &self.glibc)?
+        };
+        notices::read(&files.join("usr/share/doc/libc6/copyright"))
+    }
+
     /// The linker option that records these versions.
     pub(crate) fn linker_option(&self) -> String {
         let Self { os, rust, glibc, gcc } = self;
@@ -40,7 +100,7 @@ impl Toolchain {
     }
 
     /// What the linker has recorded in a binary.
-    pub(super) fn of(root: &Path, binary: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn of(root: &Path, binary: &Path) -> anyhow::Result<Self> {
         let notes = Step::new(root, "readelf").arg("--notes").path(binary).output()?;
         let parse = |line: &str| {
             let note: Value = serde_json::from_str(line.get(line.find('{')?..)?).ok()?;
@@ -58,25 +118,24 @@ impl Toolchain {
         })
     }
 
-    /// The introduction of the notices. It has the source offer that section 6 of the LGPL requires.
+    /// The introduction of the notices. Section 6(d) of the LGPL requires the source to be in the same place.
     pub(super) fn describe(&self) -> String {
         let Self { os, glibc, .. } = self;
         format!(
             "The binary is statically linked with Rust's standard library (MIT OR Apache-2.0), glibc\n\
              (LGPL-2.1-or-later), and libstdc++ and libgcc (GPL-3.0-or-later WITH GCC-exception-3.1).\n\
-             To link it with another glibc, build Drystone from its source.\n\n\
-             The linked glibc is the unmodified {os} source package glibc {glibc}, which that\n\
-             distribution's archive provides. For at least three years after this release, the Drystone\n\
-             maintainers will also provide that source free of charge. Request it in the project's issue tracker.\n"
+             The linked glibc is the unmodified {os} source package glibc {glibc}.\n\n\
+             The file {SOURCE_ARCHIVE} is published in the same place as this release's other files.\n\
+             It contains the source code of Drystone, of glibc, of GCC and of the Debian packages in the\n\
+             container images, and explains how to link Drystone with a modified glibc.\n"
         )
     }
 
-    pub(super) fn components(&self) -> anyhow::Result<Vec<Component>> {
+    pub(super) fn components(&self, root: &Path) -> anyhow::Result<Vec<Component>> {
         let Self { os, rust, glibc, gcc } = self;
         let source = |name: &str, version: &str| {
             Some(sbom::purl(&format!("deb/{os}"), name, version) + "?arch=source")
         };
-        let gcc_major = gcc.split('.').next().unwrap_or_default();
 
         Ok(vec![
             Component {
@@ -91,14 +150,14 @@ impl Toolchain {
                 version: Some(glibc.clone()),
                 license: "LGPL-2.1-or-later".to_owned(),
                 purl: source("glibc", glibc),
-                notices: vec![notices::from_debian("LGPL-2.1")?],
+                notices: vec![notices::from_debian("LGPL-2.1")?, self.glibc_copyright(root)?],
             },
             // The runtime library exception requires no notice.
             Component {
                 name: "gcc-runtime".to_owned(),
                 version: Some(gcc.clone()),
                 license: "GPL-3.0-or-later WITH GCC-exception-3.1".to_owned(),
-                purl: source(&format!("gcc-{gcc_major}"), gcc),
+                purl: source(&self.gcc_package(), gcc),
                 notices: Vec::new(),
             },
         ])
@@ -126,4 +185,24 @@ fn source_version(root: &Path, arch: Arch, library: &str, source: &str) -> anyho
         entry.strip_prefix(source)?.split_once("(= ")?.1.strip_suffix(')').map(str::to_owned)
     });
     version.with_context(|| format!("{package} was not built from {source}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outdated_glibc_is_refused_with_the_remedy() {
+        if !crate::process::is_there("dpkg") {
+            return crate::process::skip("dpkg is not installed").unwrap();
+        }
+        let [os, rust, glibc, gcc] =
+            ["debian", "1.95.0", "2.36-9+deb12u9", "12.2.0-14"].map(str::to_owned);
+        let toolchain = Toolchain { os, rust, glibc, gcc };
+        for current in ["2.36-8", "2.36-9+deb12u9"] {
+            toolchain.check_glibc_against(current, "it").unwrap();
+        }
+        let error = toolchain.check_glibc_against("2.36-9+deb12u15", "it").unwrap_err();
+        assert!(error.to_string().contains("apt-get install libc6-dev"), "{error}");
+    }
 }

@@ -102,7 +102,29 @@ check_image() {
     crash $!
 }
 
+# The source archive has every file of the source packages that the binary and the images were built from.
+check_sources() {
+    local name version description
+    {
+        readelf --notes empty/drystone | grep -o '{.*}' | jq -r '"glibc \(.glibc)", "gcc-\(.gcc | split(".")[0]) \(.gcc)"'
+        dpkg-query --admindir="drystone-$arch/bundle/rootfs/var/lib/dpkg" --show \
+            --showformat='${source:Package} ${source:Version}\n'
+    } > "sources-$arch"
+    [ "$(grep -c '^glibc ' "sources-$arch")" -ge 2 ]
+    while read -r name version; do
+        # File names leave out the epoch.
+        description=source/debian/${name}_${version#*:}.dsc
+        awk '/^[^ ]/ { listed = /^Checksums-Sha256:/; next } listed && NF == 3 { print $1 "  source/debian/" $3 }' \
+            "$description" | sha256sum --check --quiet
+    done < "sources-$arch"
+    tar -xOf source/drystone.tar.gz --wildcards '*/Cargo.lock' > source/Cargo.lock
+    grep -q '^name = "drystone"$' source/Cargo.lock
+    grep -qF "$(basename "$dist"/drystone-*-source.tar)" "drystone-$arch/bundle/rootfs/usr/share/doc/drystone/THIRD-PARTY-LICENSES"
+}
+
 (cd "$dist" && sha256sum --check --quiet SHA256SUMS)
+mkdir source
+tar -xf "$dist"/drystone-*-source.tar -C source --strip-components=1
 ip link set lo up
 mkdir -p empty/etc
 echo '127.0.0.1 m1.test' > empty/etc/hosts
@@ -121,5 +143,6 @@ while [ $# -gt 0 ]; do
     check_etcd_archive
     check_image drystone
     check_image etcd
+    check_sources
     echo "release: the archives and the images for $arch have passed"
 done

@@ -3,11 +3,13 @@
 
 use super::archive::{CREATE, ETCD_PROGRAMS, NOTICES, etcd_version};
 use crate::arch::Arch;
+use crate::dependencies::debian::Debian;
 use crate::package::boot::SUITE;
 use crate::process::Step;
 use crate::{files, image, rocksdb};
 use cargo_metadata::semver::Version;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
@@ -26,18 +28,29 @@ struct Layer {
     diff_id: String,
 }
 
-/// Writes both images for the unpacked archive of a binary. Returns their Debian packages, one in a line.
+/// The Debian packages in the images.
+pub(super) struct Packages {
+    /// A line per package: its name, a tab and its version.
+    pub(super) list: String,
+    /// The source packages that they were built from, each as `NAME=VERSION`.
+    pub(super) sources: BTreeSet<String>,
+    /// The version of glibc's source package.
+    pub(super) glibc: String,
+}
+
+/// Writes both images for the unpacked archive of a binary.
 pub(super) fn write(
     root: &Path,
     unpacked: &Path,
     registry: &str,
     work: &Path,
     dist: &Path,
-) -> anyhow::Result<String> {
+) -> anyhow::Result<Packages> {
     let binary = unpacked.join("drystone");
     let folder = work.join("image");
     files::empty_folder(&folder)?;
-    let packages = write_base(root, Arch::of(&binary)?, &folder)?;
+    write_base(root, Arch::of(&binary)?, &folder)?;
+    let packages = packages_of_base(&folder)?;
     for name in NOTICES {
         let to = folder.join("program/usr/share/doc/drystone").join(name);
         files::copy(&unpacked.join(name), &to)?;
@@ -131,7 +144,7 @@ fn settings(name: &str) -> Value {
 }
 
 /// Unpacks Debian's packages into `base.tar`. None of their programs runs, so any architecture works.
-fn write_base(root: &Path, arch: Arch, folder: &Path) -> anyhow::Result<String> {
+fn write_base(root: &Path, arch: Arch, folder: &Path) -> anyhow::Result<()> {
     files::copy(&root.join("xtask/src/release/base.sh"), &folder.join("base.sh"))?;
     Step::new(folder, "mmdebstrap")
         .args(&format!("--variant=extract --arch={} --include={PACKAGES}", arch.name()))
@@ -140,9 +153,21 @@ fn write_base(root: &Path, arch: Arch, folder: &Path) -> anyhow::Result<String> 
         .arg("--extract-hook=upload base.sh /base.sh")
         .arg(r#"--extract-hook=cd "$1" && sh base.sh"#)
         .args(&format!("{SUITE} base.tar"))
-        .run()?;
+        .path(&Debian::get(root)?.sources_of_images())
+        .run()
+}
+
+fn packages_of_base(folder: &Path) -> anyhow::Result<Packages> {
     Step::new(folder, "tar").args("--extract --file base.tar ./var/lib/dpkg/status").run()?;
-    Step::new(folder, "dpkg-query").args("--admindir=var/lib/dpkg --show").output()
+    let query = || Step::new(folder, "dpkg-query").args("--admindir=var/lib/dpkg --show");
+    // Built-Using names the sources of statically linked code, as `NAME (= VERSION), ...`.
+    let sources = query().arg("--showformat=${source:Package}=${source:Version},${Built-Using},");
+    let sources = sources.output()?.replace([' ', '(', ')'], "");
+    Ok(Packages {
+        list: query().output()?,
+        sources: sources.split(',').filter(|it| !it.is_empty()).map(str::to_owned).collect(),
+        glibc: query().args("--showformat=${source:Version} libc6").output()?,
+    })
 }
 
 fn write_program(root: &Path, binary: &Path, folder: &Path) -> anyhow::Result<()> {
