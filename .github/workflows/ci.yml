@@ -33,6 +33,7 @@ jobs:
               cargo xtask test --no-run &&
               cargo test --workspace --test it -- tables::etcdctl_against
           - { name: features, rust: "1.95", run: cargo xtask features }
+          - { name: benchmarks, rust: "1.95", run: cargo xtask bench --crates --once }
           - { name: semver, rust: "1.95", run: cargo xtask semver }
           - { name: outside, rust: stable, run: cargo xtask outside }
           # Its cargo cannot read the checkout's configuration, which users of the crates do not get.

@@ -10,6 +10,8 @@ permissions:
 
 env:
   CARGO_INCREMENTAL: 0
+  # The commit or tag that the job "upgrade" starts from. This commit is 0.3.0, which has no tag.
+  PREVIOUS_RELEASE: a53ac09a0d3910108d70a5bde7c58182bf96a77c
 
 jobs:
   run:
@@ -35,6 +37,27 @@ jobs:
             run: cargo xtask chaos operator --steps gray --compare-etcd --minutes 120 --clusters 1 --keep-going
           - name: mixed clusters
             run: cargo xtask stress mixed --release --minutes 60
+          - name: upgrade
+            run: |
+              git worktree add --detach "$RUNNER_TEMP/previous" "$PREVIOUS_RELEASE"
+              (cd "$RUNNER_TEMP/previous"; cargo xtask build --release)
+              previous=$RUNNER_TEMP/previous/target/release/drystone
+              cargo xtask stress upgrade --release --from "$previous"
+              cargo xtask stress rolling-restart --release --from "$previous"
+          - name: restarts and membership
+            run: |
+              cargo xtask stress rolling-restart --release
+              cargo xtask stress grow --release
+              cargo xtask stress old-disk --release
+              cargo xtask stress frozen-leader --release
+          - name: import, backup and restore
+            run: |
+              cargo xtask stress import --release
+              cargo xtask stress archive --release --seed "$GITHUB_RUN_NUMBER"
+              go run -C tests/drystone-cluster/go ./restore -drystone "$PWD/target/release/drystone" -mb 500
+          - name: audit log
+            packages: strace
+            run: cargo xtask stress audit
           - name: failover and repair
             run: >-
               cargo xtask build --release &&
@@ -53,8 +76,14 @@ jobs:
               cargo xtask build &&
               tests/drystone-conformance/interop/run target/debug/drystone
           - name: check perf
-            run: >-
-              cargo xtask build &&
+            run: |
+              cargo xtask build --release
+              mkdir /tmp/drystone-perf
+              target/release/drystone --data-dir /tmp/drystone-perf/data 2> /tmp/drystone-perf/server.log &
+              trap "kill $!" EXIT
+              timeout 60 sh -c "until target/release/drystone ctl endpoint health; do sleep 1; done"
+              target/release/drystone ctl check perf
+              # This test checks the output of the command, and no other job runs it.
               cargo test --locked --package drystone-ctl --test it perf_passes_with_a_fast_server -- --ignored
           - name: memory limit
             run: >-
@@ -83,12 +112,14 @@ jobs:
       - if: matrix.packages
         run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends ${{ matrix.packages }}
       - name: Run as root, which faults of disks and networks need
-        run: sudo -E env "PATH=$PATH" "HOME=$HOME" bash -ec '${{ matrix.run }}'
+        env:
+          SCRIPT: ${{ matrix.run }}
+        run: sudo -E env "PATH=$PATH" "HOME=$HOME" bash -eo pipefail -c "$SCRIPT"
       - if: failure()
         run: sudo sh -c 'tail -n 50 /tmp/drystone-*/*.log; base64 fuzz/artifacts/*/*' || true
       - name: Let the cache read what root has written
         if: always()
-        run: sudo chown -R "$USER" ~/.cache ~/go
+        run: mkdir -p ~/go && sudo chown -R "$USER" ~/.cache ~/go
 
   kubelet:
     # The project's own nodes need cgroup v1, which GitHub's runners lack. There the scenarios use kind.
@@ -204,14 +235,9 @@ jobs:
       - name: Measure how long a move holds writes
         run: go run -C tests/drystone-cluster/go ./tenants move
       - name: Measure a tenant's latency beside noisy neighbors
-        run: go run -C tests/drystone-cluster/go ./tenants neighbors -slowdown-max 3
+        run: go run -C tests/drystone-cluster/go ./tenants neighbors
       - if: failure()
         run: tail -n 50 /tmp/drystone-{kubernetes,undo,tenants}-*/*.log
 
   advisories:
-    runs-on: ubuntu-24.04
-    steps:
-      - uses: actions/checkout@v4
-      - uses: EmbarkStudios/cargo-deny-action@v2
-        with:
-          command: check advisories
+    uses: ./.github/workflows/advisories.yml

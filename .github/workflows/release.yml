@@ -14,6 +14,9 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
+  advisories:
+    uses: ./.github/workflows/advisories.yml
+
   # Profile-guided optimization runs the binary, so each one is built on its own architecture.
   binary:
     strategy:
@@ -33,6 +36,8 @@ jobs:
           path: ~/.cache/drystone
           key: binary-${{ matrix.arch }}-${{ hashFiles('Cargo.lock') }}
           restore-keys: binary-${{ matrix.arch }}-
+      - name: Install Debian's security updates, which the container image may lack
+        run: apt-get update && DEBIAN_FRONTEND=noninteractive apt-get upgrade --yes
       - name: Build
         run: |
           # The binary records its commit, and the checkout belongs to another user.
@@ -92,7 +97,7 @@ jobs:
             --kubeconfig "$RUNNER_TEMP/kind.conf" --load 'kind load image-archive --name drystone'
       - name: Let the cache read what root has written
         if: always()
-        run: sudo chown -R "$USER" ~/.cache ~/go && df -h .
+        run: mkdir -p ~/go && sudo chown -R "$USER" ~/.cache ~/go && df -h .
       - uses: actions/upload-artifact@v4
         with:
           name: dist
@@ -101,7 +106,7 @@ jobs:
   # This job builds nothing, so it can publish only the files that were tested.
   publish:
     if: github.event_name == 'push'
-    needs: [ci, package]
+    needs: [advisories, ci, package]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

@@ -130,9 +130,11 @@ fn start_rsyslog(site: &Site) -> Process {
     );
     std::fs::write(site.dir.path().join("rsyslog.conf"), config).unwrap();
 
-    // The package may be unpacked anywhere.
+    // The package may be unpacked anywhere. The test runs a copy of the program, because Ubuntu's AppArmor profile
+    // confines /usr/sbin/rsyslogd to the system's own configuration and logs.
     let script = r#"modules=$(echo "$(dirname "$(command -v rsyslogd)")"/../lib/*-linux-gnu/rsyslog)
-        exec rsyslogd -n -f "$PWD/rsyslog.conf" -i "$PWD/rsyslog.pid" -M "$modules""#;
+        cp "$(command -v rsyslogd)" rsyslogd
+        exec ./rsyslogd -n -f "$PWD/rsyslog.conf" -i "$PWD/rsyslog.pid" -M "$modules""#;
     Process::start(&mut site.shell(script), &site.dir.path().join("rsyslog.log")).unwrap()
 }
 
@@ -140,7 +142,8 @@ fn start_rsyslog(site: &Site) -> Process {
 async fn rsyslog_delivers_what_a_watcher_saw_through_rotations_kills_and_restores() {
     let cluster = Cluster::start(&drystone(), &Launch::of(3)).await.unwrap();
     let mut site = Site { kv: cluster.client().kv(), cluster, dir: tempfile::tempdir().unwrap() };
-    if !site.shell("command -v rsyslogd; command -v logrotate").output().unwrap().status.success() {
+    if !site.shell("command -v rsyslogd && command -v logrotate").output().unwrap().status.success()
+    {
         return skip("rsyslogd and logrotate");
     }
 
