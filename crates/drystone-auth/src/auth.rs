@@ -244,7 +244,7 @@ impl Auth {
     /// Removes a user.
     ///
     /// # Errors
-    /// [`Error::InvalidManagement`] for `root` while auth is enabled,
+    /// [`Error::InvalidManagement`] for `root` while auth is enabled, and for a name that the [`Policy`] confines,
     /// [`Error::UserNotFound`].
     pub fn delete_user(&mut self, out: &mut Batch, name: &str) -> Result<(), Error> {
         if self.enabled && name == ROOT || self.is_confined(name) {
@@ -305,7 +305,8 @@ impl Auth {
     /// Revokes a role from a user.
     ///
     /// # Errors
-    /// [`Error::InvalidManagement`] for the role `root` of the user `root` while auth is enabled,
+    /// [`Error::InvalidManagement`] for the role `root` of the user `root` while auth is enabled, and for
+    /// the role that the [`Policy`] confines a user to,
     /// [`Error::UserNotFound`], [`Error::RoleNotGranted`].
     pub fn revoke_role(&mut self, out: &mut Batch, name: &str, role: &str) -> Result<(), Error> {
         let is_tied = role == name && self.is_confined(name);
@@ -341,7 +342,7 @@ impl Auth {
     /// Removes a role, also from the users that have it.
     ///
     /// # Errors
-    /// [`Error::InvalidManagement`] for `root` while auth is enabled,
+    /// [`Error::InvalidManagement`] for `root` while auth is enabled, and for a name that the [`Policy`] confines,
     /// [`Error::RoleNotFound`].
     pub fn delete_role(&mut self, out: &mut Batch, name: &str) -> Result<(), Error> {
         if self.enabled && name == ROOT || self.is_confined(name) {

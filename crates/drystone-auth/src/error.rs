@@ -34,9 +34,9 @@ pub enum Error {
     /// The role has no permission on exactly this range.
     #[error("the role has no permission on exactly this range")]
     PermissionNotGranted,
-    /// The change would leave no administrator, or the range of a permission contains no key.
+    /// The change would leave no administrator or free a user that the policy confines, or the range of a permission contains no key.
     #[error(
-        "the change would remove the last administrator, or the permission's key range is empty"
+        "the change would remove the last administrator or free a confined user, or the permission's key range is empty"
     )]
     InvalidManagement,
     /// Login is not possible while auth is disabled.

@@ -9,7 +9,9 @@ use std::sync::Arc;
 ///
 /// A policy is part of an [`Auth`](crate::Auth), so readers see it change together with the users and roles. It
 /// decides what log entries may do, so it must be equal on all members. `Auth` does not store it: call
-/// [`Auth::set_policy`](crate::Auth::set_policy) again after each [`Auth::open`](crate::Auth::open).
+/// [`Auth::set_policy`](crate::Auth::set_policy) again after each [`Auth::open`](crate::Auth::open). You can keep its
+/// records in [`Table::Meta`](drystone_backend::Table::Meta) under the prefix `app/`, which no Drystone crate uses, and
+/// write them with the batch that gets the new auth revision.
 pub trait Policy: Any + Debug + Send + Sync + RefUnwindSafe {
     /// Whether `user` may read the keys that its roles allow. Not called for users with the `root` role.
     fn allows_reads(&self, user: &str) -> bool;

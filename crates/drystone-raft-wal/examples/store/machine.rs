@@ -85,7 +85,7 @@ impl Machine {
     pub(crate) fn expirations(&mut self) -> Vec<String> {
         let Some(Term(term)) = self.leading else { return Vec::new() };
         let expired = self.data.lessor.expired(self.started.elapsed(), STEP);
-        expired.iter().map(|lease| format!("leader expire {} {term}", lease.0)).collect()
+        expired.iter().map(|lease| format!("leader expire {lease} {term}")).collect()
     }
 
     /// Does the work that no entry waits for.
@@ -97,8 +97,8 @@ impl Machine {
         self.watches.deliver(&self.data.store)
     }
 
-    /// Runs one command. What it changes must depend only on the entry and on [`Data`], never on the clock. A command
-    /// that fails must not have changed anything.
+    /// Runs one command. What it changes must depend only on the entry and on [`Data`], never on the clock. There is no
+    /// rollback: check everything before the first change, or use `Store::txn`.
     fn execute(&mut self, entry: &Entry, words: &[&str], out: &mut Batch) -> Result<String> {
         let now = self.started.elapsed();
         let data = &mut self.data;
@@ -106,7 +106,7 @@ impl Machine {
 
         match *words {
             [_, "put", key, value] | [_, "put", key, value, _] => {
-                let lease = LeaseId(words.get(4).map_or(Ok(0), |id| id.parse())?);
+                let lease = words.get(4).map_or(Ok(LeaseId(0)), |id| lease_id(id))?;
                 let put = Put { lease, ..Put::new(bytes(key), bytes(value)) };
                 let outcome = data.store.put(out, &put, &Granted(&data.lessor))?;
                 data.attach(&outcome.lease_changes);
@@ -115,7 +115,7 @@ impl Machine {
                 let outcome = data.store.delete_keys(out, &[bytes(key)]);
                 data.attach(&outcome.lease_changes);
             }
-            [_, "compact", revision] => data.store.compact(out, revision.parse()?)?,
+            [_, "compact", revision] => data.store.compact(out, number(revision)?)?,
             [_, "get", key] => {
                 let query = RangeQuery::new(KeyRange::key(bytes(key)));
                 let found = data.store.reader().snapshot().range(&query)?;
@@ -125,17 +125,17 @@ impl Machine {
             }
             [_, "grant", seconds] => {
                 let id = LeaseId(entry.index.0.try_into()?);
-                return Ok(data.lessor.grant(out, id, seconds.parse()?, now)?.id.0.to_string());
+                return Ok(data.lessor.grant(out, id, number(seconds)?, now)?.id.to_string());
             }
             // The entry's term proves that this member still led when the renewal arrived.
             [_, "renew", lease] if self.leading == Some(entry.term) => {
-                let renewed = data.lessor.renew(LeaseId(lease.parse()?), now)?;
+                let renewed = data.lessor.renew(lease_id(lease)?, now)?;
                 return Ok(renewed.ttl_seconds.to_string());
             }
-            [_, "renew", _] => return Err("this member is not the leader".into()),
+            [_, "renew", _] => return Err("the leader has changed; renew again".into()),
             // A former leader's proposal can reach the log, but it has not seen the latest renewals.
             ["leader", "expire", lease, term] if Term(term.parse()?) == entry.term => {
-                let keys = data.lessor.revoke(out, LeaseId(lease.parse()?))?;
+                let keys = data.lessor.revoke(out, lease_id(lease)?)?;
                 data.store.delete_keys(out, &keys);
             }
             _ => return Err("send put, get, del, compact, grant, renew, watch or leader".into()),
@@ -144,10 +144,28 @@ impl Machine {
     }
 }
 
+fn number(word: &str) -> Result<i64> {
+    Ok(word.parse().map_err(|_| format!("{word} is not a number"))?)
+}
+
+fn lease_id(word: &str) -> Result<LeaseId> {
+    Ok(LeaseId(i64::from_str_radix(word, 16).map_err(|_| format!("{word} is not a lease ID"))?))
+}
+
 impl StateMachine for Machine {
     fn apply(&mut self, entry: &Entry) {
         let command = String::from_utf8_lossy(&entry.data);
         let words = Vec::from_iter(command.split_whitespace());
+        let client = words.first().and_then(|request| self.waiting.remove(*request));
+        if let [_, "watch", prefix] | [_, "watch", prefix, _] = words[..] {
+            match (client, words.get(3).map_or(Ok(0), |from| number(from))) {
+                (Some(client), Ok(from)) => self.watches.add(prefix, from, client),
+                (Some(client), Err(error)) => client.respond(format!("error: {error}")),
+                (None, _) => {}
+            }
+            return;
+        }
+
         let mut batch = Batch::new();
         let result = self.execute(entry, &words, &mut batch);
 
@@ -156,7 +174,7 @@ impl StateMachine for Machine {
         let events = self.data.store.publish();
         self.watches.publish(&events, &self.data.store);
 
-        if let Some(client) = words.first().and_then(|request| self.waiting.remove(*request)) {
+        if let Some(client) = client {
             client.respond(result.unwrap_or_else(|error| format!("error: {error}")));
         }
     }

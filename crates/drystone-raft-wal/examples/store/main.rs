@@ -9,7 +9,7 @@
 //! | `get KEY` | The value and its revision, or `none` |
 //! | `grant SECONDS` | The ID of a new lease |
 //! | `renew LEASE` | Its TTL. Send this to the leader |
-//! | `watch PREFIX [REVISION]` | One line per change, until the client disconnects |
+//! | `watch PREFIX [REVISION]` | One line per change, and an empty line while there is none |
 //! | `leader` | The leader's ID |
 //!
 //! `drystone-raft-wal` orders the commands and keeps them on disk. `machine.rs` applies them to `drystone-mvcc` and
@@ -58,16 +58,15 @@ pub(crate) fn run(args: &[String]) -> Result<Infallible> {
 }
 
 fn handle(replica: &mut DurableReplica<Machine>, line: &str, client: Client) {
-    match Vec::from_iter(line.split_whitespace())[..] {
-        ["leader"] => {
+    match line.split_whitespace().next() {
+        Some("leader") => {
             client.respond(replica.leader().map_or("error: none".into(), |id| id.0.to_string()));
         }
-        ["watch", prefix] => replica.machine.watches.add(prefix, 0, client),
-        ["watch", prefix, from] => match from.parse() {
-            Ok(from) => replica.machine.watches.add(prefix, from, client),
-            Err(_) => client.respond(format!("error: {from} is not a revision")),
-        },
-        // Reads go through the log too, which makes them linearizable.
+        // A follower could forward it, but would not learn whether the lease had already expired.
+        Some("renew") if replica.leader() != Some(replica.id()) => {
+            client.respond("error: send renewals to the leader".into());
+        }
+        // Reads and watches go through the log too, so they never start from an old state.
         _ => {
             let request = rand::random::<u64>().to_string();
             match replica.propose(format!("{request} {line}")) {

@@ -7,19 +7,22 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::ops::Deref;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::thread::spawn;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Weak};
+use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
 const TICK: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(3);
 const QUEUE: usize = 1024;
+const CLIENTS_MAX: usize = 500;
 const LINE_BYTES_MAX: u64 = 1 << 20;
 
 /// Takes the lines for a client. Its connection closes when this is dropped.
 pub(crate) struct Client {
     lines: SyncSender<String>,
     since: Instant,
+    connection: Weak<()>,
 }
 
 impl Client {
@@ -29,7 +32,11 @@ impl Client {
 
     /// Proposals can be lost, so a client only waits for a while.
     pub(crate) fn is_waiting(&self) -> bool {
-        self.since.elapsed() < TIMEOUT
+        self.is_connected() && self.since.elapsed() < TIMEOUT
+    }
+
+    pub(crate) fn is_connected(&self) -> bool {
+        self.connection.strong_count() > 0
     }
 }
 
@@ -77,14 +84,10 @@ impl Network {
         let listener =
             listener.ok_or("ID must be the position of an address in the list, starting at 1")?;
         let (inbox, inputs) = sync_channel(QUEUE);
-        spawn(move || {
-            for (socket, inbox) in listener.incoming().flatten().zip(std::iter::repeat(inbox)) {
-                spawn(move || _ = serve(&socket, hello, &inbox));
-            }
-        });
+        spawn(move || accept(&listener, hello, &inbox));
 
         let mut config = Config::new(group, id, peers.keys().copied());
-        // Far below the default, so that you can see snapshots at work.
+        // So that you can see snapshots at work. Remove this for real data: each snapshot copies all of it.
         config.snapshot_entries = 100;
         Ok((Self { peers, inputs, ticked: Instant::now() }, dir, config))
     }
@@ -135,26 +138,42 @@ fn dial(peer: SocketAddr, hello: &str, first: Bytes, rest: &Receiver<Bytes>) -> 
     Ok(())
 }
 
+fn accept(listener: &TcpListener, hello: &'static str, inbox: &SyncSender<Input>) {
+    // Each connection holds a reference, so the count of references is theirs.
+    let connections = Arc::new(());
+    loop {
+        let Ok((socket, _)) = listener.accept() else {
+            sleep(TICK);
+            continue;
+        };
+        let inbox = inbox.clone();
+        let connections = connections.clone();
+        spawn(move || _ = serve(&socket, hello, &inbox, Arc::strong_count(&connections)));
+    }
+}
+
 /// Serves a client, or a peer if the first line is `hello`.
-fn serve(mut socket: &TcpStream, hello: &str, inbox: &SyncSender<Input>) -> Result<()> {
+fn serve(
+    mut socket: &TcpStream,
+    hello: &str,
+    inbox: &SyncSender<Input>,
+    connections: usize,
+) -> Result<()> {
+    socket.set_read_timeout(Some(TIMEOUT))?;
     let mut reader = BufReader::new(socket);
     let mut line = String::new();
     if reader.by_ref().take(LINE_BYTES_MAX).read_line(&mut line).is_err() || !line.ends_with('\n') {
         writeln!(socket, "error: send a whole line of UTF-8, up to {LINE_BYTES_MAX} bytes")?;
         return Ok(());
     }
-
+    if line != hello && connections > CLIENTS_MAX {
+        return Ok(writeln!(socket, "error: too many clients")?);
+    }
     if line != hello {
-        let (lines, response) = sync_channel(1);
-        inbox
-            .send(Input::Client(line.trim_end().into(), Client { lines, since: Instant::now() }))?;
-        let first = response.recv().unwrap_or("error: timeout; it may still be applied".into());
-        for line in std::iter::once(first).chain(response) {
-            socket.write_all((line + "\n").as_bytes())?;
-        }
-        return Ok(());
+        return serve_client(socket, &line, inbox);
     }
 
+    socket.set_read_timeout(None)?;
     loop {
         let mut length = [0; 8];
         reader.read_exact(&mut length)?;
@@ -164,5 +183,23 @@ fn serve(mut socket: &TcpStream, hello: &str, inbox: &SyncSender<Input>) -> Resu
         if frame.limit() == 0 {
             inbox.send(Input::Peer(Message::decode(message)?.into()))?;
         }
+    }
+}
+
+fn serve_client(mut socket: &TcpStream, line: &str, inbox: &SyncSender<Input>) -> Result<()> {
+    let (lines, response) = sync_channel(1);
+    let connection = Arc::new(());
+    let client = Client { lines, since: Instant::now(), connection: Arc::downgrade(&connection) };
+    inbox.send(Input::Client(line.trim_end().into(), client))?;
+
+    let mut line = response.recv().unwrap_or("error: timeout; it may still be applied".into());
+    loop {
+        socket.write_all((line + "\n").as_bytes())?;
+        line = match response.recv_timeout(TIMEOUT) {
+            Ok(line) => line,
+            // Only a write shows that a client has gone.
+            Err(RecvTimeoutError::Timeout) => String::new(),
+            Err(RecvTimeoutError::Disconnected) => return Ok(()),
+        };
     }
 }

@@ -61,7 +61,7 @@ impl Watches {
         hub.ready_streams();
 
         watchers.retain_mut(|watcher| {
-            let is_open = watcher.send(hub);
+            let is_open = watcher.client.is_connected() && watcher.send(hub);
             if !is_open {
                 hub.close_stream(watcher.stream);
             }

@@ -64,12 +64,22 @@ impl Group {
 
 /// The lines of a watch, after its confirmation.
 fn watch(address: &str, words: &str) -> impl Iterator<Item = String> + use<> {
-    let mut socket = TcpStream::connect(address).unwrap();
-    socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-    socket.write_all(format!("watch {words}\n").as_bytes()).unwrap();
-    let mut lines = BufReader::new(socket).lines().map(Result::unwrap);
-    assert_eq!(lines.next().unwrap(), "watching");
-    lines
+    for _ in 0..100 {
+        let mut socket = TcpStream::connect(address).unwrap();
+        socket.write_all(format!("watch {words}\n").as_bytes()).unwrap();
+        let mut lines = BufReader::new(socket).lines().map(Result::unwrap);
+        if lines.next().unwrap() == "watching" {
+            // An idle watch gets an empty line every three seconds.
+            let mut idle = 0;
+            let is_awake = move |line: &String| {
+                idle += usize::from(line.is_empty());
+                idle < 30
+            };
+            return lines.take_while(is_awake).filter(|line| !line.is_empty());
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    panic!("{address} does not start the watch")
 }
 
 #[test]
@@ -112,6 +122,10 @@ fn the_store_keeps_keys_history_and_leases_through_kills() {
     assert!(ask(&at[other], "get owned").starts_with("x "));
     let leader = ask(&at[0], "leader").parse::<usize>().unwrap() - 1;
     assert_eq!(ask(&at[leader], &format!("renew {long}")), "600");
+
+    // Watchers that have gone must not use up the connections.
+    (0..600).for_each(|_| _ = TcpStream::connect(&at[0]).unwrap().write_all(b"watch quiet\n"));
+    assert_eq!(ask(&at[0], "get session"), "none");
 
     ask(&at[0], &format!("compact {}", revisions[100]));
     let canceled = Vec::from_iter(watch(&at[0], "k/ 1"));

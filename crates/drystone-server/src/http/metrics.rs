@@ -6,6 +6,7 @@ mod tenants;
 use crate::periodic::sleep_unless_stopped;
 use crate::services::Services;
 use drystone_limits::connection::ConnectionInfo;
+use drystone_metrics::metric;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
@@ -70,6 +71,11 @@ pub(crate) async fn sample_for_recorder(services: Arc<Services>, mut stop: watch
     while sleep_unless_stopped(SAMPLE_INTERVAL, &mut stop).await {
         let services = services.clone();
         let _ = tokio::task::spawn_blocking(move || sample(&services)).await;
+    }
+
+    // The recorder outlives the server, and alerts count leaders.
+    for name in [metric!("etcd_server_has_leader"), metric!("etcd_server_is_leader")] {
+        services.cluster.metrics.registry.gauge(name, &[]).set(0.0);
     }
 }
 

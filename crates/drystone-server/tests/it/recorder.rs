@@ -73,4 +73,5 @@ async fn counters_histograms_and_sampled_gauges_reach_the_recorder_without_a_scr
     let scrape = super::metrics::scrape(server.client_addresses()[0]).await;
     assert_eq!(scrape.value("etcd_mvcc_put_total", &[]), Some(3.0));
     server.stop().await;
+    assert_eq!(gauge("etcd_server_is_leader"), Some(0.0));
 }
