@@ -114,7 +114,7 @@ impl Fetch {
         }
     }
 
-    /// The same for a member with this [history](crate::Answers::history). Members with another one give
+    /// The same for a member with this history. Members with another one give
     /// it no hashes and no digests.
     #[doc(hidden)]
     #[must_use]
