@@ -46,9 +46,9 @@ pub(crate) const NEW_MEMBER_1: HeaderValue = HeaderValue::from_static("1");
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerHistory<'a> {
-    /// The text of its `Answers::history`.
+    /// The text of its `Lineage::history`.
     Named(&'a str),
-    /// Only its `Answers::restored_state`, as earlier releases do.
+    /// Only its `Lineage::restored_state`, as earlier releases do.
     Restored(u64),
     /// Nothing.
     Unknown,
