@@ -4,11 +4,13 @@
 //! other is the oldest rotated file, after a rotation has succeeded, and only if its name is one of ours.
 
 use crate::line::BEGINNING;
-use drystone_go::rotation::{backup_path, backups, folder_of, inherit_access};
+use drystone_go::rotation::{backup_path, backups, folder_of, inherit_owner};
 use rustix::fs::{XattrFlags, fgetxattr, fsetxattr, getxattr};
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{
+    DirBuilderExt as _, FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
+};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -189,18 +191,25 @@ fn inherit(new: &File, path: &Path, previous: Option<&File>) -> io::Result<()> {
     };
 
     let mut acl = [0_u8; 4096];
-    if let Ok(length) = fgetxattr(&old, ACCESS_ACL, &mut acl[..])
-        && let Err(error) = fsetxattr(new, ACCESS_ACL, &acl[..length], XattrFlags::empty())
+    let acl = fgetxattr(&old, ACCESS_ACL, &mut acl[..]).ok().map(|length| &acl[..length]);
+    let old = old.metadata()?;
+    let mut mode = old.mode();
+    if let Some(acl) = acl
+        && let Err(error) = fsetxattr(new, ACCESS_ACL, acl, XattrFlags::empty())
     {
         tracing::warn!(
             %error,
             "cannot copy the previous audit log file's ACL to the new file. \
              Set a default ACL on the directory instead"
         );
+        let has_default_acl = fgetxattr(new, ACCESS_ACL, &mut [0_u8; 0][..]).is_ok();
+        if !has_default_acl {
+            mode = mode_without_acl(mode, acl);
+        }
     }
 
-    let old = old.metadata()?;
-    let inherited = inherit_access(new, &old);
+    inherit_owner(new, &old);
+    let inherited = new.set_permissions(Permissions::from_mode(mode));
     if new.metadata()?.gid() != old.gid() {
         tracing::warn!(
             gid = old.gid(),
@@ -209,6 +218,17 @@ fn inherit(new: &File, path: &Path, previous: Option<&File>) -> io::Result<()> {
         );
     }
     inherited
+}
+
+/// With an ACL, the group bits of a mode are the ACL's mask. On a file without it, they would give the owning
+/// group all that any entry had.
+fn mode_without_acl(mode: u32, acl: &[u8]) -> u32 {
+    const OWNING_GROUP: [u8; 2] = [4, 0];
+
+    // After a version of four bytes, each entry has a tag, permissions and an ID, in little-endian order.
+    let mut entries = acl.get(4..).unwrap_or_default().chunks_exact(8);
+    let group = entries.find(|entry| entry[..2] == OWNING_GROUP).map_or(0, |entry| entry[2] & 0o7);
+    mode & (!0o070 | u32::from(group) << 3)
 }
 
 fn read(file: &File, start: u64, end: u64) -> io::Result<Vec<u8>> {
@@ -246,4 +266,25 @@ pub(crate) fn line_start(file: &File, end: u64) -> io::Result<u64> {
 
 pub(crate) fn sync_folder_of(path: &Path) -> io::Result<()> {
     File::open(folder_of(path))?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::mode_without_acl;
+
+    /// As Linux returns it after `setfacl -m u:1000:r`, with these permissions of the owning group.
+    fn acl(group: u8) -> Vec<u8> {
+        let entry = |tag, permissions| [tag, 0, permissions, 0, 255, 255, 255, 255];
+        let user = [2, 0, 4, 0, 232, 3, 0, 0];
+        let entries = [entry(1, 6), user, entry(4, group), entry(16, 4), entry(32, 0)];
+        [&[2, 0, 0, 0], entries.as_flattened()].concat()
+    }
+
+    #[test]
+    fn a_lost_acl_gives_the_owning_group_only_what_it_had() {
+        assert_eq!(mode_without_acl(0o640, &acl(0)), 0o600);
+        assert_eq!(mode_without_acl(0o640, &acl(4)), 0o640);
+        assert_eq!(mode_without_acl(0o640, &acl(6)), 0o640);
+        assert_eq!(mode_without_acl(0o640, &[]), 0o600);
+    }
 }

@@ -55,11 +55,18 @@ pub fn backups(path: &Path, suffix: &str) -> io::Result<Vec<(SystemTime, PathBuf
 #[cfg(unix)]
 #[doc(hidden)]
 pub fn inherit_access(new: &std::fs::File, old: &std::fs::Metadata) -> io::Result<()> {
+    inherit_owner(new, old);
+    new.set_permissions(old.permissions())
+}
+
+/// Gives a new file the owner and group of the one that it replaces, as far as that is allowed.
+#[cfg(unix)]
+#[doc(hidden)]
+pub fn inherit_owner(new: &std::fs::File, old: &std::fs::Metadata) {
     use std::os::unix::fs::{MetadataExt as _, fchown};
 
     let _ = fchown(new, Some(old.uid()), Some(old.gid()))
         .or_else(|_| fchown(new, None, Some(old.gid())));
-    new.set_permissions(old.permissions())
 }
 
 /// The text before and after the time in a backup's name.
