@@ -52,7 +52,8 @@ pub enum Denied {
     /// The request has no caller.
     #[error("the request is not authenticated")]
     UserEmpty,
-    /// The caller is not a known user, or has been deleted.
+    /// The request needs the `root` role, and the caller is not a known user or has been deleted. For a read or a
+    /// write, such a caller gets [`Denied::OldRevision`] or [`Denied::PermissionDenied`] instead, as in etcd.
     #[error("the user no longer exists")]
     UserNotFound,
     /// The user lacks the permission.
