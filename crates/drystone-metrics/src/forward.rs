@@ -134,7 +134,8 @@ impl HistogramFn for Both<Buckets, Histogram> {
     }
 
     fn record_many(&self, value: f64, count: usize) {
-        self.0.record_many(value, count);
+        // `Arc` implements the trait too, with a loop over `record`.
+        Buckets::record_many(&self.0, value, count);
         self.1.record_many(value, count);
     }
 }

@@ -24,5 +24,5 @@ mod web;
 pub(crate) use accept::serve;
 pub(crate) use endpoint::{Endpoint, Traffic};
 pub(crate) use loading::while_loading;
-pub(crate) use metrics::sample_for_recorder;
+pub(crate) use metrics::{clear_leader_gauges, sample_for_recorder};
 pub use profiles::set_allocator_report;

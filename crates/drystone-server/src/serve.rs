@@ -539,6 +539,7 @@ impl Drop for Server {
         }
 
         end_threads(&self.services, threads);
+        crate::http::clear_leader_gauges(&self.services);
     }
 }
 

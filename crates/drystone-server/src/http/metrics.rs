@@ -70,10 +70,20 @@ pub(crate) async fn sample_for_recorder(services: Arc<Services>, mut stop: watch
     }
     while sleep_unless_stopped(SAMPLE_INTERVAL, &mut stop).await {
         let services = services.clone();
-        let _ = tokio::task::spawn_blocking(move || sample(&services)).await;
+        let work = move || {
+            sample(&services);
+            // Dropping the server does not wait for this.
+            if *services.cluster.lifecycle.closing.borrow() {
+                clear_leader_gauges(&services);
+            }
+        };
+        let _ = tokio::task::spawn_blocking(work).await;
     }
+    clear_leader_gauges(&services);
+}
 
-    // The recorder outlives the server, and alerts count leaders.
+/// A recorder outlives the server, and alerts count leaders.
+pub(crate) fn clear_leader_gauges(services: &Services) {
     for name in [metric!("etcd_server_has_leader"), metric!("etcd_server_is_leader")] {
         services.cluster.metrics.registry.gauge(name, &[]).set(0.0);
     }

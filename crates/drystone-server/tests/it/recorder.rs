@@ -74,4 +74,12 @@ async fn counters_histograms_and_sampled_gauges_reach_the_recorder_without_a_scr
     assert_eq!(scrape.value("etcd_mvcc_put_total", &[]), Some(3.0));
     server.stop().await;
     assert_eq!(gauge("etcd_server_is_leader"), Some(0.0));
+
+    // Dropping a server stops it too.
+    let folder = tempfile::tempdir().unwrap();
+    let (server, _) = start_as(config_with(folder.path(), &["--name=embedded"])).await;
+    eventually(|| async { (gauge("etcd_server_is_leader") == Some(1.0)).then_some(()) }).await;
+    drop(server);
+    assert_eq!(gauge("etcd_server_is_leader"), Some(0.0));
+    assert_eq!(gauge("etcd_server_has_leader"), Some(0.0));
 }
