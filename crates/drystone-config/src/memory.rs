@@ -28,19 +28,21 @@ static HARD_LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
 
 static LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
     let is_explicit = std::env::var_os(VARIABLE).is_some_and(|text| !text.is_empty());
-    let soft = if is_explicit { None } else { of_go() };
-    Ok(HARD_LIMIT.clone()?.into_iter().chain(soft).min())
+    let machine = || of_machine(&std::fs::read_to_string("/proc/meminfo").ok()?);
+    let soft = if is_explicit { [None; 2] } else { [of_go(), machine()] };
+    Ok(HARD_LIMIT.clone()?.into_iter().chain(soft.into_iter().flatten()).min())
 });
 
-/// [`memory_limit`] without `GOMEMLIMIT`, which is only a target, and so no reason to refuse a request.
+/// [`memory_limit`] without `GOMEMLIMIT` and the machine's memory. A process can exceed both, so they are no reason
+/// to refuse a request.
 #[doc(hidden)]
 #[must_use]
 pub fn hard_memory_limit() -> Option<usize> {
     HARD_LIMIT.as_ref().ok().copied().flatten()
 }
 
-/// The limit in bytes, if there is one: that of the variable `DRYSTONE_MEMORY_BYTES`, else the lower of
-/// the cgroup's and `GOMEMLIMIT`.
+/// The limit in bytes, if there is one: that of the variable `DRYSTONE_MEMORY_BYTES`, else the lowest of
+/// the cgroup's, `GOMEMLIMIT`, and the memory of a machine that has less than 2 GiB.
 ///
 /// # Errors
 /// What is wrong with the variable.
@@ -59,6 +61,13 @@ pub fn scaled(size: usize) -> usize {
 fn of_go() -> Option<usize> {
     let bytes = drystone_go::read::size(&std::env::var("GOMEMLIMIT").ok()?).ok()?;
     usize::try_from(bytes).ok().filter(|bytes| *bytes > 0)
+}
+
+/// The memory of a machine that is too small for the defaults.
+fn of_machine(meminfo: &str) -> Option<usize> {
+    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let kib: usize = total.strip_suffix("kB")?.trim().parse().ok()?;
+    kib.checked_mul(1024).filter(|bytes| *bytes < FULL_BYTES)
 }
 
 /// The lowest limit of the cgroup and its ancestors. In a container without a cgroup namespace the path
@@ -88,6 +97,13 @@ fn of_cgroup(read: impl Fn(&Path) -> Option<String>) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_small_machine_is_a_limit() {
+        assert_eq!(of_machine("MemTotal:         351232 kB\nMemFree: 7 kB\n"), Some(343 << 20));
+        assert_eq!(of_machine("MemTotal:        2097152 kB\n"), None);
+        assert_eq!(of_machine(""), None);
+    }
 
     #[test]
     fn the_lowest_limit_on_the_way_to_the_root_counts() {
