@@ -172,7 +172,7 @@ fn plan(survey: &ClusterSurvey, best: &Member) -> anyhow::Result<String> {
     let leases = if has_safe_switch(survey) {
         "All leases will end. Their keys and locks remain for one more TTL.\n"
     } else {
-        ""
+        "You will need to restart clients that cache keys or hold locks.\n"
     };
     // The survivor has no record of a move that it missed, so only the operator can find out.
     let moves = if survey.has_tenants {

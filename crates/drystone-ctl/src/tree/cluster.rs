@@ -86,7 +86,7 @@ that cluster.",
         "Roll back to the state before the last restore
 
 To roll back to a different previous state, pass its number as shown by `cluster status`. The
-current state is kept as well, so you can return to it.",
+current state is kept as well, so you can return to it. Repeating a rollback changes nothing.",
         &[
             KEEP_USERS,
             INCLUDE_OWNED,

@@ -227,12 +227,13 @@ impl Layout {
         if let Some(peer) = read(&path, |json| json["peer"].as_str().map(str::to_owned))? {
             bail!(
                 "the member at {peer} was recovered (with `utl recover` or --force-new-cluster) \
-                 and now runs the cluster without this member. This member may have writes that \
-                 the recovered cluster lacks, so choose which data to keep. To keep this member's \
-                 data, stop the recovered cluster, move its data directories elsewhere, and \
-                 delete {}. To keep the recovered cluster's data, run `drystone ctl member \
-                 replace` for this member and start this member again. Alternatively, move this \
-                 data directory elsewhere and use `member add`",
+                 and now runs the cluster without this member. If you have already run `member \
+                 replace` for this member, it rejoins automatically. Otherwise, it may have \
+                 writes that the recovered cluster lacks, so choose which data to keep. To keep \
+                 this member's data, stop the recovered cluster, move its data directories \
+                 elsewhere, and delete {}. To keep the recovered cluster's data, run `drystone \
+                 ctl member replace` for this member and start this member again. Alternatively, \
+                 move this data directory elsewhere and use `member add`",
                 path.display()
             );
         }
