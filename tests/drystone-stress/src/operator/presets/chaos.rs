@@ -43,6 +43,9 @@ const WATCH_PAUSE: Duration = Duration::from_secs(3);
 /// Flags of every member: a flush of the store every few seconds, so that disk faults meet it, and a
 /// log that keeps all entries for the checkers.
 const FLAGS: [&str; 4] = ["--snapshot-count", "500", "--snapshot-catchup-entries", "1000000000"];
+/// Despite those flags, a member keeps only 64 MiB of its log, which are about 150,000 entries of this load. A
+/// run ends well before that, because the checkers need all entries.
+const WRITES_MAX: u64 = 80_000;
 
 /// The options of the subcommand.
 #[derive(Clone, Debug, clap::Parser)]
@@ -64,6 +67,17 @@ pub struct Config {
     /// Reads per second, over all clients.
     #[arg(long, default_value_t = 200)]
     reads_per_second: u32,
+}
+
+impl Config {
+    /// The run that uses the remaining time, if this one has ended early because its log was full.
+    #[must_use]
+    pub fn remainder(&self, elapsed: Duration) -> Option<Self> {
+        // A run that has used its time may still end up to one round early.
+        let used = (elapsed + ROUND_USUAL).as_secs() / 60;
+        let minutes = self.minutes.checked_sub(used).filter(|minutes| *minutes > 0)?;
+        Some(Self { minutes, seed: self.seed.map(|seed| seed.wrapping_add(1)), ..self.clone() })
+    }
 }
 
 /// Runs it, with its progress on standard error. Blocks its thread; must not be called on a
@@ -153,7 +167,7 @@ async fn collect_log(operator: &mut Operator, report: &mut Report) -> anyhow::Re
     Ok(())
 }
 
-/// Injects faults until the time is over.
+/// Injects faults until the time is over or the log is full.
 async fn inject(mut injector: FaultInjector<'_>, seed: u64, seconds: u64) -> anyhow::Result<()> {
     let style = ProgressStyle::with_template("{wide_bar} {pos}/{len} s, {msg}")
         .context("the progress bar's template is wrong")?;
@@ -162,7 +176,9 @@ async fn inject(mut injector: FaultInjector<'_>, seed: u64, seconds: u64) -> any
     injector.bar = bar.clone();
     for round in Schedule::new(seed) {
         let elapsed = begun.elapsed();
-        if elapsed + ROUND_USUAL > Duration::from_secs(seconds) {
+        if elapsed + ROUND_USUAL > Duration::from_secs(seconds)
+            || injector.state.acknowledged() > WRITES_MAX
+        {
             break;
         }
         bar.set_position(elapsed.as_secs());
@@ -172,4 +188,21 @@ async fn inject(mut injector: FaultInjector<'_>, seed: u64, seconds: u64) -> any
     }
     bar.finish_and_clear();
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Config, Duration};
+    use clap::Parser as _;
+
+    #[test]
+    fn a_run_that_ends_early_is_continued_with_the_next_seed() {
+        let config = Config::parse_from(["chaos", "--minutes=60", "--seed=7"]);
+        let after = |seconds| {
+            config.remainder(Duration::from_secs(seconds)).map(|it| (it.minutes, it.seed))
+        };
+        assert_eq!(after(15 * 60 + 20), Some((45, Some(8))));
+        assert_eq!(after(60 * 60 - 9), None);
+        assert_eq!(after(62 * 60), None);
+    }
 }
