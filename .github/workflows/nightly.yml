@@ -28,7 +28,9 @@ jobs:
           - name: simulator
             run: cargo xtask sim --release --runs 30000
           - name: chaos
-            run: cargo xtask chaos --release --minutes 60
+            run: |
+              cargo xtask chaos --release --minutes 60
+              cargo test --locked --release --package drystone-stress --lib volume:: -- --ignored
           - name: operator
             run: cargo xtask chaos operator --minutes 120 --clusters 4 --keep-going
           - name: availability

@@ -41,7 +41,7 @@ impl Volume {
     pub(crate) fn create(dir: &Path, name: &str, bytes: u64) -> anyhow::Result<Volume> {
         let image = dir.join(format!("{name}.ext4"));
         let root = dir.join(name);
-        fs::create_dir_all(&root).with_context(|| format!("cannot make {}", root.display()))?;
+        fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
         let file = File::create_new(&image);
         let file = file.with_context(|| format!("cannot make {}", image.display()))?;
         file.set_len(bytes).context("cannot size a file system")?;
@@ -61,6 +61,7 @@ impl Volume {
         let image = tools::path_arg(&self.image)?;
         let root = tools::path_arg(&self.root)?;
         let features = tools::run(["dumpe2fs", "-h", image])?;
+        fs::create_dir_all(root).with_context(|| format!("cannot make {root}"))?;
         tools::run(["mount", "-o", "loop,errors=remount-ro", image, root])?;
         self.mounted = true;
         Ok(features.contains("needs_recovery"))
@@ -68,15 +69,23 @@ impl Volume {
 
     /// Unmounts it, once no process uses it any more.
     pub(crate) fn unmount(&mut self) -> anyhow::Result<()> {
-        let until = Instant::now() + RELEASE_MAX;
-        while self.mounted {
-            match tools::run(["umount", tools::path_arg(&self.root)?]) {
-                Ok(_) => self.mounted = false,
-                Err(error) if Instant::now() > until => return Err(error),
-                Err(_) => std::thread::sleep(POLL),
-            }
+        if !self.mounted {
+            return Ok(());
         }
-        Ok(())
+
+        let root = tools::path_arg(&self.root)?;
+        let until = Instant::now() + RELEASE_MAX;
+        while let Err(error) = tools::run(["umount", root]) {
+            if Instant::now() > until {
+                return Err(error);
+            }
+            std::thread::sleep(POLL);
+        }
+        self.mounted = false;
+
+        // Every mount namespace created since the mount has a copy of it, so the next mount would get the same
+        // failed file system. Removing the mount point detaches those copies.
+        fs::remove_dir(root).with_context(|| format!("cannot remove {root}"))
     }
 
     /// Takes all free space but so many bytes.
@@ -192,4 +201,34 @@ pub(crate) fn cut_power<'a>(volumes: impl IntoIterator<Item = &'a Volume>) -> an
         args.push(tools::path_arg(&volume.root)?);
     }
     tools::run(args).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Volume, fs};
+    use std::io::Read as _;
+    use std::process::{Command, Stdio};
+
+    #[test]
+    #[ignore = "needs root and loop devices; the nightly workflow runs it"]
+    fn a_repaired_volume_is_writable_although_another_namespace_had_it_mounted() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut volume = Volume::create(dir.path(), "disk", 64 << 20).unwrap();
+        let mut other = Command::new("unshare")
+            .args(["--mount", "sh", "-c", "echo; exec cat"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        other.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+
+        volume.refuse_writes().unwrap();
+        assert!(fs::write(volume.root().join("file"), "data").is_err());
+
+        volume.unmount().unwrap();
+        volume.repair().unwrap();
+        volume.mount().unwrap();
+        fs::write(volume.root().join("file"), "data").unwrap();
+        other.wait().unwrap();
+    }
 }
