@@ -41,10 +41,10 @@ const KEYS: u16 = 64;
 /// Pause of the watches that begin again and again.
 const WATCH_PAUSE: Duration = Duration::from_secs(3);
 /// Flags of every member: a flush of the store every few seconds, so that disk faults meet it, and a
-/// log that keeps all entries for the checkers.
+/// log that keeps as many entries as possible for the checkers.
 const FLAGS: [&str; 4] = ["--snapshot-count", "500", "--snapshot-catchup-entries", "1000000000"];
-/// Despite those flags, a member keeps only 64 MiB of its log, which are about 150,000 entries of this load. A
-/// run ends well before that, because the checkers need all entries.
+/// A member keeps at most 64 MiB of log, or about 150,000 entries of this load. The checkers need every entry, so
+/// a run ends after this many writes, when the log has about 125,000 entries.
 const WRITES_MAX: u64 = 80_000;
 
 /// The options of the subcommand.
