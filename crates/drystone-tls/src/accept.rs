@@ -6,7 +6,7 @@ use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::refusal::{explain, is_refused_remotely};
 use crate::san::{Matcher, Resolver, SystemResolver};
 use crate::verify::ClientVerifier;
-use crate::{Error, Expiry, HANDSHAKE_MAX, Rejected, Settings, san};
+use crate::{Error, Expiry, HANDSHAKE_MAX, Rejected, Revocable, Settings, san};
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
@@ -111,6 +111,22 @@ impl Acceptor {
     {
         let shaken = timeout(HANDSHAKE_MAX, self.shake_hands(stream, remote)).await;
         shaken.unwrap_or(Err(Rejected::Late))
+    }
+
+    /// [`Acceptor::accept`] for a connection that is closed when its certificate is revoked.
+    ///
+    /// # Errors
+    /// Why the client was refused.
+    #[doc(hidden)]
+    pub async fn accept_revocable<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+        remote: Option<IpAddr>,
+    ) -> Result<(Revocable<TlsStream<S>>, HandshakeInfo), Rejected> {
+        let Accepted { stream, far_end } = self.accept(stream, remote).await?;
+        let list = self.shared.materials.revoked.as_ref();
+        let stream = Revocable::new(stream, list, |it| it.get_ref().1.peer_certificates());
+        Ok((stream.map_err(|error| rejected(&error, None))?, far_end))
     }
 
     /// The expiry times of this listener's certificates. Blocks on file I/O.

@@ -5,7 +5,7 @@ use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::pair;
 use crate::refusal::explain;
 use crate::verify::ServerVerifier;
-use crate::{Error, Expiry, HANDSHAKE_MAX, Pair, Settings};
+use crate::{Error, Expiry, HANDSHAKE_MAX, Pair, Revocable, Settings};
 use drystone_types::text::with_sources;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
@@ -120,6 +120,24 @@ impl Connector {
     {
         let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
         timeout(HANDSHAKE_MAX, self.shake_hands(stream, host)).await.map_err(late)?
+    }
+
+    /// [`Connector::connect`] for a connection that is closed when the server's certificate is revoked.
+    ///
+    /// # Errors
+    /// Those of [`Connector::connect`].
+    #[doc(hidden)]
+    pub async fn connect_revocable<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+        host: &str,
+    ) -> io::Result<Revocable<TlsStream<S>>> {
+        let TlsFiles { settings, revoked, .. } = &self.shared.materials;
+        // A handshake that does not verify the server ignores the list too.
+        let list = if settings.skip_verify { None } else { revoked.as_ref() };
+        Revocable::new(self.connect(stream, host).await?, list, |it| {
+            it.get_ref().1.peer_certificates()
+        })
     }
 
     /// The expiry times of the certificates used for dialling. Blocks on file I/O.

@@ -15,11 +15,12 @@
 //! # Model
 //! Files are *watched*: their metadata (device, inode, size and change times) is checked at each
 //! handshake, and only changed files are reloaded. The rustls configuration is rebuilt when any
-//! part of it changes. Established connections are not affected.
+//! part of it changes. Established connections are not affected, except that Drystone's own
+//! listeners and peer connections close those whose certificate is revoked (`revocable.rs`).
 //!
 //! If a certificate, key or CA bundle is invalid, because it is partly written or corrupted, the
 //! last valid version stays in use and one warning is logged. If the revocation list is invalid,
-//! all clients are rejected, as in etcd, because the list might revoke their certificates.
+//! all new connections are rejected, as in etcd, because the list might revoke their certificates.
 //!
 //! # Where it differs from etcd
 //! * The CA bundle is watched too; etcd needs a restart.
@@ -60,6 +61,7 @@ mod policies;
 mod protocol;
 mod refusal;
 mod reverse;
+mod revocable;
 mod revoked;
 mod san;
 mod settings;
@@ -79,6 +81,8 @@ pub use auto::{SelfSigned, self_signed};
 pub use connect::Connector;
 pub use error::{Error, HANDSHAKE_MAX, Rejected};
 pub use materials::Expiry;
+#[doc(hidden)]
+pub use revocable::Revocable;
 /// The version that [`Connector::from_rustls`] takes.
 pub use rustls;
 pub use san::{Resolver, SystemResolver};

@@ -4,7 +4,8 @@ use crate::bundle::{self, Bundle};
 use crate::files::Watched;
 use crate::pair::{self, CertifiedPair};
 use crate::protocol::Chosen;
-use crate::revoked::{self, Revoked};
+use crate::revocable::Revocations;
+use crate::revoked::Revoked;
 use crate::{Error, Settings};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -33,7 +34,7 @@ pub(crate) struct TlsFiles {
     pub(crate) chosen: Chosen,
     pair: Option<(&'static str, Watched<CertifiedPair>)>,
     trusted: Option<Watched<Bundle>>,
-    revoked: Option<Watched<Revoked>>,
+    pub(crate) revoked: Option<Arc<Revocations>>,
 }
 
 /// The current content of the files. Two are [`LoadedFiles::same`] if nothing changed between them.
@@ -84,7 +85,7 @@ impl TlsFiles {
             settings: settings.clone(),
             pair: shown.map(|(of, pair)| (of, pair::watch(pair))),
             trusted: settings.trusted_ca.as_deref().map(bundle::watch),
-            revoked: settings.crl.as_deref().map(revoked::watch),
+            revoked: settings.crl.as_deref().map(Revocations::new),
             chosen,
         };
         if let Some((_, pair)) = &materials.pair {
@@ -102,7 +103,7 @@ impl TlsFiles {
     /// When a file was never valid, or the revocation list is invalid.
     pub(crate) fn load(&self, system_too: bool) -> Result<LoadedFiles, Error> {
         let found = self.load_without_revoked(system_too)?;
-        let revoked = self.revoked.as_ref().map(Watched::open).transpose()?;
+        let revoked = self.revoked.as_deref().map(Revocations::load).transpose()?;
         Ok(LoadedFiles { revoked, ..found })
     }
 

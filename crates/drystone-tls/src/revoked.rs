@@ -81,10 +81,10 @@ impl Revoked {
         }
     }
 
-    /// Checks that the certificate is not revoked.
-    pub(crate) fn check(&self, cert: &Certificate) -> Result<(), Refusal> {
-        if self.serials.contains(&cert.serial) {
-            return Err(Refusal::Revoked { serial: serial_text(&cert.serial) });
+    /// Checks that the certificate with this serial number is not revoked.
+    pub(crate) fn check(&self, serial: &[u8]) -> Result<(), Refusal> {
+        if self.serials.contains(serial) {
+            return Err(Refusal::Revoked { serial: serial_text(serial) });
         }
         Ok(())
     }

@@ -174,6 +174,6 @@ impl Sent {
             return Err(Refusal::NotAllowed);
         }
         let Some(revoked) = revoked else { return Ok(()) };
-        iter::once(&self.leaf).chain(&self.others).try_for_each(|cert| revoked.check(cert))
+        iter::once(&self.leaf).chain(&self.others).try_for_each(|cert| revoked.check(&cert.serial))
     }
 }

@@ -6,5 +6,6 @@ mod dialling;
 mod files;
 mod generated;
 mod letting_in;
+mod revocation;
 mod rig;
 mod rotation;
