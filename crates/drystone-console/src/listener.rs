@@ -72,10 +72,10 @@ impl Listener {
             host => host.to_owned(),
         };
         let acceptor = tls.clone().map(|pair| {
-            let trusted_ca = settings.client_ca.clone();
             Acceptor::new(&drystone_tls::Settings {
                 pair: Some(pair),
-                trusted_ca,
+                trusted_ca: settings.client_ca.clone(),
+                crl: settings.client_crl.clone(),
                 ..Default::default()
             })
         });
@@ -129,9 +129,9 @@ async fn connection(stream: TcpStream, acceptor: Option<Acceptor>, router: Route
     let mut peer = Peer { address: stream.peer_addr().ok()?, common_name: None };
     let (stream, is_http2): (Box<dyn Stream>, _) = match acceptor {
         Some(acceptor) => {
-            let accepted = acceptor.accept(stream, None).await.ok()?;
-            peer.common_name = accepted.far_end.common_name;
-            (Box::new(accepted.stream), accepted.far_end.http2)
+            let (stream, far_end) = acceptor.accept_revocable(stream, None).await.ok()?;
+            peer.common_name = far_end.common_name;
+            (Box::new(stream), far_end.http2)
         }
         None => (Box::new(stream), false),
     };

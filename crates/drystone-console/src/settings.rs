@@ -29,6 +29,9 @@ pub struct Settings {
     /// With TLS, the authorities whose certificates admit and name visitors.
     #[doc(hidden)]
     pub client_ca: Option<PathBuf>,
+    /// The revocation list for those certificates.
+    #[doc(hidden)]
+    pub client_crl: Option<PathBuf>,
     /// Shown on each page; empty for the cluster's id.
     #[doc(hidden)]
     pub cluster_name: String,
@@ -54,6 +57,10 @@ impl Settings {
         let is_public = !self.public_url.is_empty();
         let problem = if self.client_ca.is_some() && self.tls.is_none() {
             "--listen-client-ca requires --listen-cert and --listen-key"
+        } else if self.client_crl.is_some() && self.client_ca.is_none() {
+            "--listen-client-crl requires --listen-client-ca"
+        } else if self.client_crl.as_ref().is_some_and(|path| !path.exists()) {
+            "the file in --listen-client-crl does not exist, so every visitor would be rejected"
         } else if is_public && !self.host.is_empty() {
             "--host cannot be combined with --public-url, which already includes the host. Remove --host"
         } else if !self.user_header.is_empty() && (!is_public || self.secret_file.is_none()) {

@@ -272,6 +272,7 @@ pub(crate) static UI: Command = Command {
                 "Let users skip the login if they have a client certificate signed by this CA \
                  (requires TLS)",
             ),
+            Flag::text("listen-client-crl", "", "Revocation list for client certificates"),
             Flag::text(
                 "public-url",
                 "",

@@ -89,10 +89,10 @@ impl Service {
         let Some(tls) = self.tls.clone() else { return self.serve(stream, client, stop).await };
 
         let remote = client.address.map(|address| address.ip());
-        match tls.accept(stream, remote).await {
-            Ok(accepted) => {
-                let common_name = accepted.far_end.common_name.map(Into::into);
-                self.serve(accepted.stream, Origin { common_name, ..client }, stop).await;
+        match tls.accept_revocable(stream, remote).await {
+            Ok((stream, far_end)) => {
+                let common_name = far_end.common_name.map(Into::into);
+                self.serve(stream, Origin { common_name, ..client }, stop).await;
             }
             Err(error) => {
                 tracing::debug!(?remote, %error, "rejected connection on client endpoint");

@@ -35,16 +35,16 @@ impl Connection for Incoming {
             return Ok((self.raw.into_stream(), PeerIdentity::plaintext(address)));
         };
         let remote = address.map(|address| address.ip());
-        let accepted = tls.acceptor.accept(self.raw.into_stream(), remote).await;
-        let accepted = accepted.map_err(|why| {
+        let accepted = tls.acceptor.accept_revocable(self.raw.into_stream(), remote).await;
+        let (stream, far_end) = accepted.map_err(|why| {
             log_rejected("client", address, &why);
             already_logged()
         })?;
-        let is_identified = tls.names_users && accepted.far_end.verified;
-        let common_name = is_identified.then(|| accepted.far_end.common_name.unwrap_or_default());
+        let is_identified = tls.names_users && far_end.verified;
+        let common_name = is_identified.then(|| far_end.common_name.unwrap_or_default());
         let peer =
             PeerIdentity { address, is_secure: true, common_name: common_name.map(Into::into) };
-        Ok((Box::new(accepted.stream), peer))
+        Ok((Box::new(stream), peer))
     }
 }
 

@@ -42,13 +42,12 @@ impl Listen for PeerListener {
                     return Ok(AcceptedStream::unauthenticated(raw.into_stream()));
                 };
                 let remote = address.map(|address| address.ip());
-                let accepted = acceptor.accept(raw.into_stream(), remote).await;
-                let accepted = accepted.map_err(|why| {
+                let accepted = acceptor.accept_revocable(raw.into_stream(), remote).await;
+                let (stream, far_end) = accepted.map_err(|why| {
                     log_rejected("peer", address, &why);
                     already_logged()
                 })?;
-                let is_proven = accepted.far_end.verified;
-                Ok(AcceptedStream { stream: Box::new(accepted.stream), is_proven })
+                Ok(AcceptedStream { stream: Box::new(stream), is_proven: far_end.verified })
             });
             Ok(opening)
         })
@@ -78,7 +77,8 @@ impl Dial for PeerDialer {
             Ok(match url.scheme() {
                 Scheme::Http | Scheme::Unix => stream,
                 Scheme::Https | Scheme::Unixs => {
-                    Box::new(connector.connect(stream, url.host()).await?)
+                    // Raft's streams are responses, so a revoked member could keep sending on this connection.
+                    Box::new(connector.connect_revocable(stream, url.host()).await?)
                 }
             })
         })

@@ -21,6 +21,7 @@ pub(crate) async fn ui(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let path = |name| Some(flags.text(name)).filter(|path| !path.is_empty()).map(Into::into);
     settings.secret_file = path("secret-file");
     settings.client_ca = path("listen-client-ca");
+    settings.client_crl = path("listen-client-crl");
     settings.records = recording::records(context);
     settings.owner = recording::user(context);
     settings.tls = Pair::of(flags.text("listen-cert"), flags.text("listen-key"))
