@@ -85,7 +85,8 @@ fn revoke(init: &Init, directory: &mut Directory, text: &mut String) -> anyhow::
         init.revoke.join(", ")
     );
     *text += &if revocation.without_lists.is_empty() {
-        "Members then reject new connections with these certificates, without a restart.\n".into()
+        "Members then reject these certificates and close their connections, without a restart.\n"
+            .into()
     } else {
         format!(
             "The settings of {} did not name the lists, and now do. Copy drystone.yaml too, and \
@@ -216,8 +217,7 @@ fn write_client(
             "If the cluster has no such user or tenant yet, add one with `drystone ctl user add {name} --no-password`.\n"
         ),
         Login::Password => {
-            "The certificate names no user, so the client must also log in with a password.\n"
-                .into()
+            "The certificate names no user, so the client needs a password to access keys.\n".into()
         }
     };
     if had_certificate {
