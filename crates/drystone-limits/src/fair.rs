@@ -4,6 +4,12 @@
 //! have been served once it is done. The lowest tag goes first (self-clocked fair queueing), so a
 //! client with many or large requests delays only its own.
 //!
+//! In a login storm, serving the oldest first would give every turn to a caller that is about to time
+//! out. So once a waiter has given up, equal tags are served newest first until the queue is empty. And
+//! because many callers may share a certificate or a proxy, a client's next request takes the place of
+//! one that gave up. A patient caller does not starve: once its tag is being served, new clients get
+//! higher tags.
+//!
 //! The queue has no bound of its own: each waiter is a call, whose memory is counted.
 
 use parking_lot::Mutex;
@@ -40,14 +46,16 @@ pub struct FairQueue {
 }
 
 /// A waiter's tag, and its number, which orders equal tags.
-type Position = (u64, u64);
+type Position = (u64, i64);
 
 #[derive(Debug, Default)]
 struct State {
     used: usize,
     /// The tag that was served last.
     clock: u64,
-    arrivals: u64,
+    arrivals: i64,
+    /// Whether a waiter has given up since the queue was last empty.
+    is_overloaded: bool,
     waiters: BTreeMap<Position, Waiter>,
     /// Only the clients that wait.
     clients: HashMap<ClientId, Backlog>,
@@ -65,6 +73,8 @@ struct Waiter {
 struct Backlog {
     waiters: usize,
     last_tag: u64,
+    /// The tag of a waiter that gave up, until the client's next request takes it.
+    vacated_tag: Option<u64>,
 }
 
 /// A part of the resource, until it is dropped.
@@ -123,7 +133,9 @@ impl State {
         backlog.waiters += 1;
         backlog.last_tag = backlog.last_tag.max(self.clock).saturating_add(waiter.cost);
         self.arrivals += 1;
-        let position = (backlog.last_tag, self.arrivals);
+        self.is_overloaded &= !self.waiters.is_empty();
+        let number = if self.is_overloaded { -self.arrivals } else { self.arrivals };
+        let position = (backlog.vacated_tag.take().unwrap_or(backlog.last_tag), number);
         self.waiters.insert(position, waiter);
         position
     }
@@ -154,6 +166,8 @@ impl Drop for Waiting<'_> {
         let Some(waiter) = state.waiters.remove(&self.1) else { return };
         // Without the refund, a client that gives up and retries would fall ever further behind.
         state.leave(waiter.client, waiter.cost);
+        state.is_overloaded = true;
+        state.clients.entry(waiter.client).and_modify(|it| it.vacated_tag = Some(self.1.0));
         drop(state);
         self.0.grant();
     }
@@ -174,7 +188,9 @@ impl Drop for Permit {
 mod tests {
     use super::*;
     use futures::FutureExt as _;
-    use futures::future::BoxFuture;
+    use futures::future::{BoxFuture, join_all};
+    use std::time::Duration;
+    use tokio::time::{Instant, sleep, timeout};
 
     type Request<'a> = (&'static str, BoxFuture<'a, Permit>);
 
@@ -221,6 +237,59 @@ mod tests {
         requests.push(wait(&queue, "b", 11));
         drop(held);
         assert_eq!(order(requests), "ababa");
+    }
+
+    /// Every 10 ms for a minute, a login arrives that gives up after 2 s. Returns how many of the 600
+    /// that one thread can hash reach their caller, and how long a caller without a timeout waits.
+    async fn storm(client: fn() -> ClientId) -> (usize, Duration) {
+        let queue = FairQueue::new(1);
+        let login = |client, limit| {
+            let queue = queue.clone();
+            tokio::spawn(timeout(limit, async move {
+                let began = Instant::now();
+                let permit = queue.acquire(client, 1, 1).await;
+                // Hashing cannot be canceled.
+                let hash = sleep(Duration::from_millis(100)).map(|()| drop(permit));
+                tokio::spawn(hash).await.unwrap();
+                began.elapsed()
+            }))
+        };
+        let mut logins = Vec::new();
+        let mut patient = Vec::new();
+        for number in 0..6_000 {
+            logins.push(login(client(), Duration::from_secs(2)));
+            if number % 1_000 == 999 {
+                patient.push(login(ClientId::anonymous(), Duration::MAX));
+            }
+            sleep(Duration::from_millis(10)).await;
+        }
+        let served = join_all(logins).await.into_iter().flatten().flatten().count();
+        (served, join_all(patient).await.into_iter().flatten().flatten().max().unwrap())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_storm_of_callers_with_a_timeout_does_not_starve_itself() {
+        // Each on its own connection, or all with one certificate.
+        for client in [ClientId::anonymous, || ClientId::named("shared")] {
+            let (served, longest_wait) = storm(client).await;
+            assert!(served > 500, "{served}");
+            assert!(longest_wait < Duration::from_secs(10), "{longest_wait:?}");
+        }
+    }
+
+    #[test]
+    fn equal_requests_are_served_oldest_first_while_nobody_gives_up() {
+        let queue = FairQueue::new(1);
+        for (gives_up, expected) in [(false, "abc"), (true, "cba"), (false, "abc")] {
+            let held = take(&queue, 1).unwrap();
+            let mut requests = vec![wait(&queue, "a", 1)];
+            if gives_up {
+                drop(wait(&queue, "x", 1));
+            }
+            requests.extend(["b", "c"].map(|name| wait(&queue, name, 1)));
+            drop(held);
+            assert_eq!(order(requests), expected);
+        }
     }
 
     #[test]
