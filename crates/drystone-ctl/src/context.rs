@@ -33,6 +33,9 @@ pub(crate) enum Limit {
     Command,
     /// `--command-timeout` if it was given, else no timeout.
     Given,
+    /// Like `Given`, for calls that may take long on a slow link. Without a timeout, a call fails
+    /// after [`TRANSFER_ATTEMPTS_MAX`] attempts. Keepalives and the member's own timeout end each attempt.
+    Transfer,
     /// No timeout.
     None,
 }
@@ -58,6 +61,8 @@ pub(crate) struct Session {
 
 /// What gRPC's Go library takes for a timeout of zero, when it connects and for keep-alive.
 const TIMEOUT_OF_ZERO: Duration = Duration::from_secs(20);
+/// With their pauses, so many refused attempts take about as long as the default `--command-timeout`.
+const TRANSFER_ATTEMPTS_MAX: u32 = 15;
 
 /// Environment variables that only `watch` uses.
 pub(crate) const ENV_WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";
@@ -159,12 +164,14 @@ impl Context<'_> {
         config.timeouts.connect = timeout("dial-timeout");
         config.timeouts.call = match limit {
             Limit::Command => Some(self.flags.duration("command-timeout")),
-            Limit::Given => self.given_timeout(),
+            Limit::Given | Limit::Transfer => self.given_timeout(),
             Limit::None => None,
         };
         config.timeouts.keepalive_interval = self.flags.duration("keepalive-time");
         config.timeouts.keepalive_answer = timeout("keepalive-timeout");
-        config.retries.attempts_max = u32::MAX;
+        let counts_attempts = limit == Limit::Transfer && config.timeouts.call.is_none();
+        config.retries.attempts_max =
+            if counts_attempts { TRANSFER_ATTEMPTS_MAX } else { u32::MAX };
         config.retries.pause_max = Duration::from_millis(500);
         if let Some(bytes) = positive(self.flags.int("max-request-bytes")) {
             config.request_bytes_max = bytes;

@@ -37,12 +37,13 @@ const FORMATS: &[Format] = &[Format::Simple, Format::Json, Format::Fields, Forma
 pub(super) async fn open(
     context: &mut Context<'_>,
 ) -> Result<(Inspector, Waiter, Records), Failure> {
-    open_with_settings(context).await.map(|(opened, _)| opened)
+    open_with_settings(context, Limit::Command).await.map(|(opened, _)| opened)
 }
 
-/// [`open`] for a command that connects to a second cluster.
+/// [`open`] for a command that needs another timeout, or connects to a second cluster.
 pub(super) async fn open_with_settings(
     context: &mut Context<'_>,
+    limit: Limit,
 ) -> Result<((Inspector, Waiter, Records), Settings), Failure> {
     let snapshot = point(context, "snapshot")?;
     let backup = backup(context)?;
@@ -56,7 +57,7 @@ pub(super) async fn open_with_settings(
              point, such as backup:1042 or backup:10m",
         ));
     }
-    let settings = context.settings(FORMATS, Limit::Command, false)?;
+    let settings = context.settings(FORMATS, limit, false)?;
     let progress = Progress::default();
     let mut waiter = Waiter::new(progress.clone(), context.shows_progress)?;
     let inspector = match snapshot {

@@ -10,10 +10,12 @@ use drystone_machine::tenancy::Origin;
 use drystone_mvcc::RAISED_REVISION_MAX;
 use drystone_transfer::{Replaced, Site as _, Transfer, tenant_of};
 use drystone_types::text::escape;
+use futures::FutureExt as _;
+use std::time::Duration;
 
-/// While the present keys are saved, writes are held for at most this time, plus a second for so many live bytes.
-const HOLD_SECONDS_MIN: u64 = 30;
-const SAVED_BYTES_PER_SECOND_MIN: u64 = 500_000;
+/// While the present keys are saved, writes are held. If the command dies, the hold ends after this time.
+const HOLD_SECONDS: u32 = 30;
+const HOLD_RENEWAL: Duration = Duration::from_secs(10);
 
 /// How the keys are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +43,6 @@ pub struct Import {
     min_revision: i64,
     was_active: bool,
     hold_id: u64,
-    hold_seconds: u32,
 }
 
 impl Import {
@@ -83,7 +84,6 @@ impl Import {
         }
         tenancy.check_room(&tenant.prefix, needed)?;
 
-        let hold_seconds = HOLD_SECONDS_MIN + used.live_bytes / SAVED_BYTES_PER_SECOND_MIN;
         Ok(Self {
             has_leases: !site.cluster.leases_of(site.name()).await?.is_empty(),
             site,
@@ -95,7 +95,6 @@ impl Import {
             min_revision,
             was_active: state(tenant) == TenantState::Active,
             hold_id: new_id(),
-            hold_seconds: hold_seconds.try_into().unwrap_or(u32::MAX),
         })
     }
 
@@ -119,7 +118,7 @@ impl Import {
                 .await?;
             tenant = cluster.tenancy().await?.tenant(name)?.clone();
         } else if self.was_active {
-            self.hold_transfer().step_from(tenant.version, Action::Hold(self.hold_seconds)).await?;
+            self.hold_transfer().step_from(tenant.version, Action::Hold(HOLD_SECONDS)).await?;
             let found = self.hold_transfer().describe(false).await?;
             is_held = found.phase() == Phase::Held;
             tenant = tenant_of(&found).cloned().unwrap_or_default();
@@ -132,6 +131,29 @@ impl Import {
             )));
         }
         Ok(tenant.version)
+    }
+
+    /// Runs `work`, and renews the hold of the tenant with this `version` for as long as that takes.
+    ///
+    /// A renewal that fails is not an error here: if the hold ends, the version changes and [`Self::run`] fails.
+    pub async fn while_held<T>(&mut self, version: &mut u64, work: impl Future<Output = T>) -> T {
+        let (working, mut done) = tokio::sync::oneshot::channel::<()>();
+        let renewals = async {
+            let is_held = self.was_active && self.method != Method::Rewrite;
+            while is_held && tokio::time::timeout(HOLD_RENEWAL, &mut done).await.is_err() {
+                // The deadline belongs to the ID. The version proves that there was no gap between the holds.
+                let renewal = Transfer::new(&self.site);
+                if renewal.step_from(*version, Action::Hold(HOLD_SECONDS)).await.is_ok()
+                    && let Ok(found) = renewal.describe(false).await
+                    && let (Phase::Held, Some(tenant)) = (found.phase(), tenant_of(&found))
+                {
+                    self.hold_id = renewal.id;
+                    *version = tenant.version;
+                }
+            }
+        };
+        // A renewal that has begun must finish, or its version would be lost.
+        tokio::join!(work.inspect(|_| drop(working)), renewals).0
     }
 
     /// Undoes [`Self::hold`]. Returns whether the tenant is known to have all its keys.

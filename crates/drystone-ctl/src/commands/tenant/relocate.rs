@@ -8,7 +8,7 @@ use super::replacement::UNASKED_RAISE_MAX;
 use super::{name, report};
 use crate::commands::inspect::{Field, keys, open_with_settings};
 use crate::commands::quota::warn_if_overcommitted;
-use crate::context::Context;
+use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 
 const UNFINISHED: &str =
@@ -23,7 +23,8 @@ pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure>
         ));
     }
 
-    let ((source, mut waiter, mut records), settings) = open_with_settings(context).await?;
+    let ((source, mut waiter, mut records), settings) =
+        open_with_settings(context, Limit::Transfer).await?;
     let progress = source.progress();
     let here = waiter.wait(source.cluster()?.tenancy()).await?;
     let tenant = here.tenant(&name)?;

@@ -47,7 +47,7 @@ impl Replacement {
         source: &str,
         bump: i64,
     ) -> Result<Exit, Failure> {
-        let (tenant, import) = self.plan(context, file, bump).await?;
+        let (tenant, mut import) = self.plan(context, file, bump).await?;
         self.inspector.progress().clear();
         self.waiter.wait(check_risks(context, &self.name, &import, source)).await?;
 
@@ -59,7 +59,11 @@ impl Replacement {
         }
 
         let replaced = async {
-            let saved = if tenant.importing { None } else { self.save(context, &tenant).await? };
+            let saved = if tenant.importing {
+                None
+            } else {
+                import.while_held(&mut version, self.save(context, &tenant)).await?
+            };
             let mut version = version;
             if import.phase == Phase::Exported && import.method == Method::Restore {
                 version = self.waiter.wait(reclaim(&import.site, version, RECLAIM_BUMP)).await?;

@@ -10,15 +10,16 @@ use drystone_inspect::{Inspector, KeySelection, Point, View};
 use super::name;
 use super::replacement::{Replacement, import_command};
 use crate::commands::exact_args;
-use crate::commands::inspect::{Field, Waiter, keys, open, required_point, warn_of};
-use crate::context::Context;
+use crate::commands::inspect::{Field, Waiter, keys, open_with_settings, required_point, warn_of};
+use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 
 pub(crate) async fn export(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [name, file] =
         exact_args(context, "expected two arguments: a tenant name and the file to create")?;
     let point = required_point(context, "at")?;
-    let (inspector, mut waiter, mut records) = open(context).await?;
+    let ((inspector, mut waiter, mut records), _) =
+        open_with_settings(context, Limit::Transfer).await?;
     let mut leaving = None;
     if point == Point::Now && inspector.cluster().is_ok() {
         leaving = waiter.wait(site_if_frozen(context, &inspector, &name)).await?;
@@ -127,7 +128,7 @@ pub(crate) async fn import(context: &mut Context<'_>) -> Result<Exit, Failure> {
         return Err(Failure::arguments(format!("--folder must end with a slash: use {folder}/")));
     }
 
-    let (inspector, waiter, records) = open(context).await?;
+    let ((inspector, waiter, records), _) = open_with_settings(context, Limit::Transfer).await?;
     let mut replacement = Replacement { inspector, waiter, records, name, has_begun: false };
     replacement.run(context, file.as_ref(), &file, bump).await
 }
@@ -135,7 +136,8 @@ pub(crate) async fn import(context: &mut Context<'_>) -> Result<Exit, Failure> {
 pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let name = name(context)?;
     let point = required_point(context, "to")?;
-    let (inspector, mut waiter, records) = open(context).await?;
+    let ((inspector, mut waiter, records), _) =
+        open_with_settings(context, Limit::Transfer).await?;
     let tenant = waiter.wait(inspector.cluster()?.tenancy()).await?.local_tenant(&name)?.clone();
 
     // The point may be compacted, or mean another time, when an interrupted restore is run again. So the wanted keys

@@ -5,6 +5,10 @@ use drystone_api::transferpb::transfer_client::TransferClient;
 use drystone_api::transferpb::{DescribeRequest, Empty, Step, step::Action};
 use drystone_inspect::tenancy::{Contents, Import, Method, TenantSite};
 use drystone_inspect::{Inspector, Progress};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
 
 const REVISION: &str = "$(ctl get a -w fields | awk '/\"Revision\"/ {print $3}')";
 const GRANT: &str = "$(printf %x 0x$(ada lease grant 600 | cut -d' ' -f2))";
@@ -419,4 +423,63 @@ async fn an_export_removes_only_the_files_of_killed_exports() {
         flock .exportACTIVE.part drystone ctl tenant export ada a.db >&2; LC_ALL=C ls .export*",
     );
     assert_eq!(left, ".export-mine.part\n.exportACTIVE.part\n");
+}
+
+/// Forwards connections to the member, at this rate in each direction. Returns its endpoint.
+async fn slow_link(site: &Site, bytes_per_second: u32) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = listener.local_addr().unwrap().to_string();
+    let member = site.cluster.endpoints()[0].replace("http://", "");
+    let forward = move |mut from: OwnedReadHalf, mut to: OwnedWriteHalf| async move {
+        let mut buffer = [0; 8192];
+        while let Ok(count @ 1..) = from.read(&mut buffer).await
+            && to.write_all(&buffer[..count]).await.is_ok()
+        {
+            let count = u32::try_from(count).unwrap();
+            tokio::time::sleep(Duration::from_secs(1) * count / bytes_per_second).await;
+        }
+    };
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let client = client.into_split();
+            let member = TcpStream::connect(&member).await.unwrap().into_split();
+            tokio::spawn(forward(client.0, member.1));
+            tokio::spawn(forward(member.0, client.1));
+        }
+    });
+    endpoint
+}
+
+/// Imports `new` values of 100 kB over 800 kbit/s with the default timeouts, in place of `old` ones.
+async fn import_slowly(old: usize, new: usize) {
+    let site = with_tenant(&[]).await;
+    let fill = |count| {
+        format!(
+            "for n in $(seq {count}); do head -c 100000 /dev/zero | tr '\\0' x | ada put $n; done"
+        )
+    };
+    run(
+        &site,
+        &format!("ctl tenant update ada --quota 20MiB; {}; ctl tenant export ada a.db", fill(new)),
+    );
+    run(&site, &format!("ada del '' --prefix; {}", fill(old)));
+
+    let link = slow_link(&site, 100_000).await;
+    run(
+        &site,
+        &format!(
+            "unset ETCDCTL_COMMAND_TIMEOUT; ETCDCTL_ENDPOINTS={link} ctl tenant import ada a.db -y"
+        ),
+    );
+    assert_eq!(run(&site, "ada get '' --prefix --keys-only | grep -c ."), format!("{new}\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_over_a_slow_link_does_not_time_out() {
+    import_slowly(0, 7).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_keeps_its_hold_while_it_slowly_saves_the_old_keys() {
+    import_slowly(42, 1).await;
 }
