@@ -97,7 +97,8 @@ impl Acceptor {
     }
 
     /// Performs the handshake, within [`HANDSHAKE_MAX`]. `remote` is the client's IP address, if
-    /// there is one. Call this in a separate task for each connection.
+    /// there is one. Call this in a separate task for each connection. A later revocation does not
+    /// close the connection.
     ///
     /// # Errors
     /// Why the client was refused.

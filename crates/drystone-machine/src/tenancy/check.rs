@@ -69,7 +69,8 @@ pub enum Refusal {
     )]
     OtherImport(String),
     #[error(
-        "someone else changed or resumed tenant {0} while this command was running: run the command again"
+        "someone else changed or resumed tenant {0} while this command was running, or the command's \
+         hold on its writes expired: run the command again"
     )]
     Changed(String),
     #[error("the cluster revision cannot be raised above {RAISED_REVISION_MAX}")]

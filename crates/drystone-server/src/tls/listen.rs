@@ -111,6 +111,8 @@ impl BoundSocket {
         match &self.socket {
             Socket::Tcp { listener, .. } => {
                 let (stream, address) = drystone_net::accept(listener).await?;
+                // Otherwise the kernel hides a slow reader's progress, and queues renewals behind megabytes.
+                drystone_net::limit_unsent(&stream);
                 Ok(RawConnection::Tcp(stream, net::canonical(address)))
             }
             Socket::Unix { listener, .. } => {

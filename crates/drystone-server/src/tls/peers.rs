@@ -1,6 +1,6 @@
 //! Connections from and to other members.
 
-use super::listen::{BoundSocket, RawConnection};
+use super::listen::BoundSocket;
 use super::{already_logged, log_rejected};
 use anyhow::Context;
 use drystone_config::Config;
@@ -31,10 +31,6 @@ impl Listen for PeerListener {
             let acceptor = self.acceptor.clone();
             let or_clear = self.bound.is_clear;
             let opening: PendingStream = Box::pin(async move {
-                if let RawConnection::Tcp(stream, _) = &raw {
-                    // Raft's streams are responses, and their write timeout must see slow progress.
-                    drystone_net::limit_unsent(stream);
-                }
                 let address = raw.address();
                 let is_plaintext = acceptor.is_none() || (or_clear && !raw.begins_secure().await?);
                 let acceptor = if is_plaintext { None } else { acceptor };
