@@ -15,9 +15,12 @@
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
 
 /// Who shares with others: a user, else a certificate, else a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -54,6 +57,7 @@ struct State {
     /// The tag that was served last.
     clock: u64,
     arrivals: i64,
+    served_at: Option<Instant>,
     /// Whether a waiter has given up since the queue was last empty.
     is_overloaded: bool,
     waiters: BTreeMap<Position, Waiter>,
@@ -117,6 +121,23 @@ impl FairQueue {
         granted.await.expect("a waiter is removed only for its permit")
     }
 
+    /// [`Self::acquire`] at a cost of `size`. `None` if nobody is served for `patience`.
+    pub async fn acquire_while_moving(
+        self: &Arc<Self>,
+        client: ClientId,
+        size: usize,
+        patience: Duration,
+    ) -> Option<Permit> {
+        let mut permit = pin!(self.acquire(client, size, size));
+        let mut since = Instant::now();
+        loop {
+            if let Ok(permit) = timeout_at(since + patience, &mut permit).await {
+                return Some(permit);
+            }
+            since = self.state.lock().served_at.filter(|at| *at > since)?;
+        }
+    }
+
     /// Serves waiters in order, as long as the next one has room.
     fn grant(self: &Arc<Self>) {
         // A permit that nobody receives any more is dropped, which needs the lock.
@@ -145,6 +166,7 @@ impl State {
             self.waiters.first_entry().filter(|it| self.used + it.get().size <= capacity)?;
         let ((tag, _), waiter) = first.remove_entry();
         self.used += waiter.size;
+        self.served_at = Some(Instant::now());
         self.clock = if self.waiters.is_empty() { 0 } else { self.clock.max(tag) };
         self.leave(waiter.client, 0);
         Some(waiter)
@@ -189,8 +211,7 @@ mod tests {
     use super::*;
     use futures::FutureExt as _;
     use futures::future::{BoxFuture, join_all};
-    use std::time::Duration;
-    use tokio::time::{Instant, sleep, timeout};
+    use tokio::time::{sleep, timeout};
 
     type Request<'a> = (&'static str, BoxFuture<'a, Permit>);
 

@@ -187,9 +187,9 @@ impl Proposer {
         }
         let mut permit = match class {
             Class::Lease => None,
-            Class::Client => Some(
-                self.writes.admit(authority.client(), data.len(), Instant::now() + timeout).await?,
-            ),
+            Class::Client => {
+                Some(self.writes.admit(authority.client(), data.len(), timeout).await?)
+            }
         };
 
         // The timeout begins again. Otherwise a write that had waited long would be proposed, and then

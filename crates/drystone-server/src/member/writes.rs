@@ -4,7 +4,7 @@
 use drystone_api::errors::EtcdError;
 use drystone_limits::fair::{ClientId, FairQueue, Permit};
 use std::sync::Arc;
-use tokio::time::Instant;
+use std::time::Duration;
 
 /// A proposal above this is large.
 const SMALL_BYTES_MAX: usize = 32 << 10;
@@ -33,12 +33,12 @@ impl WriteQueues {
     /// Waits until a client may propose so many bytes.
     ///
     /// # Errors
-    /// [`EtcdError::Busy`] at the deadline. Nothing was proposed, so clients may repeat the write.
+    /// [`EtcdError::Busy`] if the queue stands still for `patience`. Nothing was proposed, so clients may repeat the write.
     pub(crate) async fn admit(
         &self,
         client: ClientId,
         bytes: usize,
-        deadline: Instant,
+        patience: Duration,
     ) -> Result<Permit, EtcdError> {
         let queue = if bytes > SMALL_BYTES_MAX { &self.large } else { &self.small };
         let bytes = bytes.max(BYTES_MIN);
@@ -46,8 +46,7 @@ impl WriteQueues {
             return Ok(permit);
         }
         // Boxed, so that the future of each usual call is small.
-        let turn = Box::pin(tokio::time::timeout_at(deadline, queue.acquire(client, bytes, bytes)));
-        turn.await.map_err(|_| EtcdError::Busy)
+        Box::pin(queue.acquire_while_moving(client, bytes, patience)).await.ok_or(EtcdError::Busy)
     }
 }
 
@@ -55,16 +54,18 @@ impl WriteQueues {
 mod tests {
     use super::*;
     use futures::FutureExt as _;
-    use std::time::Duration;
+    use tokio::time::Instant;
 
     #[tokio::test(start_paused = true)]
-    async fn a_write_passes_those_of_a_greedy_client_and_is_refused_only_at_its_deadline() {
+    async fn a_write_passes_those_of_a_greedy_client_and_is_refused_only_if_its_queue_stands_still()
+    {
         let greedy = ClientId::named("greedy");
         let light = ClientId::named("light");
         for (bytes, in_progress, other_bytes) in [(100, 4_096, 1 << 20), (1 << 20, 2, 100)] {
             let queues = WriteQueues::new();
-            let deadline = Instant::now() + Duration::from_secs(7);
-            let admit = |client, bytes| queues.admit(client, bytes, deadline).boxed();
+            let began = Instant::now();
+            let patience = Duration::from_secs(7);
+            let admit = |client, bytes| queues.admit(client, bytes, patience).boxed();
             let mut permits: Vec<_> =
                 std::iter::from_fn(|| admit(greedy, bytes).now_or_never()).collect();
             assert_eq!(permits.len(), in_progress);
@@ -75,7 +76,7 @@ mod tests {
             let outcomes = futures::future::join_all(writes).await;
             let errors: Vec<_> = outcomes.iter().map(|it| it.as_ref().err().copied()).collect();
             assert_eq!(errors, [None, Some(EtcdError::Busy), Some(EtcdError::Busy), None]);
-            assert_eq!(Instant::now(), deadline);
+            assert_eq!(began.elapsed(), patience);
         }
     }
 }

@@ -2,14 +2,13 @@
 //!
 //! A client that reads too slowly loses its slot, and a wait for a slot ends if the queue does not move.
 
+use drystone_limits::fair::{ClientId, FairQueue, Permit};
 use futures::{Stream, StreamExt as _};
-use parking_lot::Mutex;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -28,16 +27,14 @@ pub(crate) struct Slots {
     /// What they are for, in the plural.
     purpose: &'static str,
     count: usize,
-    free: Arc<Semaphore>,
-    waiting: AtomicUsize,
-    last_granted: Mutex<Instant>,
+    queue: Arc<FairQueue>,
 }
 
 /// A slot is free again when all its clones are dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Slot {
     slots: Arc<Slots>,
-    _permit: Arc<OwnedSemaphorePermit>,
+    _permit: Arc<Permit>,
 }
 
 /// When a slow client loses its slot.
@@ -47,61 +44,35 @@ pub(crate) enum Eviction {
     WhenOthersWait,
 }
 
-struct Waiting<'a>(&'a AtomicUsize);
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 impl Slots {
     pub(crate) fn new(purpose: &'static str, count: usize) -> Arc<Self> {
-        Arc::new(Self {
-            purpose,
-            count,
-            free: Arc::new(Semaphore::new(count)),
-            waiting: AtomicUsize::new(0),
-            last_granted: Mutex::new(Instant::now()),
-        })
+        Arc::new(Self { purpose, count, queue: FairQueue::new(count) })
     }
 
     pub(crate) fn in_use(&self) -> usize {
-        self.count - self.free.available_permits()
+        self.queue.load().0
     }
 
     pub(crate) async fn acquire(self: &Arc<Self>) -> Result<Slot, Status> {
-        self.waiting.fetch_add(1, Ordering::Relaxed);
-        let _waiting = Waiting(&self.waiting);
-        let mut permit = pin!(self.free.clone().acquire_owned());
-
-        let mut since = Instant::now();
-        loop {
-            if let Ok(permit) = timeout_at(since + STANDSTILL_MAX, &mut permit).await {
-                *self.last_granted.lock() = Instant::now();
-                let permit = Arc::new(permit.expect("the semaphore is never closed"));
-                return Ok(Slot { slots: self.clone(), _permit: permit });
-            }
-
-            let last_granted = *self.last_granted.lock();
-            if last_granted <= since {
-                return Err(Status::resource_exhausted(format!(
-                    "too many {} are running (the limit is {}), and none has finished in {} \
-                     minutes: try again later, or use another member",
-                    self.purpose,
-                    self.count,
-                    STANDSTILL_MAX.as_secs() / 60
-                )));
-            }
-            since = last_granted;
-        }
+        // All count as one client, so they are served in order, except that a newcomer replaces one that gave up.
+        let permit = self.queue.acquire_while_moving(ClientId::default(), 1, STANDSTILL_MAX).await;
+        let permit = permit.ok_or_else(|| {
+            Status::resource_exhausted(format!(
+                "too many {} are running (the limit is {}), and none has finished in {} minutes: \
+                 try again later, or use another member",
+                self.purpose,
+                self.count,
+                STANDSTILL_MAX.as_secs() / 60
+            ))
+        })?;
+        Ok(Slot { slots: self.clone(), _permit: Arc::new(permit) })
     }
 }
 
 impl Slot {
     /// Whether another client is waiting for a slot.
     pub(crate) fn is_wanted(&self) -> bool {
-        self.slots.waiting.load(Ordering::Relaxed) > 0
+        self.slots.queue.load().1 > 0
     }
 
     /// Passes `messages` on to a client. They are dropped with the slot if the client is too slow.
