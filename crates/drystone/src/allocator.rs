@@ -86,6 +86,7 @@ pub(crate) fn release_eagerly_near_limit() {
     const INTERVAL: std::time::Duration = std::time::Duration::from_millis(100);
     let is_small = drystone_config::scaled(1) == 0;
     let Some(limit) = drystone_config::hard_memory_limit().filter(|_| is_small) else { return };
+    let limit = limit as u64;
 
     // SAFETY: an option is one aligned integer, which the allocator reads anew whenever it frees a page.
     let usual_delay = unsafe { mi_option_get(mi_option_purge_delay) };
@@ -93,7 +94,7 @@ pub(crate) fn release_eagerly_near_limit() {
         let mut was_near = false;
         loop {
             std::thread::sleep(INTERVAL);
-            let Some(bytes) = anonymous_bytes() else { continue };
+            let Some(bytes) = drystone_go::process::status_bytes("RssAnon:") else { continue };
 
             // The lower threshold keeps the setting for as long as the burst lasts.
             let is_near = bytes > if was_near { limit / 3 } else { limit / 2 };
@@ -108,14 +109,6 @@ pub(crate) fn release_eagerly_near_limit() {
             }
         }
     });
-}
-
-/// The resident memory that no file backs. `None` without `/proc`, or while no file can be opened.
-#[cfg(target_os = "linux")]
-fn anonymous_bytes() -> Option<usize> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let kib = status.split_once("RssAnon:")?.1.split_whitespace().next()?;
-    Some(kib.parse::<usize>().ok()? << 10)
 }
 
 /// Capacity for the statistics, which are about half as long.

@@ -31,9 +31,7 @@ pub fn sample(registry: &Registry) {
     gauge(metric!("process_max_fds"), descriptors);
     gauge(metric!("os_fd_limit"), descriptors);
     gauge(metric!("process_virtual_memory_max_bytes"), limit(Resource::As));
-    if let Ok(status) = fs::read_to_string("/proc/self/status") {
-        memory(registry, &status);
-    }
+    memory(registry, &fs::read_to_string("/proc/self/status").unwrap_or_default());
     if let Ok(stat) = fs::read_to_string("/proc/self/stat") {
         times(registry, &stat);
     }
@@ -61,10 +59,8 @@ fn limit(resource: Resource) -> f64 {
 }
 
 fn memory(registry: &Registry, status: &str) {
-    let number = |key: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(key))?;
-        line.split_whitespace().next()?.parse::<f64>().ok()
-    };
+    #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
+    let number = |key| drystone_go::process::status_number(status, key).map(|it| it as f64);
     for (key, unit, names) in [
         ("VmSize:", KIB, &[metric!("process_virtual_memory_bytes")][..]),
         ("VmRSS:", KIB, &[metric!("process_resident_memory_bytes")]),
