@@ -10,8 +10,10 @@ const FULL_BYTES: usize = 2 << 30;
 const BYTES_MIN: usize = 128 << 20;
 
 static HARD_LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
-    let Some(text) = std::env::var_os(VARIABLE).filter(|text| !text.is_empty()) else {
-        return Ok(of_cgroup(|path| std::fs::read_to_string(path).ok()));
+    let Some(text) = setting() else {
+        let read = |path: &Path| std::fs::read_to_string(path).ok();
+        let machine = read(Path::new("/proc/meminfo")).and_then(|it| of_machine(&it));
+        return Ok(of_cgroup(read).into_iter().chain(machine).min());
     };
     let bytes = text.to_str().and_then(|text| {
         usize::try_from(text.trim().parse().or_else(|_| drystone_go::read::size(text)).ok()?).ok()
@@ -27,18 +29,24 @@ static HARD_LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
 });
 
 static LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
-    let is_explicit = std::env::var_os(VARIABLE).is_some_and(|text| !text.is_empty());
-    let machine = || of_machine(&std::fs::read_to_string("/proc/meminfo").ok()?);
-    let soft = if is_explicit { [None; 2] } else { [of_go(), machine()] };
-    Ok(HARD_LIMIT.clone()?.into_iter().chain(soft.into_iter().flatten()).min())
+    if setting().is_some() {
+        return HARD_LIMIT.clone();
+    }
+    let read = |path: &Path| std::fs::read_to_string(path).ok();
+    let small = HARD_LIMIT.clone()?.filter(|bytes| *bytes < FULL_BYTES);
+    Ok([small.or_else(|| of_cgroup(read)), of_go()].into_iter().flatten().min())
 });
 
-/// [`memory_limit`] without `GOMEMLIMIT` and the machine's memory. A process can exceed both, so they are no reason
-/// to refuse a request.
+fn setting() -> Option<std::ffi::OsString> {
+    std::env::var_os(VARIABLE).filter(|text| !text.is_empty())
+}
+
+/// The memory that the process really has: that of the variable, else the lower of the cgroup's and the machine's.
+/// A process can exceed `GOMEMLIMIT`, so that is no reason to refuse a request. A very low limit counts as 128 MiB.
 #[doc(hidden)]
 #[must_use]
 pub fn hard_memory_limit() -> Option<usize> {
-    HARD_LIMIT.as_ref().ok().copied().flatten()
+    HARD_LIMIT.as_ref().ok()?.map(|bytes| bytes.max(BYTES_MIN))
 }
 
 /// The limit in bytes, if there is one: that of the variable `DRYSTONE_MEMORY_BYTES`, else the lowest of
@@ -63,11 +71,10 @@ fn of_go() -> Option<usize> {
     usize::try_from(bytes).ok().filter(|bytes| *bytes > 0)
 }
 
-/// The memory of a machine that is too small for the defaults.
 fn of_machine(meminfo: &str) -> Option<usize> {
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let kib: usize = total.strip_suffix("kB")?.trim().parse().ok()?;
-    kib.checked_mul(1024).filter(|bytes| *bytes < FULL_BYTES)
+    kib.checked_mul(1024)
 }
 
 /// The lowest limit of the cgroup and its ancestors. In a container without a cgroup namespace the path
@@ -99,9 +106,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_small_machine_is_a_limit() {
+    fn the_memory_of_the_machine_is_read_in_bytes() {
         assert_eq!(of_machine("MemTotal:         351232 kB\nMemFree: 7 kB\n"), Some(343 << 20));
-        assert_eq!(of_machine("MemTotal:        2097152 kB\n"), None);
+        assert_eq!(of_machine("MemTotal:        2097152 kB\n"), Some(FULL_BYTES));
         assert_eq!(of_machine(""), None);
     }
 
