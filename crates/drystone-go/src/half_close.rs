@@ -3,7 +3,8 @@
 //! hyper takes the end of the input for a client that has left, and drops its request. Its own setting for
 //! half-closed connections would keep the watches and lock requests of clients that have really left.
 
-use std::io::{self, IoSlice};
+use drystone_net::WriteStep;
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -37,11 +38,24 @@ impl<S> HalfClosable<S> {
         Self { stream, phase: Phase::Idle, withheld: None }
     }
 
-    fn begin_write(&mut self) {
-        self.phase = match self.phase {
-            Phase::Probe | Phase::Answering => Phase::Answering,
-            Phase::Idle | Phase::OtherRequest => Phase::Idle,
-        };
+    fn wrote(
+        &mut self,
+        cx: &mut Context<'_>,
+        step: WriteStep,
+        outcome: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        match (step, self.phase) {
+            (WriteStep::Write, Phase::Probe) => self.phase = Phase::Answering,
+            (WriteStep::Write, Phase::OtherRequest) => self.phase = Phase::Idle,
+            (WriteStep::Flush, Phase::Answering) if matches!(outcome, Poll::Ready(Ok(_))) => {
+                self.phase = Phase::Idle;
+                if self.withheld.take().is_some() {
+                    cx.waker().wake_by_ref();
+                }
+            }
+            _ => {}
+        }
+        outcome
     }
 }
 
@@ -71,42 +85,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for HalfClosable<S> {
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for HalfClosable<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.begin_write();
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        self.begin_write();
-        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
-        if self.phase == Phase::Answering {
-            self.phase = Phase::Idle;
-            if self.withheld.take().is_some() {
-                cx.waker().wake_by_ref();
-            }
-        }
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
+    drystone_net::forward_writes!(stream, Self::wrote);
 }
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! Timeouts that take into account what a connection has transferred meanwhile.
 
+use crate::WriteStep;
 use hyper::rt;
 use parking_lot::Mutex;
-use std::io::{self, IoSlice};
+use std::io;
 use std::mem::replace;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -111,8 +112,20 @@ pub struct Tracked<S> {
 }
 
 impl<S> Tracked<S> {
-    fn record_write(&mut self, outcome: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        let was_blocked = replace(&mut self.is_write_blocked, outcome.is_pending());
+    fn wrote(
+        &mut self,
+        _: &mut Context<'_>,
+        step: WriteStep,
+        outcome: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        if step == WriteStep::Flush
+            && replace(&mut self.is_flush_blocked, outcome.is_pending())
+            && outcome.is_ready()
+        {
+            self.progress.0.lock().alive_at = Instant::now();
+        }
+        let was_blocked =
+            step == WriteStep::Write && replace(&mut self.is_write_blocked, outcome.is_pending());
         if let Poll::Ready(Ok(1..)) = outcome {
             let mut activity = self.progress.0.lock();
             activity.unanswered_since = None;
@@ -143,39 +156,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Tracked<S> {
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Tracked<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.record_write(outcome)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.record_write(outcome)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let outcome = Pin::new(&mut self.stream).poll_flush(cx);
-        if replace(&mut self.is_flush_blocked, outcome.is_pending()) && outcome.is_ready() {
-            self.progress.0.lock().alive_at = Instant::now();
-        }
-        outcome
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
+    crate::forward_writes!(stream, Self::wrote);
 }
 
 #[cfg(test)]

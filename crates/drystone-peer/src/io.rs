@@ -1,6 +1,7 @@
 //! Establishing connections, and timeouts that end hanging ones.
 
 use crate::{PeerUrl, Scheme};
+use drystone_net::WriteStep;
 use drystone_types::address::{Address, unescape_zone};
 use futures::future::BoxFuture;
 use std::future::Future;
@@ -126,11 +127,12 @@ impl<T> WriteDeadline<T> {
         Self { stream, limit, stalled: None }
     }
 
-    fn watch<R>(
+    fn wrote(
         &mut self,
         cx: &mut Context<'_>,
-        outcome: Poll<io::Result<R>>,
-    ) -> Poll<io::Result<R>> {
+        _: WriteStep,
+        outcome: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
         if outcome.is_ready() {
             self.stalled = None;
             return outcome;
@@ -157,37 +159,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for WriteDeadline<T> {
 }
 
 impl<T: AsyncWrite + Unpin> AsyncWrite for WriteDeadline<T> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.stream).poll_write(cx, buf);
-        self.watch(cx, outcome)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
-        self.watch(cx, outcome)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let outcome = Pin::new(&mut self.stream).poll_flush(cx);
-        self.watch(cx, outcome)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let outcome = Pin::new(&mut self.stream).poll_shutdown(cx);
-        self.watch(cx, outcome)
-    }
+    drystone_net::forward_writes!(stream, Self::wrote);
 }
 
 #[cfg(test)]

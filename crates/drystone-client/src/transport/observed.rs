@@ -1,5 +1,6 @@
 //! Tells about a connection what its HTTP/2 library does not.
 
+use drystone_net::WriteStep;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,18 +29,20 @@ pub(super) struct ObservedStream {
 impl ObservedStream {
     /// A write fails if the server has refused the connection, whose alert is then still unread. A
     /// closed connection always becomes readable.
-    fn written<T>(
+    fn wrote(
         &mut self,
         context: &mut Context<'_>,
-        result: Poll<io::Result<T>>,
-    ) -> Poll<io::Result<T>> {
-        if let Poll::Ready(Err(error)) = &result
+        step: WriteStep,
+        outcome: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        if let Poll::Ready(Err(error)) = &outcome
+            && step != WriteStep::Shutdown
             && matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset)
             && self.silence.is_some()
         {
             ready!(Pin::new(self).poll_read(context, &mut ReadBuf::new(&mut [0; 2])))?;
         }
-        result
+        outcome
     }
 }
 
@@ -65,34 +68,5 @@ impl AsyncRead for ObservedStream {
 }
 
 impl AsyncWrite for ObservedStream {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let result = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.written(context, result)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let result = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        self.written(context, result)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let result = Pin::new(&mut self.stream).poll_flush(context);
-        self.written(context, result)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
-    }
+    drystone_net::forward_writes!(stream, Self::wrote);
 }
