@@ -87,8 +87,8 @@ impl Caller {
     }
 
     /// The call's memory, if it came from a client.
-    pub fn memory(&self) -> Option<&Reservation> {
-        self.memory.as_deref()
+    pub fn memory(&self) -> Option<&Arc<Reservation>> {
+        self.memory.as_ref()
     }
 
     pub fn reads(&self) -> Option<&ReadBatch> {

@@ -48,3 +48,22 @@ impl fmt::Display for Timeout {
         write!(f, "{}{}", self.count, char::from(self.unit))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deadlines_are_read_as_grpc_writes_them() {
+        let read = |text: &str| Timeout::parse(text.as_bytes()).map(Timeout::duration);
+        assert_eq!(read("99999999H"), Some(Duration::from_secs(99_999_999 * 3600)));
+        assert_eq!(read("2M"), Some(Duration::from_secs(120)));
+        assert_eq!(read("3S"), Some(Duration::from_secs(3)));
+        assert_eq!(read("4m"), Some(Duration::from_millis(4)));
+        assert_eq!(read("5u"), Some(Duration::from_micros(5)));
+        assert_eq!(read("0n"), Some(Duration::ZERO));
+        for text in ["", "S", "123456789S", "1", "1s", "-1S", "+1S", "1.5S", " 1S", "1 S"] {
+            assert_eq!(read(text), None, "{text:?}");
+        }
+    }
+}

@@ -5,18 +5,18 @@
 
 use crate::account::Account;
 use crate::fair::ClientId;
+use crate::memory::Backlog;
 use drystone_go::origin::Origin;
 use drystone_http2::PREFACE;
+use drystone_net::WriteStep;
 use futures::Stream;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
-use tokio::sync::{Mutex, Notify};
 use tokio::time::{Sleep, sleep};
 
 /// How long a client may take to send its first bytes (gRPC's Go library: 120 s).
@@ -62,8 +62,8 @@ impl PeerIdentity {
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
     pub peer: Arc<PeerIdentity>,
-    /// The memory that calls of this connection take.
-    pub(crate) memory: Arc<ConnectionMemory>,
+    /// Set if the request is a tenant's.
+    pub account: Option<Arc<Account>>,
     /// The client of calls that have no user.
     pub client: ClientId,
 }
@@ -72,89 +72,8 @@ impl ConnectionInfo {
     pub fn new(peer: PeerIdentity) -> Self {
         let name = peer.common_name.as_deref().filter(|name| !name.is_empty());
         let client = name.map_or_else(ClientId::anonymous, ClientId::named);
-        Self { peer: Arc::new(peer), memory: Arc::default(), client }
+        Self { peer: Arc::new(peer), account: None, client }
     }
-
-    /// The same connection for the calls of one tenant. They get their own share and queues, so that tenants
-    /// behind one proxy do not wait for each other.
-    pub fn for_tenant(&self, account: Arc<Account>) -> Self {
-        let part =
-            TenantPart { account, whole: self.memory.clone(), idle_ticks: AtomicU32::new(0) };
-        let memory = Arc::new(ConnectionMemory { tenant: Some(part), ..Default::default() });
-        Self { peer: self.peer.clone(), memory, client: self.client }
-    }
-
-    /// The account of [`Self::for_tenant`].
-    #[inline]
-    pub fn account(&self) -> Option<&Arc<Account>> {
-        self.memory.account()
-    }
-
-    /// The memory that its calls hold.
-    pub fn bytes(&self) -> usize {
-        self.memory.bytes()
-    }
-
-    /// Counts a tick. Returns the number of earlier ticks since a call of the tenant last made progress.
-    pub fn tick_idle(&self) -> u32 {
-        self.memory.tenant.as_ref().map_or(0, |it| it.idle_ticks.fetch_add(1, Ordering::Relaxed))
-    }
-}
-
-/// The memory of the calls of one connection.
-#[derive(Debug, Default)]
-pub(crate) struct ConnectionMemory {
-    pub(super) requests: AtomicUsize,
-    pub(super) responses: AtomicUsize,
-    /// The sum of its own requests and its [`Charge`](crate::memory::Charge)s.
-    pub(super) held: AtomicUsize,
-    /// The part of `responses` that streams hold.
-    pub(super) streams: AtomicUsize,
-    /// `requests` may reach this, even if the share has shrunk below it.
-    pub(super) promised: AtomicUsize,
-    pub(super) unary_queue: Queue,
-    pub(super) stream_queue: Queue,
-    /// Set if this covers only the calls of one tenant.
-    pub(super) tenant: Option<TenantPart>,
-}
-
-impl ConnectionMemory {
-    pub(super) fn account(&self) -> Option<&Arc<Account>> {
-        self.tenant.as_ref().map(|tenant| &tenant.account)
-    }
-
-    pub(super) fn bytes(&self) -> usize {
-        self.requests.load(Ordering::Acquire) + self.responses.load(Ordering::Acquire)
-    }
-}
-
-/// What else a tenant's calls on a connection are charged to.
-#[derive(Debug)]
-pub(super) struct TenantPart {
-    pub(super) account: Arc<Account>,
-    /// Flow control covers the whole connection, so this counts the requests too.
-    pub(super) whole: Arc<ConnectionMemory>,
-    idle_ticks: AtomicU32,
-}
-
-impl TenantPart {
-    pub(super) fn resize_request(&self, before: usize, after: usize) {
-        self.account.requests.resize(before, after);
-        self.whole.requests.fetch_add(after.wrapping_sub(before), Ordering::AcqRel);
-    }
-
-    pub(super) fn note_progress(&self) {
-        self.idle_ticks.store(0, Ordering::Relaxed);
-    }
-}
-
-/// Reads that wait for memory.
-#[derive(Debug, Default)]
-pub(super) struct Queue {
-    /// They wait for it in order. Only the one that holds it looks for room.
-    pub(super) turn: Mutex<()>,
-    /// Notified when the connection's responses have shrunk.
-    pub(super) released: Notify,
 }
 
 /// An accepted connection, before any byte was read.
@@ -199,11 +118,6 @@ impl FirstBytes {
         Ok(first)
     }
 
-    /// The number of bytes.
-    pub fn count(&self) -> usize {
-        self.count
-    }
-
     fn may_be_http2(&self) -> bool {
         self.bytes[..self.count] == PREFACE[..self.count]
     }
@@ -246,23 +160,34 @@ pub struct Guarded<C> {
     /// How long a write may be blocked while nothing is received; `None` for no limit.
     silence_max: Option<Duration>,
     stalled: Option<Pin<Box<Sleep>>>,
+    /// Set for HTTP/1. HTTP/2 reports its own, since flow control can block it too.
+    pub backlog: Option<Backlog>,
 }
 
 impl<C> Guarded<C> {
     pub fn new(connection: C, first: FirstBytes, silence_max: Option<Duration>) -> Self {
-        Self { connection, first, again: 0, silence_max, stalled: None }
+        Self { connection, first, again: 0, silence_max, stalled: None, backlog: None }
     }
 
     /// Returns the outcome of a write, or an error once it was blocked for too long.
-    fn watch<R>(
+    fn wrote(
         &mut self,
         cx: &mut Context<'_>,
-        outcome: Poll<io::Result<R>>,
-    ) -> Poll<io::Result<R>> {
+        step: WriteStep,
+        outcome: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        if let Some(backlog) = &mut self.backlog {
+            match outcome {
+                Poll::Pending => backlog.update(cx, true, Backlog::SOCKET_BYTES)?,
+                Poll::Ready(Ok(bytes)) if step == WriteStep::Write => backlog.transfer.moved(bytes),
+                Poll::Ready(_) => backlog.update(cx, false, 0)?,
+            }
+        }
         if outcome.is_ready() {
             self.stalled = None;
             return outcome;
         }
+
         let Some(limit) = self.silence_max else { return Poll::Pending };
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(limit)));
         // The timer is polled only while a write is blocked; any progress resets it.
@@ -295,37 +220,7 @@ impl<C: AsyncRead + Unpin> AsyncRead for Guarded<C> {
 }
 
 impl<C: AsyncWrite + Unpin> AsyncWrite for Guarded<C> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.connection).poll_write(cx, buf);
-        self.watch(cx, outcome)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.connection).poll_write_vectored(cx, bufs);
-        self.watch(cx, outcome)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.connection.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let outcome = Pin::new(&mut self.connection).poll_flush(cx);
-        self.watch(cx, outcome)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let outcome = Pin::new(&mut self.connection).poll_shutdown(cx);
-        self.watch(cx, outcome)
-    }
+    drystone_net::forward_writes!(connection, Self::wrote);
 }
 
 #[cfg(test)]

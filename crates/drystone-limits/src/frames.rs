@@ -7,8 +7,12 @@
 //!
 //! Each call may be reset once for free: a cancelled call costs no more than one that is answered.
 
+use drystone_http2::PREFACE;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep, sleep_until};
 
 /// Size of the burst.
 const AT_ONCE: i64 = 2_000;
@@ -40,47 +44,49 @@ const RST_STREAM: u8 = 3;
 const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 1;
 
-/// Finds frames in the bytes of a connection.
+/// Applies an [`Allowance`] to a connection.
 #[derive(Debug)]
-pub struct Frames {
-    head: [u8; HEAD_BYTES],
-    /// Bytes of `head` that are filled.
-    filled: usize,
-    /// Bytes to skip before the next frame's header.
-    skip: usize,
+pub struct FrameLimit {
+    allowance: Allowance,
+    /// The cost of the frames since the last read.
+    unpaid: i64,
     /// Calls that were opened, less the resets.
     free_resets: u64,
+    pause: Option<Pin<Box<Sleep>>>,
 }
 
-impl Frames {
-    /// Starts after `preface` bytes that are not frames.
-    pub fn after(preface: usize) -> Self {
-        Self { head: [0; HEAD_BYTES], filled: 0, skip: preface, free_resets: 0 }
+impl FrameLimit {
+    pub fn new(now: Instant) -> Self {
+        Self { allowance: Allowance::new(now), unpaid: 0, free_resets: 0, pause: None }
     }
 
-    /// Parses the next bytes of the connection. Returns the cost of the frames that begin in them.
-    pub fn read(&mut self, mut bytes: &[u8]) -> i64 {
-        let mut received = 0;
-        loop {
-            let skipped = self.skip.min(bytes.len());
-            self.skip -= skipped;
-            bytes = &bytes[skipped..];
-            if bytes.is_empty() {
-                return received;
+    /// Counts one whole frame. The first may include the connection's preface.
+    pub fn received(&mut self, frame: &[u8]) {
+        let frame = frame.strip_prefix(PREFACE).unwrap_or(frame);
+        self.unpaid += self.cost(frame[3], frame[4], frame.len() - HEAD_BYTES);
+    }
+
+    pub fn sent(&mut self, bytes: usize) {
+        self.allowance.earn(bytes);
+    }
+
+    /// Ready when more may be read. Fails with [`io::ErrorKind::QuotaExceeded`] if the client keeps exceeding the limit.
+    pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.pause.is_none() {
+            match self.allowance.spend(std::mem::take(&mut self.unpaid), Instant::now) {
+                Verdict::Go => {}
+                Verdict::Wait(until) => self.pause = Some(Box::pin(sleep_until(until))),
+                Verdict::End => {
+                    let reason = "too many frames outside of calls";
+                    return Poll::Ready(Err(io::Error::new(io::ErrorKind::QuotaExceeded, reason)));
+                }
             }
-            let taken = (HEAD_BYTES - self.filled).min(bytes.len());
-            self.head[self.filled..self.filled + taken].copy_from_slice(&bytes[..taken]);
-            self.filled += taken;
-            bytes = &bytes[taken..];
-            if self.filled < HEAD_BYTES {
-                return received;
-            }
-            self.filled = 0;
-            let [a, b, c, kind, flags, ..] = self.head;
-            let length = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
-            self.skip = length;
-            received += self.cost(kind, flags, length);
         }
+        if let Some(pause) = &mut self.pause {
+            ready!(pause.as_mut().poll(cx));
+            self.pause = None;
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// The cost of a frame.
@@ -106,7 +112,7 @@ impl Frames {
 
 /// The frames that a connection may still send.
 #[derive(Debug)]
-pub(crate) struct Allowance {
+struct Allowance {
     left: i64,
     /// Sent bytes that have not earned a frame yet.
     bytes: usize,
@@ -124,7 +130,7 @@ struct Flooding {
 
 /// What to do with a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+enum Verdict {
     /// Read on.
     Go,
     /// Do not read before this time.
@@ -134,12 +140,12 @@ pub(crate) enum Verdict {
 }
 
 impl Allowance {
-    pub(crate) fn new(now: Instant) -> Self {
+    fn new(now: Instant) -> Self {
         Self { left: AT_ONCE, bytes: 0, given: now, flooding: None }
     }
 
     /// Adds frames for bytes that were sent to the client.
-    pub(crate) fn earn(&mut self, bytes: usize) {
+    fn earn(&mut self, bytes: usize) {
         self.bytes += bytes;
         if self.bytes >= BYTES_PER_FRAME {
             let frames = i64::try_from(self.bytes / BYTES_PER_FRAME).unwrap_or(EARNED_MAX);
@@ -149,7 +155,7 @@ impl Allowance {
     }
 
     /// Subtracts the cost of received frames. The clock is read only if the limit is reached.
-    pub(crate) fn spend(&mut self, cost: i64, now: impl FnOnce() -> Instant) -> Verdict {
+    fn spend(&mut self, cost: i64, now: impl FnOnce() -> Instant) -> Verdict {
         self.left = self.left.saturating_sub(cost);
         if self.left >= 0 {
             return Verdict::Go;
@@ -191,11 +197,15 @@ mod tests {
         bytes
     }
 
+    fn cost<'a>(limit: &mut FrameLimit, frames: impl IntoIterator<Item = &'a Vec<u8>>) -> i64 {
+        frames.into_iter().for_each(|frame| limit.received(frame));
+        std::mem::take(&mut limit.unpaid)
+    }
+
     #[test]
-    fn frames_are_found_however_bytes_come() {
+    fn only_frames_outside_of_calls_and_long_headers_have_a_cost() {
         let all = [
-            vec![b'P'; 24],
-            frame(PING, 0, 8),
+            [PREFACE.to_vec(), frame(PING, 0, 8)].concat(),
             frame(DATA, 0, 300),
             frame(DATA, 0, 0),
             frame(DATA, END_STREAM, 0),
@@ -204,17 +214,8 @@ mod tests {
             frame(RST_STREAM, 0, 4),
             frame(CONTINUATION, 0, 0),
             frame(200, 0, 0),
-        ]
-        .concat();
-        let expected = 1 + 1 + 28 + 1 + 1;
-        for size in [1, 2, 7, 9, 10, 1_000, all.len()] {
-            let mut frames = Frames::after(24);
-            let mut received = 0;
-            for piece in all.chunks(size) {
-                received += frames.read(piece);
-            }
-            assert_eq!(received, expected, "{size}");
-        }
+        ];
+        assert_eq!(cost(&mut FrameLimit::new(Instant::now()), &all), 1 + 1 + 28 + 1 + 1);
     }
 
     /// Simulates a client that sends `cost` every `step`, and obeys [`Verdict::Wait`].
@@ -253,9 +254,9 @@ mod tests {
 
     #[test]
     fn each_call_is_reset_once_for_free() {
-        let mut frames = Frames::after(0);
-        assert_eq!(frames.read(&frame(HEADERS, 4, 70).repeat(50_000)), 0);
-        assert_eq!(frames.read(&frame(RST_STREAM, 0, 4).repeat(50_003)), 3);
+        let mut frames = FrameLimit::new(Instant::now());
+        assert_eq!(cost(&mut frames, &vec![frame(HEADERS, 4, 70); 50_000]), 0);
+        assert_eq!(cost(&mut frames, &vec![frame(RST_STREAM, 0, 4); 50_003]), 3);
     }
 
     /// Go's library answers each event with a window update and a ping while it measures the round
@@ -264,12 +265,12 @@ mod tests {
     fn a_client_that_answers_every_event_is_never_made_to_wait() {
         let now = Instant::now();
         let mut allowance = Allowance::new(now);
-        let answer = [frame(WINDOW_UPDATE, 0, 4), frame(PING, 0, 8)].concat();
-        let mut frames = Frames::after(0);
+        let answer = [frame(WINDOW_UPDATE, 0, 4), frame(PING, 0, 8)];
+        let mut frames = FrameLimit::new(Instant::now());
         for _ in 0..1_000_000 {
             // A frame's header, a message's header, a response's header and a small event.
             allowance.earn(HEAD_BYTES + 5 + 25 + 30);
-            let received = frames.read(&answer);
+            let received = cost(&mut frames, &answer);
             // No time passes, so only earned frames count.
             assert_eq!(allowance.spend(received, || now), Verdict::Go);
         }

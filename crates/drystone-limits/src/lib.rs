@@ -5,12 +5,10 @@
 pub mod account;
 pub mod admission;
 pub mod connection;
-pub mod deadline;
 mod deprecated;
 pub mod fair;
 pub mod frames;
 pub mod memory;
-pub mod metered;
 pub mod pace;
 pub mod pool;
 pub mod rate;

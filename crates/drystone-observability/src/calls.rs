@@ -30,15 +30,12 @@ use frames::Frames;
 use http::{HeaderMap, Request, Response};
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use spans::CallSpan;
-use std::convert::Infallible;
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll, ready};
 use std::time::Duration;
 use tonic::Status;
 use tonic::body::Body;
-use tower::Service;
 
 /// Where calls are reported to.
 #[derive(Debug)]
@@ -64,6 +61,19 @@ impl Observers {
             spans: config.tracing.as_ref().map(Spans::open).transpose()?,
             sampler: Arc::default(),
         }))
+    }
+
+    /// Reports a new call of a known method, and gives it its [`Record`].
+    pub fn begin_call(self: &Arc<Self>, request: &mut Request<Body>) -> Option<CallEnd> {
+        let counters = self.calls.counters(request.uri().path(), request.headers())?;
+        let connection = request.extensions().get::<ConnectionInfo>();
+        let peer = connection.map(|info| &*info.peer);
+        let mut end = self.begin(&counters, peer, request.headers(), None);
+        if let Some(account) = connection.and_then(|info| info.account.as_ref()) {
+            end.count_for(account);
+        }
+        request.extensions_mut().insert(end.record.clone());
+        Some(end)
     }
 
     /// Reports a new call, with its request if that is one `message` and complete.
@@ -98,48 +108,6 @@ impl Observers {
         if let Some(spans) = &self.spans {
             spans.close();
         }
-    }
-}
-
-/// Reports all calls to the observers. It must wrap all layers that may refuse a call.
-#[derive(Clone, Debug)]
-pub struct CallObserver<S> {
-    pub inner: S,
-    pub observers: Arc<Observers>,
-}
-
-type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
-
-impl<S> Service<Request<Body>> for CallObserver<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
-    S::Future: Send + 'static,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Answer;
-
-    fn poll_ready(&mut self, context: &mut task::Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.inner.poll_ready(context)
-    }
-
-    fn call(&mut self, mut request: Request<Body>) -> Answer {
-        let Some(counters) = self.observers.calls.counters(request.uri().path(), request.headers())
-        else {
-            return Box::pin(self.inner.call(request));
-        };
-        let connection = request.extensions().get::<ConnectionInfo>();
-        let peer = connection.map(|info| &*info.peer);
-        let mut end = self.observers.begin(&counters, peer, request.headers(), None);
-        if let Some(account) = connection.and_then(ConnectionInfo::account) {
-            end.count_for(account);
-        }
-        let record = end.record.clone();
-        request.extensions_mut().insert(record.clone());
-        let request =
-            request.map(|body| Body::new(Received { body, frames: Frames::default(), record }));
-        let answer = self.inner.call(request);
-        Box::pin(async move { Ok(end.observe(answer.await?)) })
     }
 }
 
@@ -219,40 +187,6 @@ impl CallEnd {
 impl Drop for CallEnd {
     fn drop(&mut self) {
         self.report(CANCELED);
-    }
-}
-
-/// The body of a request. Counts its bytes and keeps the first ones.
-struct Received {
-    body: Body,
-    frames: Frames,
-    record: Arc<Record>,
-}
-
-impl HttpBody for Received {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut task::Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        if let Some(Ok(frame)) = &frame
-            && let Some(data) = frame.data_ref()
-        {
-            let seen = self.frames.see(data);
-            self.record.received(seen, data);
-        }
-        Poll::Ready(frame)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
     }
 }
 

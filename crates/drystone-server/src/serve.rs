@@ -322,8 +322,7 @@ impl Server {
     }
 
     fn start_background_tasks(&mut self) {
-        let Services { cluster, proposer, authorizer, accounts, memory_limit, .. } =
-            &*self.services;
+        let Services { cluster, proposer, authorizer, accounts, memory, .. } = &*self.services;
         let stop = || self.stop.subscribe();
         let followed = cluster.clone();
         let peers = move || followed.transport.get().map(Transport::peers).unwrap_or_default();
@@ -341,11 +340,8 @@ impl Server {
             tokio::spawn(terms::save_periodically(cluster.clone(), stop())),
             tokio::spawn(self.services.comparer.clone().run(stop())),
             tokio::spawn(follow_peers(registry, peers, stop())),
-            tokio::spawn(accounts.clone().sweep_periodically(
-                cluster.clone(),
-                memory_limit.clone(),
-                stop(),
-            )),
+            tokio::spawn(accounts.clone().sweep_periodically(cluster.clone(), stop())),
+            tokio::spawn(memory.clone().sweep_when_short(stop())),
             tokio::spawn(follow_keys(authorizer.tokens.clone(), stop())),
             tokio::spawn(cluster.times.clone().save_periodically(cluster.writers.clone(), stop())),
             tokio::spawn(crate::member::recent::record_periodically(

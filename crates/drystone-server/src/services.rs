@@ -43,7 +43,7 @@ use crate::services::failed_logins::FailedLogins;
 use crate::services::snapshot::Downloads;
 use drystone_audit::AuditLog;
 use drystone_config::Listeners;
-use drystone_limits::memory::MemoryLimitLayer;
+use drystone_limits::memory::Memory;
 use drystone_limits::pool::Pool;
 use drystone_observability::calls::Observers;
 use std::sync::{Arc, OnceLock};
@@ -63,7 +63,7 @@ pub(crate) struct Services {
     pub(crate) audit: Option<Arc<AuditLog>>,
     pub(crate) received: Received,
     /// Limits the memory that requests and responses take.
-    pub(crate) memory_limit: MemoryLimitLayer,
+    pub(crate) memory: Arc<Memory>,
     /// Renders `/metrics` for other clients, and for operators.
     pub(crate) scrapes: [Pool; 2],
     pub(crate) downloads: Arc<Downloads>,

@@ -1,7 +1,7 @@
 //! Encodes events as `mvccpb.Event`, at most once in each form, and shares the bytes.
 
 use crate::watcher::Watcher;
-use crate::{History, HistoryError};
+use crate::{EventMeter, History, HistoryError};
 use bytes::Bytes;
 use drystone_types::{Event, EventKind, Revision, RevisionEvents, varint};
 
@@ -23,6 +23,7 @@ pub(crate) struct Encoder {
     read_ahead: Vec<(Revision, Result<Option<Bytes>, HistoryError>)>,
     /// The size of the replaced pair that was encoded last.
     prev_bytes: usize,
+    pub(crate) meter: Option<Box<dyn EventMeter>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -41,7 +42,8 @@ impl Encoder {
     /// Event `place` of `batch` without the replaced pair.
     #[inline]
     pub(crate) fn plain(&mut self, batch: &RevisionEvents, place: usize) -> &Bytes {
-        self.forms[place].plain.get_or_insert_with(|| encode(&batch.events[place], None))
+        let meter = self.meter.as_deref();
+        self.forms[place].plain.get_or_insert_with(|| encode(&batch.events[place], None, meter))
     }
 
     /// Event `place` of `batch`, including the replaced pair when `prev_kv` is set. History is read
@@ -65,7 +67,7 @@ impl Encoder {
         let with_prev = match prev {
             Some(Ok(Some(prev))) => {
                 self.prev_bytes = prev.len();
-                Ok(encode(&batch.events[place], Some(&prev)))
+                Ok(encode(&batch.events[place], Some(&prev), self.meter.as_deref()))
             }
             Some(Err(error @ HistoryError::Failed { .. })) => Err(error),
             // Compacted meanwhile: send the event without it.
@@ -160,7 +162,7 @@ fn replaced(batch: &RevisionEvents, place: usize, compacted: i64) -> Option<Revi
     first.prev.filter(|prev| prev.main < batch.revision)
 }
 
-fn encode(event: &Event, prev: Option<&Bytes>) -> Bytes {
+fn encode(event: &Event, prev: Option<&Bytes>, meter: Option<&dyn EventMeter>) -> Bytes {
     let bytes = event.kv.len() + prev.map_or(0, Bytes::len) + OVERHEAD_BYTES_MAX;
     let mut out = Vec::with_capacity(bytes);
     if event.kind == EventKind::Delete {
@@ -170,7 +172,10 @@ fn encode(event: &Event, prev: Option<&Bytes>) -> Bytes {
     if let Some(prev) = prev {
         field(&mut out, TAG_PREV_KV, prev);
     }
-    out.into()
+    match meter {
+        Some(meter) => meter.count(out),
+        None => out.into(),
+    }
 }
 
 fn field(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {

@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod lag;
+mod meters;
 mod progress;
 mod publish;
 #[cfg(test)]
@@ -15,7 +16,7 @@ pub use lag::Lag;
 use crate::encode::Encoder;
 use crate::index::{Index, Slot};
 use crate::random::Random;
-use crate::response::reason;
+use crate::response::{events_bytes, reason};
 use crate::share::{EVENT_COST, Shares};
 use crate::stream::Stream;
 use crate::watcher::{Pending, State, Watcher};
@@ -24,7 +25,7 @@ use drystone_probe::{mark, mutant};
 use drystone_types::KeyRange;
 use slab::Slab;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Counts for metrics.
@@ -102,6 +103,9 @@ pub struct Hub {
     shares: Shares,
     /// The time for the rates of shares.
     now: Duration,
+    /// Stalled streams that have nothing to drain, with the bytes that had no memory, and when they are tried again.
+    starved: VecDeque<(StreamId, usize)>,
+    retry_at: Duration,
 }
 
 impl Hub {
@@ -133,6 +137,8 @@ impl Hub {
             sweep_next: false,
             shares: Shares::default(),
             now: Duration::ZERO,
+            starved: VecDeque::new(),
+            retry_at: Duration::ZERO,
         }
     }
 
@@ -367,15 +373,15 @@ impl Hub {
     pub fn drain(&mut self, stream: StreamId, bytes_max: usize) -> Vec<Response> {
         let Some(&slot) = self.stream_slots.get(&stream) else { return Vec::new() };
         let taken = self.streams[slot].queue.take(bytes_max, &mut self.queued_bytes);
-        self.count_queue(slot);
         let stream = &mut self.streams[slot];
         if stream.queue.is_empty() {
             // The next response makes the stream ready again, unless it is in the list already.
             stream.announced = stream.listed;
         }
+        // A stream that had nothing to drain is waiting for memory.
         if stream.stalled
+            && !taken.is_empty()
             && stream.queue.has_room(&self.config, self.queued_bytes)
-            && !self.exceeds_share(slot)
         {
             self.unstall(slot);
         }
@@ -407,7 +413,6 @@ impl Hub {
     fn push_control(&mut self, stream_slot: Slot, response: Response) {
         let stream = &mut self.streams[stream_slot];
         stream.queue.push_control(response, &mut self.queued_bytes);
-        self.count_queue(stream_slot);
         self.announce(stream_slot);
     }
 
@@ -522,21 +527,18 @@ impl Hub {
     /// Moves a watcher's pending events to its stream's queue. False when there is no room; the
     /// events are dropped then, and the stream stalls.
     fn hand_over(&mut self, slot: Slot, header_revision: i64) -> bool {
-        let has_share = self.watchers[slot].share.is_some();
-        let exceeds_share = has_share && self.exceeds_share(self.watchers[slot].stream);
         let watcher = &mut self.watchers[slot];
         let stream_slot = watcher.stream;
         let stream = &mut self.streams[stream_slot];
         let taken = !stream.stalled
-            && !exceeds_share
             && stream.queue.offer(&self.config, &mut self.queued_bytes, watcher, header_revision);
         if taken {
             watcher.quiet = false;
-            if has_share {
-                self.count_queue(stream_slot);
-            }
             self.announce(stream_slot);
         } else {
+            if !stream.stalled && stream.queue.is_empty() {
+                self.starved.push_back((stream.id, events_bytes(&watcher.pending.events)));
+            }
             watcher.pending = Pending::default();
             self.stall(stream_slot);
         }

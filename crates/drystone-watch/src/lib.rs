@@ -63,6 +63,7 @@ mod history;
 mod hub;
 mod index;
 mod memory;
+mod meter;
 mod random;
 mod response;
 mod share;
@@ -73,6 +74,8 @@ pub use config::Config;
 pub use history::{Changes, History, HistoryError};
 pub use hub::{Hub, Lag, Stats};
 pub use memory::{MemoryHistory, Op};
+#[doc(hidden)]
+pub use meter::{EventMeter, QueueMeter};
 pub use response::{Response, ResponseKind, WatchId};
 #[doc(hidden)]
 pub use share::Allowance;

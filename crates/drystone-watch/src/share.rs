@@ -47,7 +47,6 @@ pub struct Allowance {
 pub(crate) struct Share {
     pub(crate) allowance: Allowance,
     pub(crate) streams: usize,
-    pub(crate) queued_bytes: usize,
     /// A token bucket: when the rate will have paid for all work so far.
     paid_at: Duration,
     /// The latest revision that matched a watcher, and how many more watchers get it without charge.
@@ -131,7 +130,6 @@ impl Shares {
         let slot = self.all.insert(Share {
             allowance,
             streams: 0,
-            queued_bytes: 0,
             paid_at: now,
             free: (0, 0),
             runnable: BTreeSet::new(),

@@ -3,7 +3,7 @@
 use crate::index::Slot;
 use crate::response::{events_bytes, fragments};
 use crate::watcher::{Pending, Watcher};
-use crate::{Config, Response, ResponseKind, WatchId};
+use crate::{Config, QueueMeter, Response, ResponseKind, WatchId};
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -45,8 +45,6 @@ pub(crate) struct Stream {
     pub(crate) queue: Queue,
     /// The share of its tenant.
     pub(crate) share: Option<Slot>,
-    /// The bytes of the queue that the share has counted.
-    pub(crate) counted_bytes: usize,
 }
 
 impl Stream {
@@ -67,7 +65,6 @@ impl Stream {
             tick_at,
             queue: Queue::default(),
             share: None,
-            counted_bytes: 0,
         }
     }
 
@@ -97,6 +94,7 @@ pub(crate) struct Queue {
     /// No events may be merged into a response before this number: they would overtake a progress
     /// notification.
     join_min: u64,
+    pub(crate) meter: Option<Box<dyn QueueMeter>>,
 }
 
 #[derive(Debug)]
@@ -140,6 +138,11 @@ impl Queue {
                 && self.bytes <= config.queue_bytes_max / 2)
     }
 
+    /// Reports the queue's size, as it would be with so many more bytes. False if there is no memory for them.
+    pub(crate) fn report(&mut self, more: usize) -> bool {
+        self.meter.as_mut().is_none_or(|meter| meter.resize(self.bytes + more))
+    }
+
     /// Queues a response without events.
     pub(crate) fn push_control(&mut self, response: Response, total: &mut usize) {
         let broadcast =
@@ -150,7 +153,7 @@ impl Queue {
         }
     }
 
-    /// Queues a watcher's pending events, unless the queue is full: then they stay with the
+    /// Queues a watcher's pending events, unless the queue is full or has no memory: then they stay with the
     /// watcher. They are merged into its last response if that is still queued and stays small
     /// enough.
     pub(crate) fn offer(
@@ -162,6 +165,9 @@ impl Queue {
     ) -> bool {
         watcher.is_busy = watcher.pending.events.len() > 1;
         let bytes = events_bytes(&watcher.pending.events);
+        if !self.report(bytes) {
+            return false;
+        }
         if let Some(last) = self.joinable(config, *total, watcher, bytes) {
             mark!("watch.events_joined_a_response");
             let Pending { mut events, revisions, .. } = std::mem::take(&mut watcher.pending);
@@ -284,6 +290,7 @@ impl Queue {
         }
         self.bytes -= bytes;
         *total -= bytes;
+        self.report(0);
         if self.is_empty() {
             // Free the memory of a burst, so that an idle stream does not keep it.
             self.waiting.shrink_to(IDLE_RESPONSES_MAX);

@@ -91,6 +91,19 @@ impl<H: Clone> Connection<H> {
         !self.writable.is_empty() && self.room() > 0
     }
 
+    /// Whether a stream with an open window has data that could not be sent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_waiting_data(&self) -> bool {
+        !self.writable.is_empty()
+    }
+
+    /// Changes [`Config::output_bytes_max`](crate::Config::output_bytes_max).
+    #[doc(hidden)]
+    pub fn set_output_bytes_max(&mut self, bytes: usize) {
+        self.config.output_bytes_max = bytes;
+    }
+
     /// Ends a stream without completing its response.
     pub fn reset(&mut self, id: StreamId, code: ErrorCode) {
         if self.close(id).is_some() {

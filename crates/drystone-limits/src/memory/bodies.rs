@@ -1,56 +1,170 @@
-//! The bodies of requests and responses, counted as they pass.
+//! Reports to the ledger how requests and responses move.
 
-use super::Reservation;
+use super::ledger::SMALL_BYTES_MAX;
+use super::reservation::{Owner, PREPAID_BYTES};
+use super::{Charge, Direction, Kind, Reservation, Upload};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
+use drystone_api::frames;
+use futures::future::{BoxFuture, OptionFuture};
+use http::{Request, Response, Version};
 use http_body::{Body as HttpBody, Frame, SizeHint};
+use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
-use tokio::time::{Sleep, sleep};
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-/// An unfinished request that holds more than this must make progress while memory is short.
-const STALLED_BYTES_MAX: usize = 64 << 10;
-/// The progress that it must make: 4 KiB per second.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-const PROGRESS_BYTES_MIN: usize = 40 << 10;
+/// A transfer advances in steps of this size, so that a trickle cannot hold memory forever.
+const STEP_BYTES: usize = 8 << 10;
 
-/// The body of a request. Reserves memory for each frame.
-pub(super) struct CountedRequest {
+/// The progress of a call or a connection in one direction.
+#[derive(Debug)]
+pub struct Transfer {
+    pub call: Arc<Reservation>,
+    direction: Direction,
+    is_blocked: bool,
+    moved_bytes: usize,
+}
+
+impl Transfer {
+    pub fn new(call: Arc<Reservation>, direction: Direction) -> Self {
+        Self { call, direction, is_blocked: false, moved_bytes: 0 }
+    }
+
+    /// Counts bytes that have come from the client, or have gone to it.
+    pub fn moved(&mut self, bytes: usize) {
+        self.moved_bytes += if self.is_blocked { bytes } else { 0 };
+        if self.moved_bytes >= STEP_BYTES {
+            self.moved_bytes = 0;
+            self.call.memory.with(|ledger| ledger.advance(self.call.id, Instant::now()));
+        }
+    }
+
+    /// Notes that the rest is waiting for the client. True if the transfer has stalled and must end.
+    pub fn must_end(&mut self, cx: &Context<'_>) -> bool {
+        self.is_blocked = true;
+        let now = Instant::now();
+        self.call.memory.with(|ledger| ledger.block(self.call.id, self.direction, cx.waker(), now))
+    }
+
+    /// Notes that nothing is waiting for the client.
+    pub fn rest(&mut self) {
+        if std::mem::take(&mut self.is_blocked) {
+            self.call.memory.with(|ledger| ledger.unblock(self.call.id, self.direction));
+        }
+    }
+}
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        self.rest();
+    }
+}
+
+/// The output that a connection could not write.
+#[derive(Debug)]
+pub struct Backlog {
+    pub transfer: Transfer,
+    buffers: Charge,
+}
+
+impl Backlog {
+    /// What TLS keeps for a socket that takes no more.
+    pub const SOCKET_BYTES: usize = 64 << 10;
+
+    pub fn new(connection: &Arc<Reservation>) -> Self {
+        let transfer = Transfer::new(connection.clone(), Direction::Download);
+        Self { transfer, buffers: connection.charge(Kind::Connection) }
+    }
+
+    /// Counts the connection's buffers. Fails if it has stalled and must be closed.
+    pub fn update(&mut self, cx: &Context<'_>, is_blocked: bool, bytes: usize) -> io::Result<()> {
+        self.buffers.set(bytes);
+        if !is_blocked {
+            self.transfer.rest();
+        } else if self.transfer.must_end(cx) {
+            return Err(io::Error::new(io::ErrorKind::TimedOut, "its memory is needed by others"));
+        }
+        Ok(())
+    }
+}
+
+/// Makes a request wait until all of it has room, and fail if it stalls while others need its memory. It counts as
+/// at most `length_max`, since a longer one is refused. `login` may identify the caller first.
+pub fn counted_request(
+    request: Request<Body>,
+    call: Arc<Reservation>,
+    length_max: usize,
+    login: Option<BoxFuture<'static, ()>>,
+) -> Request<Body> {
+    if call.demand.has_request_stream {
+        *call.upload.lock() = Upload::Open;
+    }
+    let is_http2 = request.version() == Version::HTTP_2;
+    let transfer = Transfer::new(call, Direction::Upload);
+    let admission = None;
+    request.map(|body| {
+        Body::new(CountedRequest {
+            body,
+            prefix: Vec::new(),
+            length_max,
+            login,
+            admission,
+            is_http2,
+            transfer,
+        })
+    })
+}
+
+struct CountedRequest {
     body: Body,
-    reservation: Arc<Reservation>,
-    /// False for a stream of requests, which may last for days.
-    is_summed: bool,
-    /// The end of the current interval, and the bytes that have arrived in it.
-    progress: Option<(Pin<Box<Sleep>>, usize)>,
+    /// The first bytes, which may come one at a time.
+    prefix: Vec<u8>,
+    length_max: usize,
+    login: Option<BoxFuture<'static, ()>>,
+    admission: Option<BoxFuture<'static, Result<Upload, EtcdError>>>,
+    /// HTTP/2 holds a waiting upload back with its window. What still arrives must be read, or it would block the
+    /// other calls of its connection.
+    is_http2: bool,
+    transfer: Transfer,
 }
 
 impl CountedRequest {
-    pub(super) fn new(body: Body, reservation: Arc<Reservation>, is_summed: bool) -> Self {
-        Self { body, reservation, is_summed, progress: None }
+    /// Asks for the memory of an upload as soon as its length is known.
+    fn begin(&mut self, first: &[u8]) {
+        let call = self.transfer.call.clone();
+        let rest = self.body.size_hint().exact().and_then(|bytes| usize::try_from(bytes).ok());
+        let mut length = rest.map(|rest| rest.saturating_add(first.len()));
+        if length.is_none() && call.demand.is_framed {
+            self.prefix.extend(first.iter().take(frames::HEADER_BYTES));
+            let Some(prefixed) = frames::length(&self.prefix) else { return };
+            length = Some(prefixed);
+        }
+        let Some(length) = length.map(|length| length.min(self.length_max)) else {
+            *call.upload.lock() = Upload::Open;
+            return;
+        };
+
+        *call.upload.lock() = Upload::Waiting;
+        // A short request fits whoever its caller is, and its service decides whether it needs the login.
+        let login = if length > SMALL_BYTES_MAX { self.login.take() } else { None };
+        self.admission = Some(Box::pin(async move {
+            OptionFuture::from(login).await;
+            call.admit(length).await
+        }));
     }
 
-    /// Ready when the request has to give up its memory.
-    fn poll_stalled(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let Reservation { request, buffered, all, connection, .. } = &*self.reservation;
-        if request.load(Ordering::Acquire) + buffered.load(Ordering::Acquire) <= STALLED_BYTES_MAX {
-            self.progress = None;
-            return Poll::Pending;
+    fn poll_admission(&mut self, context: &mut Context<'_>) -> Poll<Result<(), EtcdError>> {
+        if let Some(admission) = &mut self.admission {
+            let outcome = ready!(admission.as_mut().poll(context));
+            self.admission = None;
+            *self.transfer.call.upload.lock() = outcome?;
         }
-
-        loop {
-            let (interval, received) =
-                self.progress.get_or_insert_with(|| (Box::pin(sleep(PROGRESS_INTERVAL)), 0));
-            ready!(interval.as_mut().poll(context));
-            if *received < PROGRESS_BYTES_MIN && all.is_short_for(connection) {
-                return Poll::Ready(());
-            }
-            self.progress = None;
-        }
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -62,22 +176,34 @@ impl HttpBody for CountedRequest {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
-            return self.poll_stalled(context).map(|()| Some(Err(EtcdError::Busy.into())));
-        };
-
-        if let Some(Ok(frame)) = &frame
-            && let Some(data) = frame.data_ref()
-        {
-            if let Some((_, received)) = &mut self.progress {
-                *received += data.len();
-            }
-            if self.is_summed && !self.reservation.add_request(data.len()) {
-                let refusal = super::ceiling::refusal(&self.reservation.connection);
-                return Poll::Ready(Some(Err(refusal.into())));
-            }
+        if self.poll_admission(context)?.is_pending() && !self.is_http2 {
+            return Poll::Pending;
         }
-        Poll::Ready(frame)
+
+        let frame = Pin::new(&mut self.body).poll_frame(context);
+        if let Poll::Ready(Some(Ok(frame))) = &frame
+            && self.transfer.call.upload() == Upload::Idle
+        {
+            self.begin(frame.data_ref().map_or(&[], |data| data));
+            let _ = self.poll_admission(context)?;
+        } else if let Poll::Ready(None) = frame {
+            self.admission = None;
+        }
+
+        let transfer = &mut self.transfer;
+        // A stream of requests may be silent for days, but not in the middle of a large message.
+        let is_unfinished = !transfer.call.demand.has_request_stream
+            || transfer.call.buffered.load(Ordering::Acquire) > SMALL_BYTES_MAX;
+        match &frame {
+            Poll::Ready(Some(Ok(it))) => transfer.moved(it.data_ref().map_or(0, Bytes::len)),
+            Poll::Pending if is_unfinished => {
+                if transfer.must_end(context) {
+                    return Poll::Ready(Some(Err(EtcdError::Busy.into())));
+                }
+            }
+            _ => transfer.rest(),
+        }
+        frame
     }
 
     fn is_end_stream(&self) -> bool {
@@ -89,50 +215,39 @@ impl HttpBody for CountedRequest {
     }
 }
 
-/// Bytes of a response that are already in memory.
-pub(super) fn buffered_bytes(body: &Body) -> usize {
-    usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX)
-}
-
-/// The body of a response. Counts what the transport holds of it and what is ready to follow.
-pub(super) struct CountedBody {
-    body: Body,
-    reservation: Arc<Reservation>,
-    /// Size of the previous frame. The transport requests the next frame before it has written the
-    /// previous one, so both are in memory.
-    last: usize,
-}
-
-impl CountedBody {
-    pub(super) fn new(body: Body, reservation: Arc<Reservation>) -> Self {
-        Self { body, reservation, last: 0 }
+/// Counts a response until the transport has let go of its last byte.
+pub fn counted_response(response: Response<Body>, call: Arc<Reservation>) -> Response<Body> {
+    // A body that is made while it is sent keeps what was expected.
+    if let Ok(ready @ 1..) = usize::try_from(response.body().size_hint().lower()) {
+        call.update_response(0, |response| response.expected = ready);
     }
+    response.map(|body| Body::new(CountedResponse { body, call }))
 }
 
-impl HttpBody for CountedBody {
+struct CountedResponse {
+    body: Body,
+    call: Arc<Reservation>,
+}
+
+impl HttpBody for CountedResponse {
     type Data = Bytes;
     type Error = Status;
 
     fn poll_frame(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
-            // The transport has room for more. An idle watch must neither use up its client's share nor look hung.
-            if std::mem::take(&mut self.last) > 0 {
-                self.reservation.hold(buffered_bytes(&self.body));
+        let Self { body, call } = self.get_mut();
+        let frame = ready!(Pin::new(body).poll_frame(context));
+        let count = |data: Bytes| {
+            // A shared event was counted when it was encoded.
+            if data.len() <= PREPAID_BYTES || call.demand.is_watch && !data.is_unique() {
+                return data;
             }
-            return Poll::Pending;
+            call.update_response(0, |response| response.sending += data.len());
+            Bytes::from_owner(Owner { _guard: Sending(call.clone(), data.len()), data })
         };
-        if let Some(Ok(frame)) = &frame
-            && let Some(data) = frame.data_ref()
-        {
-            let before = std::mem::replace(&mut self.last, data.len());
-            let bytes = before + data.len();
-            let bytes = bytes.saturating_add(buffered_bytes(&self.body));
-            self.reservation.hold(bytes);
-        }
-        Poll::Ready(frame)
+        Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(count))))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -141,5 +256,14 @@ impl HttpBody for CountedBody {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
+    }
+}
+
+/// So many bytes of a response that the transport has taken.
+struct Sending(Arc<Reservation>, usize);
+
+impl Drop for Sending {
+    fn drop(&mut self) {
+        self.0.update_response(0, |response| response.sending -= self.1);
     }
 }

@@ -53,11 +53,6 @@ pub trait WatchDriver {
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize);
     /// Called before the loop closes a stream whose login has ended: see [`WatchLoop::end_with`].
     fn login_ended(&mut self, _outlet: &Self::Outlet) {}
-    /// The bytes that were delivered to a tenant's streams and are still in memory.
-    #[doc(hidden)]
-    fn unsent_bytes(&self, _tenant: i64) -> usize {
-        0
-    }
 }
 
 #[derive(Debug)]
@@ -130,6 +125,12 @@ impl<O> WatchLoop<O> {
     #[must_use]
     pub fn hub(&self) -> &Hub {
         &self.hub
+    }
+
+    /// The hub, for setting its meters.
+    #[doc(hidden)]
+    pub fn hub_mut(&mut self) -> &mut Hub {
+        &mut self.hub
     }
 
     /// The number of watchers of each tenant that has any, by tenant ID.
@@ -363,7 +364,7 @@ impl<O> WatchLoop<O> {
             return Ok(false);
         }
         let Some(history) = driver.history() else { return Ok(false) };
-        self.hub.take_turn(&history, |tenant| driver.unsent_bytes(tenant))?;
+        self.hub.take_turn(&history)?;
         Ok(self.hub.catch_up(&history, self.catch_up_revisions)? || is_turn_due(&self.hub))
     }
 

@@ -41,15 +41,20 @@ pub(super) const FAMILIES: [Family; 75] = of(
         gauge(
             "drystone_request_bytes",
             NONE,
-            "Bytes of memory held by in-flight requests and unsent responses.",
+            "Bytes of memory held by in-flight requests, unsent responses and watch events.",
         ),
-        gauge("drystone_request_bytes_max", NONE, "Upper limit for drystone_request_bytes."),
+        gauge("drystone_request_bytes_max", NONE, "The same as drystone_client_bytes_max."),
         gauge(
             "drystone_client_bytes",
             NONE,
-            "Bytes of memory that clients hold in requests, open streams and watchers.",
+            "Bytes of memory that clients hold: drystone_request_bytes, plus connections, \
+             open streams and watchers.",
         ),
-        gauge("drystone_client_bytes_max", NONE, "Upper limit for drystone_client_bytes."),
+        gauge(
+            "drystone_client_bytes_max",
+            NONE,
+            "The limit for drystone_client_bytes. Clients that hold little may exceed it.",
+        ),
         gauge(
             "drystone_lists_reading",
             NONE,
@@ -102,7 +107,7 @@ pub(super) const FAMILIES: [Family; 75] = of(
         gauge(
             "drystone_tenant_request_bytes",
             &["tenant"],
-            "The tenant's share of drystone_request_bytes. On a client port, only root can see \
+            "The tenant's part of drystone_client_bytes. On a client port, only root can see \
              this metric.",
         ),
         gauge(
@@ -335,7 +340,8 @@ pub(super) const FAMILIES: [Family; 75] = of(
             "drystone_client_connections_ended_total",
             &["reason"],
             "Client connections that this member rejected or closed, by reason: `address` (too \
-             many connections from one address), `pace` (too many new connections), `opening` \
+             many connections from one address), `pace` (too many new connections), `memory` \
+             (clients have reached their memory limit), `opening` \
              (connection setup failed), `slow` (connection setup was too slow), `flood` (too many \
              frames), `http` (invalid or excessive HTTP), `stuck` (the client does not read \
              responses) or `tenant` (the tenant was removed, is served by another cluster, or has \

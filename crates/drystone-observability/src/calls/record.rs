@@ -59,14 +59,13 @@ impl Record {
         *self.kept.get_mut() = message.slice(..message.len().min(KEPT_BYTES_MAX));
     }
 
-    /// Records the next piece of the request.
-    pub(super) fn received(&self, seen: Seen, data: &[u8]) {
+    /// Records the next message of the request, with its header. Only a copy of the first one's start is kept.
+    pub fn received(&self, message: &[u8]) {
+        let seen = Seen::message(message);
         self.series.received(seen);
-        let before = self.received_bytes.fetch_add(seen.bytes, Ordering::Relaxed);
-        if before < KEPT_BYTES_MAX as u64 {
-            let mut kept = self.kept.lock();
-            let room = KEPT_BYTES_MAX.saturating_sub(kept.len());
-            *kept = [&kept, &data[..data.len().min(room)]].concat().into();
+        if self.received_bytes.fetch_add(seen.bytes, Ordering::Relaxed) == 0 {
+            *self.kept.lock() =
+                Bytes::copy_from_slice(&message[..message.len().min(KEPT_BYTES_MAX)]);
         }
     }
 
@@ -75,17 +74,9 @@ impl Record {
         self.received_bytes.load(Ordering::Relaxed)
     }
 
-    /// Calls `look` with the kept part of the request's first message; empty if it is compressed.
+    /// Calls `look` with the kept part of the request's first message.
     pub(super) fn with_message<T>(&self, look: impl FnOnce(&[u8]) -> T) -> T {
-        let kept = self.kept.lock();
-        let message = match kept.split_at_checked(usize::from(HEAD_BYTES)) {
-            Some(([0, length @ ..], rest)) => {
-                let length = length.iter().fold(0, |length, byte| length << 8 | usize::from(*byte));
-                &rest[..rest.len().min(length)]
-            }
-            _ => &[],
-        };
-        look(message)
+        look(self.kept.lock().get(usize::from(HEAD_BYTES)..).unwrap_or_default())
     }
 
     /// Records how many keys the service found.

@@ -6,41 +6,41 @@ use drystone_logging::testing::{logged_from, side_log};
 use drystone_metrics::Registry;
 use drystone_metrics::Scrape;
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use http::HeaderValue;
 use http_body_util::{BodyExt as _, Full, StreamBody};
-use std::task::Context;
 
 fn observers_of(calls: Arc<Calls>, slow: Duration) -> Arc<Observers> {
     Arc::new(Observers { calls, slow, access: None, spans: None, sampler: Arc::default() })
 }
 
-fn observed(observers: &Arc<Observers>, inner: Answering) -> CallObserver<Answering> {
-    CallObserver { inner, observers: observers.clone() }
-}
+/// Observes calls that read their one message, and then answer with a message and a code.
+struct Observed(Arc<Observers>, Answering);
 
-/// Reads a request whole, then answers with a message and a code.
-#[derive(Clone)]
 struct Answering(&'static str);
 
-impl Service<Request<Body>> for Answering {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Answer;
+fn observed(observers: &Arc<Observers>, inner: Answering) -> Observed {
+    Observed(observers.clone(), inner)
+}
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Answer {
-        let code = self.0;
+impl Observed {
+    fn call(
+        &mut self,
+        mut request: Request<Body>,
+    ) -> BoxFuture<'static, Result<Response<Body>, Status>> {
+        let end = self.0.begin_call(&mut request);
+        let Answering(code) = self.1;
         Box::pin(async move {
-            let _ = request.into_body().collect().await;
+            let message = request.into_body().collect().await?.to_bytes();
             let mut trailers = HeaderMap::new();
             trailers.insert("grpc-status", HeaderValue::from_static(code));
             let frames =
                 [Frame::data(Bytes::from_static(b"\0\0\0\0\x02ab")), Frame::trailers(trailers)];
             let body = StreamBody::new(tokio_stream::iter(frames.map(Ok::<_, Status>)));
-            Ok(Response::new(Body::new(body)))
+            let response = Response::new(Body::new(body));
+            let Some(end) = end else { return Ok(response) };
+            end.record().received(&message);
+            Ok(end.observe(response))
         })
     }
 }

@@ -2,8 +2,6 @@
 
 use drystone_metrics::{Counter, Gauge, Histogram, Registry, metric};
 use drystone_watch::{Response, ResponseKind, Stats};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 /// Handles of the hub and of its streams.
@@ -19,8 +17,6 @@ pub struct WatchMetrics {
     per_event_seconds: Histogram,
     control_seconds: Histogram,
     progress_seconds: Histogram,
-    /// Bytes that wait for streams' tasks.
-    waiting_bytes: Arc<AtomicUsize>,
 }
 
 /// Counts responses that wait for a stream's task, until it has sent them or ended.
@@ -28,14 +24,11 @@ pub struct WatchMetrics {
 pub struct PendingResponses {
     pending: Gauge,
     responses: f64,
-    bytes: usize,
-    waiting_bytes: Arc<AtomicUsize>,
 }
 
 impl Drop for PendingResponses {
     fn drop(&mut self) {
         self.pending.decrement(self.responses);
-        self.waiting_bytes.fetch_sub(self.bytes, Ordering::AcqRel);
     }
 }
 
@@ -86,7 +79,6 @@ impl WatchMetrics {
             progress_seconds: histogram(metric!(
                 "etcd_debugging_server_watch_send_loop_progress_duration_seconds"
             )),
-            waiting_bytes: Arc::default(),
         }
     }
 
@@ -99,18 +91,11 @@ impl WatchMetrics {
         self.queued_bytes.set(stats.queued_bytes as f64);
     }
 
-    /// Bytes that wait for streams' tasks.
-    pub fn waiting_bytes(&self) -> usize {
-        self.waiting_bytes.load(Ordering::Acquire)
-    }
-
-    /// Counts responses that the hub passes to a stream's task, with their size in its queue.
-    pub fn held(&self, with_events: usize, bytes: usize) -> PendingResponses {
+    /// Counts responses that the hub passes to a stream's task.
+    pub fn held(&self, with_events: usize) -> PendingResponses {
         let responses = f64::from(u32::try_from(with_events).unwrap_or(u32::MAX));
         self.pending.increment(responses);
-        self.waiting_bytes.fetch_add(bytes, Ordering::AcqRel);
-        let waiting_bytes = self.waiting_bytes.clone();
-        PendingResponses { pending: self.pending.clone(), responses, bytes, waiting_bytes }
+        PendingResponses { pending: self.pending.clone(), responses }
     }
 
     /// Records responses that were offered to the client's stream from `began` on and are sent now.

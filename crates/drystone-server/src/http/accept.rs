@@ -75,15 +75,17 @@ async fn accept_all<C: Connection>(
         failing = false;
 
         let address = connection.address();
-        let Some(slot) = admission.slot(room, address) else {
+        let mut warn = |message: &str| {
             if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
                 warned = Some(Instant::now());
-                tracing::warn!(
-                    ?address,
-                    "rejected connection: too many open connections from this address; raise \
-                     --drystone-max-connections-per-address or the open file limit"
-                );
+                tracing::warn!(?address, "{message}");
             }
+        };
+        let Some(slot) = admission.slot(room, address) else {
+            warn(
+                "rejected connection: too many open connections from this address; raise \
+                 --drystone-max-connections-per-address or the open file limit",
+            );
             endpoint.ended("address");
             continue;
         };
@@ -96,12 +98,28 @@ async fn accept_all<C: Connection>(
             continue;
         };
 
+        // The few connections for probes must work even when clients have taken all memory.
+        let name = address.map_or_else(|| "a Unix socket".to_owned(), |it| it.to_string());
+        let memory = match endpoint.traffic {
+            Traffic::Probes => Some(endpoint.services.memory.open(&name)),
+            _ => endpoint.services.memory.connect(&name),
+        };
+        let Some(memory) = memory else {
+            warn(
+                "rejected connection: clients have reached their memory limit; give the member \
+                 more memory, or spread the clients over more members",
+            );
+            endpoint.ended("memory");
+            continue;
+        };
+
         let mut endpoint = endpoint.clone();
         let requests = (endpoint.traffic == Traffic::Probes).then(Arc::<()>::default);
         endpoint.probe_requests = requests.as_ref().map(Arc::downgrade).unwrap_or_default();
         let serving = serve_connection(
             endpoint.clone(),
             connection,
+            memory,
             admission.clone(),
             begin,
             for_sessions.clone(),

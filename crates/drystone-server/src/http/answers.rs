@@ -33,8 +33,8 @@ pub(crate) fn text(status: StatusCode, body: impl Into<Bytes>) -> Response<Body>
 }
 
 /// The refusal of a request with these headers for lack of memory. It has no body, which the client might not read.
-pub(super) fn busy(request: &HeaderMap) -> Response<Body> {
-    let mut answer = Status::from(EtcdError::Busy).into_http();
+pub(super) fn refusal(error: EtcdError, request: &HeaderMap) -> Response<Body> {
+    let mut answer = Status::from(error).into_http();
     if !request.get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"application/grpc")) {
         *answer.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     }

@@ -8,16 +8,19 @@ use super::socket::{self, Upgraded};
 use super::tenants::ConnectionTenants;
 use super::web::{self, is_web};
 use crate::services::Services;
+use crate::services::accounts::Identity;
 use crate::services::stack::{Grpc, grpc};
+use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
+use drystone_gateway::BODY_GROWTH;
 use drystone_limits::connection::ConnectionInfo;
-use futures::future::{BoxFuture, Either, FutureExt as _, TryFutureExt as _, ready};
+use drystone_limits::memory::{Demand, Reservation, counted_request, counted_response};
+use futures::future::{BoxFuture, FutureExt as _, TryFutureExt as _, ready};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use hyper::body::Incoming;
 use std::convert::Infallible;
 use std::sync::{Arc, Weak};
 use tonic::body::Body;
 use tower::ServiceExt as _;
-use tower::util::Oneshot;
 
 /// gRPC's content type.
 const GRPC: &str = "application/grpc";
@@ -137,12 +140,13 @@ fn is_named_grpc(request: &Request<Body>) -> bool {
 pub(crate) struct Calls {
     pub(super) endpoint: Endpoint,
     pub(super) info: ConnectionInfo,
+    pub(super) memory: Arc<Reservation>,
     pub(super) tenants: Arc<ConnectionTenants>,
     pub(super) upgraded: Upgraded,
 }
 
 type Answer = Result<Response<Body>, Infallible>;
-type Answering = Either<Oneshot<Grpc, Request<Body>>, BoxFuture<'static, Answer>>;
+type Answering = BoxFuture<'static, Answer>;
 
 impl hyper::service::Service<Request<Incoming>> for Calls {
     type Response = Response<Body>;
@@ -154,9 +158,12 @@ impl hyper::service::Service<Request<Incoming>> for Calls {
         let is_upgrade = socket::is_upgrade(&request);
         let socket_headers = is_upgrade.then(|| socket::call_headers(request.headers()));
         let headers = socket_headers.as_ref().unwrap_or(request.headers());
-        let group = self.tenants.group_of(request.uri(), headers);
-        let answer = self.serve(request, group.as_ref().map(|group| &group.info));
-        self.tenants.set_current(group);
+        let identity = self.tenants.identify(request.uri(), headers);
+        let memory = self.memory.call(&identity.payer, Demand::of(request.uri().path(), headers));
+        // A connection has only one call at a time, so its fixed cost covers a call without room, such as a probe.
+        let _ = memory.begin(0);
+        let answer = self.serve(request, &identity, memory);
+        self.tenants.set_current(identity.group);
         if is_upgrade || !self.tenants.is_draining() {
             return answer;
         }
@@ -166,7 +173,7 @@ impl hyper::service::Service<Request<Incoming>> for Calls {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
             response
         });
-        Either::Right(last.boxed())
+        last.boxed()
     }
 }
 
@@ -189,22 +196,30 @@ impl Calls {
         Some(response.into_parts().0.headers)
     }
 
-    /// For a tenant's request, `tenant` replaces the connection.
     pub(super) fn serve(
         &self,
-        mut request: Request<Body>,
-        tenant: Option<&ConnectionInfo>,
+        request: Request<Body>,
+        identity: &Identity,
+        memory: Arc<Reservation>,
     ) -> Answering {
-        request.extensions_mut().insert(tenant.unwrap_or(&self.info).clone());
-        if self.endpoint.is_grpc_alone(&self.info, &request) {
-            if !is_named_grpc(&request) {
-                return Either::Right(ready(Ok(not_grpc(&request))).boxed());
-            }
-            Either::Left(self.endpoint.grpc.clone().oneshot(request))
-        } else {
+        let config = &self.endpoint.services.cluster.config;
+        let length_max =
+            (config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES).saturating_mul(BODY_GROWTH);
+        let login = self.tenants.await_login(&request, identity, &memory);
+        let mut request = counted_request(request, memory.clone(), length_max, login);
+
+        let account = identity.account().cloned();
+        request.extensions_mut().insert(ConnectionInfo { account, ..self.info.clone() });
+        request.extensions_mut().insert(memory.clone());
+        let count = |response| counted_response(response, memory);
+
+        if !self.endpoint.is_grpc_alone(&self.info, &request) {
             request.extensions_mut().insert(self.upgraded.clone());
-            let answer = self.endpoint.clone().answer(self.info.clone(), request);
-            Either::Right(answer.map(Ok).boxed())
+            self.endpoint.clone().answer(self.info.clone(), request).map(count).map(Ok).boxed()
+        } else if is_named_grpc(&request) {
+            self.endpoint.grpc.clone().oneshot(request).map_ok(count).boxed()
+        } else {
+            ready(Ok(count(not_grpc(&request)))).boxed()
         }
     }
 }

@@ -23,7 +23,8 @@ use call::Call;
 use drystone_config::Config;
 use drystone_http2::{ErrorCode, Event, StreamId};
 use drystone_limits::connection::{CLOSE_MAX, close};
-use drystone_limits::memory::Uploads;
+use drystone_limits::frames::FrameLimit;
+use drystone_limits::memory::{Backlog, Upload};
 use drystone_limits::turn;
 use futures::FutureExt as _;
 use held_ping::HeldPing;
@@ -38,7 +39,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 use wake::ReadyCalls;
 
 /// The window of a connection: enough for 44 MB/s with a round trip of 40 ms. With the buffers for
@@ -66,6 +67,9 @@ const COLLECT_MAX: Duration = Duration::from_millis(250);
 const COLLECTING_CALLS_MAX: usize = 256;
 const COLLECTED_BYTES_MAX: usize = 256 << 10;
 
+/// etcd's client resumes a watch after this code, but not after CANCEL.
+const RESUMABLE: ErrorCode = ErrorCode::Internal;
+
 type Protocol = drystone_http2::Connection<Arc<Route>>;
 
 /// Why a connection ended early.
@@ -85,10 +89,9 @@ pub(super) fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = ()>>(
     socket: S,
     router: Router,
     config: &Config,
-    memory: Uploads,
     stopped: F,
 ) -> impl Future<Output = Result<(), Error>> + use<S, F> {
-    let mut driver = Driver::new(socket, router, config, memory);
+    let mut driver = Driver::new(socket, router, config);
     let mut stopped = Box::pin(stopped.fuse());
     async move {
         let outcome = loop {
@@ -118,11 +121,13 @@ struct Driver<S> {
     socket: S,
     protocol: Protocol,
     router: Router,
+    backpressure: Backpressure,
+    frame_limit: FrameLimit,
     /// Received bytes that are not decoded yet.
     input: Vec<u8>,
     calls: BTreeMap<StreamId, Box<Call>>,
     ready: ReadyCalls,
-    backpressure: Backpressure,
+    backlog: Backlog,
     /// Calls that wait for the end of their request, and when they start without it.
     collecting: BTreeSet<StreamId>,
     collect_timer: Option<Pin<Box<Sleep>>>,
@@ -132,7 +137,7 @@ struct Driver<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
-    fn new(socket: S, router: Router, config: &Config, memory: Uploads) -> Self {
+    fn new(socket: S, router: Router, config: &Config) -> Self {
         let mut limits = drystone_http2::Config::default();
         limits.connection_window_bytes = CONNECTION_WINDOW_BYTES;
         limits.output_bytes_max = OUTPUT_BYTES;
@@ -146,12 +151,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
         Self {
             socket,
+            backlog: Backlog::new(router.memory()),
+            backpressure: Backpressure::new(router.memory().clone()),
+            frame_limit: FrameLimit::new(Instant::now()),
             protocol,
             router,
             input: Vec::new(),
             calls: BTreeMap::new(),
             ready: ReadyCalls::default(),
-            backpressure: Backpressure::new(memory, config.max_request_bytes),
             collecting: BTreeSet::new(),
             collect_timer: None,
             keepalive: Keepalive::new(config),
@@ -177,12 +184,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         if self.poll_close_signal(cx).is_ready() {
             return Poll::Ready(Ok(ControlFlow::Break(())));
         }
+        self.backpressure.adjust(&mut self.protocol);
         self.limit_collecting(cx);
-        // Before the calls count what has arrived, and again because some have ended.
-        self.backpressure.adjust(&mut self.protocol);
         crate::wakeups::batch(|| self.poll_calls(cx))?;
-        self.backpressure.adjust(&mut self.protocol);
-        if self.poll_write(cx)?.is_ready() && self.protocol.is_finished() {
+        self.limit_uploads(cx);
+
+        let is_written = self.poll_write(cx)?.is_ready();
+        if is_written && self.protocol.is_finished() {
             return Poll::Ready(Ok(ControlFlow::Break(())));
         }
         let has_work = (has_input && self.protocol.wants_input()) || self.protocol.has_writable();
@@ -190,7 +198,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             return Poll::Ready(Ok(ControlFlow::Continue(())));
         }
         buffers::give_back([&mut self.input, self.protocol.output_buffer()]);
+        self.count_backlog(cx, is_written)?;
         Poll::Pending
+    }
+
+    fn limit_uploads(&mut self, cx: &mut Context<'_>) {
+        for stream in self.backpressure.take_refused(cx) {
+            self.calls[&stream].refuse();
+        }
+        self.backpressure.adjust(&mut self.protocol);
+    }
+
+    /// Counts the buffers that the connection keeps between turns. Fails if it has stalled and must be closed.
+    fn count_backlog(&mut self, cx: &Context<'_>, is_written: bool) -> io::Result<()> {
+        let protocol = &mut self.protocol;
+        let bytes = self.input.capacity() + protocol.output_buffer().capacity();
+        let bytes = bytes + if is_written { 0 } else { Backlog::SOCKET_BYTES };
+        self.backlog.update(cx, !is_written || protocol.has_waiting_data(), bytes)
     }
 
     /// Sends results of writes and watch events, and at most one output of them. Leaves all other work to the
@@ -208,16 +232,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             self.ready.pop();
             steps += self.poll_call(stream);
         }
-        self.backpressure.adjust(&mut self.protocol);
 
         let was_full = !self.protocol.wants_input();
-        let is_finished = self.poll_write(cx)?.is_ready() && self.protocol.is_finished();
+        let is_written = self.poll_write(cx)?.is_ready();
+        let is_finished = is_written && self.protocol.is_finished();
         let has_work = was_full || is_finished || self.protocol.has_writable();
         if has_work || !self.ready.suspend(cx.waker()) {
             cx.waker().wake_by_ref();
         }
         buffers::give_back([&mut self.input, self.protocol.output_buffer()]);
-        Ok(())
+        self.count_backlog(cx, is_written)
     }
 
     /// Handles frames until the socket has no more. Continues if it stops earlier, and breaks at the
@@ -228,13 +252,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             let mut input = std::mem::take(&mut self.input);
             let mut rest = input.as_slice();
             while steps < TURN_STEPS && self.protocol.wants_input() {
-                let before = rest.len();
+                let before = rest;
                 let event = self.protocol.receive(&mut rest, |head| {
                     steps += head.bytes / STEP_BYTES;
                     self.router.route(head)
                 })?;
                 let Some(event) = event else { break };
-                steps += 1 + (before - rest.len()) / STEP_BYTES;
+                let frame = &before[..before.len() - rest.len()];
+                self.frame_limit.received(frame);
+                steps += 1 + frame.len() / STEP_BYTES;
                 self.handle(event);
             }
             input.drain(..input.len() - rest.len());
@@ -242,6 +268,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             if steps >= TURN_STEPS || !self.protocol.wants_input() {
                 return Poll::Ready(Ok(ControlFlow::Continue(())));
             }
+            ready!(self.frame_limit.poll_ready(cx))?;
             self.input.reserve_exact(INPUT_BYTES - self.input.len());
             if ready!(pin!(self.socket.read_buf(&mut self.input)).poll(cx))? == 0 {
                 return Poll::Ready(Ok(ControlFlow::Break(())));
@@ -256,8 +283,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         match event {
             Event::Request { stream, head, timeout, end } => {
                 let is_collected = head.is_collected && !end;
-                let group = self.router.tenants().group_of(&head.head.uri, &head.head.headers);
-                let mut call = Box::new(Call::new(stream, head, group, timeout, &self.ready));
+                let identity = self.router.tenants().identify(&head.head.uri, &head.head.headers);
+                let mut call = Box::new(Call::new(stream, head, identity, timeout, &self.ready));
                 if is_collected {
                     self.collecting.insert(stream);
                 } else {
@@ -271,7 +298,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
                 if !end && self.slow_upload.needs_ping() {
                     self.protocol.ping();
                 }
-                self.backpressure.receive(stream, call.upload(), data, end);
+                self.backpressure.received(stream, data.len());
                 call.receive(data, end);
                 if end && self.collecting.remove(&stream) {
                     call.start(true, &mut self.router, &mut self.protocol);
@@ -299,14 +326,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             return Poll::Pending;
         }
 
-        let canceled = self.calls.iter().filter(|(_, call)| call.is_canceled());
+        let canceled = self.calls.iter().filter(|(_, call)| call.identity.is_canceled());
         let canceled = Vec::from_iter(canceled.map(|(stream, _)| *stream));
         if is_draining && canceled.len() == self.calls.len() {
             return Poll::Ready(());
         }
         for stream in canceled {
-            // etcd's client resumes a watch after this code, but not after CANCEL.
-            self.protocol.reset(stream, ErrorCode::Internal);
+            self.protocol.reset(stream, RESUMABLE);
             self.remove(stream);
             self.collecting.remove(&stream);
         }
@@ -322,7 +348,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         }
         let timer = self.collect_timer.get_or_insert_with(|| Box::pin(sleep(COLLECT_MAX)));
         let bytes = self.collecting.iter().map(|stream| self.calls[stream].collected_bytes());
-        if timer.as_mut().poll(cx).is_pending()
+        // With a narrow window, a request does not end until it is admitted.
+        if !self.backpressure.is_narrowed
+            && timer.as_mut().poll(cx).is_pending()
             && self.collecting.len() <= COLLECTING_CALLS_MAX
             && bytes.sum::<usize>() <= COLLECTED_BYTES_MAX
         {
@@ -366,6 +394,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         // What earlier tasks of this thread have examined is not this call's work.
         turn::take_examined();
         let is_pending = call.poll(&mut self.protocol).is_pending();
+        if let Some(upload) = call.take_upload_change() {
+            self.backpressure.set(stream, upload, &mut self.protocol);
+        }
         let steps = 1 + turn::take_examined() / STEP_KEYS;
         if is_pending {
             return steps + call.work_bytes() / STEP_BYTES;
@@ -375,8 +406,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     }
 
     fn remove(&mut self, stream: StreamId) {
-        if let Some(mut call) = self.calls.remove(&stream) {
-            self.backpressure.end(stream, call.upload().1);
+        if self.calls.remove(&stream).is_some_and(|call| call.upload != Upload::Idle) {
+            self.backpressure.set(stream, Upload::Idle, &mut self.protocol);
         }
     }
 
@@ -395,7 +426,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             };
             match ready!(written)? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                written => self.protocol.consume_output(written),
+                written => {
+                    self.protocol.consume_output(written);
+                    self.backlog.transfer.moved(written);
+                    self.frame_limit.sent(written);
+                }
             }
         }
         Pin::new(&mut self.socket).poll_flush(cx)

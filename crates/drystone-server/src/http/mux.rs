@@ -10,14 +10,14 @@ use super::vars::vars;
 use crate::member::cluster::Cluster;
 use crate::services::Services;
 use drystone_access::Caller;
+use drystone_api::errors::EtcdError;
 use drystone_auth::Need;
-use drystone_limits::connection::ConnectionInfo;
-use drystone_limits::memory::counted_response;
+use drystone_limits::memory::{Kind, Reservation};
 use drystone_machine::tenancy::Tenancy as _;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
+use http_body::Body as _;
 use std::sync::Arc;
-use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 use tower::ServiceExt as _;
@@ -76,21 +76,22 @@ pub(crate) async fn for_probes(services: Arc<Services>, request: Request<Body>) 
     // No path here has a request body.
     let (head, _) = request.into_parts();
     if let Some(answer) = redirect(&head.method, &head.uri, &[]) {
-        return counted(&services, &head, answer);
+        return counted(&head, answer);
     }
     let page = shared_paths(&services, &head, Visitor::Operator).await;
-    counted(&services, &head, page.unwrap_or_else(not_found))
+    counted(&head, page.unwrap_or_else(not_found))
 }
 
-/// Counts a page until the client has read it. An HTTP/1 connection can leave only one unread.
-fn counted(services: &Services, head: &Parts, page: Response<Body>) -> Response<Body> {
-    let connection = head.extensions.get::<ConnectionInfo>();
-    let Some(connection) = connection.filter(|_| head.version == Version::HTTP_2) else {
-        return page;
-    };
-    let counted = services.memory_limit.reserve(connection, 0).map(|it| counted_response(page, it));
-    let is_admitted = |page: &Response<Body>| !page.headers().contains_key(Status::GRPC_STATUS);
-    counted.filter(is_admitted).unwrap_or_else(|| answers::busy(&head.headers))
+/// Refuses a page that has no room. An HTTP/1 connection can leave only one unread, so its probes always work.
+fn counted(head: &Parts, page: Response<Body>) -> Response<Body> {
+    let memory = head.extensions.get::<Arc<Reservation>>();
+    let bytes = usize::try_from(page.body().size_hint().lower()).unwrap_or(usize::MAX);
+    if head.version == Version::HTTP_2
+        && memory.is_some_and(|it| it.answer(bytes, Kind::Call).is_err())
+    {
+        return answers::refusal(EtcdError::Busy, &head.headers);
+    }
+    page
 }
 
 /// Serves a request on a port for clients.
@@ -104,7 +105,7 @@ pub(crate) async fn for_clients(
     let folders: Vec<&str> =
         folders.into_iter().filter_map(|(served, folder)| served.then_some(folder)).collect();
     if let Some(answer) = redirect(request.method(), request.uri(), &folders) {
-        return counted(&services, &request.into_parts().0, answer);
+        return counted(&request.into_parts().0, answer);
     }
     if let Some(gateway) = gateway
         && request.uri().path().starts_with(PREFIX)
@@ -116,7 +117,7 @@ pub(crate) async fn for_clients(
         return answer;
     }
     let (head, _) = request.into_parts();
-    counted(&services, &head, page(&services, &head).await)
+    counted(&head, page(&services, &head).await)
 }
 
 async fn page(services: &Arc<Services>, head: &Parts) -> Response<Body> {

@@ -10,7 +10,7 @@ use drystone_limits::admission::Admission;
 use drystone_limits::connection::{
     CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
 };
-use drystone_limits::metered::Metered;
+use drystone_limits::memory::{Backlog, Reservation};
 use drystone_net::Progress;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -42,12 +42,13 @@ type Ended = Result<(), &'static str>;
 pub(crate) fn serve_connection<C: Connection>(
     endpoint: Endpoint,
     connection: C,
+    memory: Arc<Reservation>,
     admission: Arc<Admission>,
     begin: Instant,
     stop: watch::Receiver<bool>,
 ) -> impl Future<Output = Ended> {
     // Each stage is boxed, so that an idle connection does not keep the memory of its handshake.
-    let starting = Box::pin(start(endpoint, connection, admission, begin, stop));
+    let starting = Box::pin(start(endpoint, connection, memory, admission, begin, stop));
     async {
         match starting.await? {
             Some(serving) => serving.await,
@@ -60,6 +61,7 @@ pub(crate) fn serve_connection<C: Connection>(
 async fn start<C: Connection>(
     endpoint: Endpoint,
     connection: C,
+    memory: Arc<Reservation>,
     admission: Arc<Admission>,
     begin: Instant,
     mut stop: watch::Receiver<bool>,
@@ -92,19 +94,18 @@ async fn start<C: Connection>(
         );
         return Ok(None);
     }
-    let guarded = Guarded::new(stream, first, silence_max(&endpoint));
+    let mut guarded = Guarded::new(stream, first, silence_max(&endpoint));
     let tenants =
         Arc::new(ConnectionTenants::new(endpoint.services.clone(), admission, info.clone()));
     let service =
-        Calls { endpoint: endpoint.clone(), info, tenants, upgraded: Upgraded::default() };
+        Calls { endpoint: endpoint.clone(), info, memory, tenants, upgraded: Upgraded::default() };
     if !first.is_http2() {
+        guarded.backlog = Some(Backlog::new(&service.memory));
         return Ok(Some(serve_http1::<C>(guarded, service, address, stop).boxed()));
     }
     let config = &endpoint.services.cluster.config;
-    let uploads = endpoint.services.memory_limit.uploads(&service.info);
     let unary = UnaryService::new(endpoint.services.clone(), service.info.clone());
-    let socket = Metered::new(guarded, first.count());
-    let serving = http2::serve(socket, Router::new(service, unary), config, uploads, stopped(stop));
+    let serving = http2::serve(guarded, Router::new(service, unary), config, stopped(stop));
     let ended = move |outcome| match outcome {
         Ok(()) => Ok(()),
         Err(http2::Error::Io(error)) => failed(address, &error, Some(&error)),

@@ -11,10 +11,11 @@ use super::answers;
 use super::gateway::JsonGateway;
 use crate::services::Services;
 use bytes::{Bytes, BytesMut};
-use charged::ChargedSocket;
+use charged::ChargedReader;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_gateway::BODY_GROWTH;
 use drystone_limits::connection::ConnectionInfo;
+use drystone_limits::memory::{Reservation, counted_response};
 use futures::future::{BoxFuture, FutureExt as _};
 use futures::{Sink, SinkExt as _, Stream, StreamExt as _};
 use http::header::{
@@ -37,7 +38,8 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig, frame};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tonic::body::Body;
 use tower::ServiceExt as _;
@@ -53,6 +55,8 @@ const TOKEN_COOKIE: &str = "token";
 const REQUESTS_MAX: usize = 1;
 /// Requests are short, and the library's default takes 128 KiB per socket.
 const READ_BUFFER_BYTES: usize = 4 << 10;
+/// Longer lines are sent in fragments of this size, because the library never shrinks its write buffer.
+const FRAGMENT_BYTES: usize = 16 << 10;
 
 /// The task that serves a connection after its upgrade from HTTP. The connection's own task runs
 /// it, so that the connection is counted until it ends.
@@ -98,7 +102,7 @@ pub(super) fn open(
     let is_supported = is_known && request.version() == Version::HTTP_11;
     let accepted = if is_supported { accepted } else { None };
     let accepted = accepted.and_then(|accepted| HeaderValue::from_str(&accepted).ok());
-    let memory = request.extensions().get().map(|info| services.memory_limit.buffer(info));
+    let memory = request.extensions().get::<Arc<Reservation>>().cloned();
     let (Some(accepted), Some(upgraded), Some(memory)) = (accepted, upgraded, memory) else {
         let mut refusal = answers::text(StatusCode::BAD_REQUEST, "Bad Request\n");
         refusal.headers_mut().insert(SEC_WEBSOCKET_VERSION, VERSION);
@@ -124,7 +128,7 @@ pub(super) fn open(
     let (asked, _) = request.into_parts();
     let served = async move {
         let Ok(connection) = ready.await else { return };
-        serve(ChargedSocket::new(TokioIo::new(connection), memory), gateway, asked, bounds).await;
+        serve(TokioIo::new(connection), memory, gateway, asked, bounds).await;
     };
     *upgraded.0.lock() = Some(served.boxed());
     answer
@@ -138,11 +142,19 @@ struct Bounds {
 }
 
 /// Serves one call until either side ends it.
-async fn serve<C>(connection: ChargedSocket<C>, gateway: JsonGateway, asked: Parts, bounds: Bounds)
-where
+async fn serve<C>(
+    connection: C,
+    memory: Arc<Reservation>,
+    gateway: JsonGateway,
+    asked: Parts,
+    bounds: Bounds,
+) where
     C: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
 {
-    let unparsed = connection.unparsed_bytes();
+    let (reader, writer) = tokio::io::split(connection);
+    let reader = ChargedReader::new(reader, &memory);
+    let unparsed = reader.unparsed_bytes();
+    let connection = tokio::io::join(reader, writer);
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)
         .max_message_size(Some(bounds.message_bytes_max))
@@ -159,8 +171,9 @@ where
     let (sender, requests) = mpsc::channel(REQUESTS_MAX);
     let is_alive = AtomicBool::new(true);
     let responses = async {
-        let Ok(answer) = gateway.oneshot(call(&asked, requests)).await;
-        send_lines(answer.into_body(), out, pings(bounds.ping_interval), &is_alive).await
+        let Ok(answer) = gateway.oneshot(call(&asked, &memory, requests)).await;
+        let body = counted_response(answer, memory.clone()).into_body();
+        send_lines(body, out, pings(bounds.ping_interval), &is_alive).await
     };
     tokio::select! {
         () = read_messages(incoming, sender, &is_alive) => {}
@@ -171,12 +184,17 @@ where
 }
 
 /// The call with the received messages as its body.
-fn call(asked: &Parts, requests: mpsc::Receiver<Bytes>) -> Request<Body> {
+fn call(
+    asked: &Parts,
+    memory: &Arc<Reservation>,
+    requests: mpsc::Receiver<Bytes>,
+) -> Request<Body> {
     let frames = ReceiverStream::new(requests).map(|bytes| Ok::<_, Infallible>(Frame::data(bytes)));
     let mut call = Request::new(Body::new(StreamBody::new(frames)));
     *call.method_mut() = Method::POST;
     *call.uri_mut() = asked.uri.clone();
     *call.headers_mut() = call_headers(&asked.headers);
+    call.extensions_mut().insert(memory.clone());
     if let Some(info) = asked.extensions.get::<ConnectionInfo>() {
         call.extensions_mut().insert(info.clone());
     }
@@ -226,7 +244,7 @@ async fn send_lines(
     mut pings: Option<Interval>,
     is_alive: &AtomicBool,
 ) -> Result<(), Error> {
-    let mut line = BytesMut::new();
+    let mut line = Line::default();
     loop {
         let frame = tokio::select! {
             frame = body.frame() => frame,
@@ -239,28 +257,38 @@ async fn send_lines(
             }
         };
         let Some(Ok(frame)) = frame else { break };
-        let mut searched = line.len();
-        line.extend_from_slice(&frame.into_data().unwrap_or_default());
-        while let Some(end) = line[searched..].iter().position(|byte| *byte == b'\n') {
-            let whole = line.split_to(searched + end + 1).freeze();
-            out.send(message(whole.slice(..whole.len() - 1))).await?;
-            searched = 0;
-        }
-        if line.is_empty() {
-            line = BytesMut::new();
+        let data = frame.into_data().unwrap_or_default();
+        for part in data.split_inclusive(|byte| *byte == b'\n') {
+            let text = part.strip_suffix(b"\n");
+            for piece in text.unwrap_or(part).chunks(FRAGMENT_BYTES) {
+                if line.unsent.len() + piece.len() > FRAGMENT_BYTES {
+                    out.send(line.fragment(false)).await?;
+                }
+                line.unsent.extend_from_slice(piece);
+            }
+            if text.is_some() {
+                out.send(line.fragment(true)).await?;
+            }
         }
     }
-    if !line.is_empty() {
-        out.send(message(line.freeze())).await?;
+    if !line.unsent.is_empty() {
+        out.send(line.fragment(true)).await?;
     }
     out.close().await
 }
 
-/// Converts a line to a message. JSON is text.
-fn message(line: Bytes) -> Message {
-    match tokio_tungstenite::tungstenite::Utf8Bytes::try_from(line.clone()) {
-        Ok(text) => Message::Text(text),
-        Err(_) => Message::Binary(line),
+/// A line of JSON that is being sent as a text message.
+#[derive(Default)]
+struct Line {
+    unsent: Vec<u8>,
+    has_begun: bool,
+}
+
+impl Line {
+    fn fragment(&mut self, is_last: bool) -> Message {
+        let has_begun = std::mem::replace(&mut self.has_begun, !is_last);
+        let kind = OpCode::Data(if has_begun { Data::Continue } else { Data::Text });
+        Message::Frame(frame::Frame::message(std::mem::take(&mut self.unsent), kind, is_last))
     }
 }
 

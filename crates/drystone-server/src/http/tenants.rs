@@ -1,14 +1,17 @@
-//! Finds the caller of each request from its headers, so that even an unfinished upload is charged to its tenant, or
-//! to the anonymous callers.
+//! Finds the caller of each request from its headers, so that even an unfinished upload is charged to its user.
 //!
 //! This grants nothing: the services authenticate every request themselves.
 
 use crate::services::Services;
-use crate::services::accounts::{Anonymous, CallGroup, CloseSignal};
+use crate::services::accounts::{CallGroup, CloseSignal, Identity};
+use drystone_api::errors::EtcdError;
+use drystone_auth::Auth;
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::ConnectionInfo;
+use drystone_limits::memory::{Payer, Reservation};
 use drystone_machine::tenancy::Tenancy as _;
-use http::{HeaderMap, HeaderValue, Uri};
+use futures::future::BoxFuture;
+use http::{HeaderMap, Request, Uri};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -38,8 +41,6 @@ struct State {
     login: Option<(Box<str>, Arc<str>)>,
     /// By tenant ID.
     groups: BTreeMap<i64, Arc<CallGroup>>,
-    /// By [`Anonymous`].
-    anonymous: [Option<Arc<CallGroup>>; 3],
     /// In HTTP/1, the group of the latest request.
     current: Option<Arc<CallGroup>>,
 }
@@ -60,48 +61,76 @@ impl ConnectionTenants {
         }
     }
 
-    /// The group of a new request, if it is a tenant's, or anonymous while authentication is enabled.
     #[inline]
-    pub(super) fn group_of(&self, uri: &Uri, headers: &HeaderMap) -> Option<Arc<CallGroup>> {
+    pub(super) fn identify(&self, uri: &Uri, headers: &HeaderMap) -> Identity {
         let cluster = &self.services.cluster;
-        if cluster.applied.is_auth_enabled() { self.find(uri, headers) } else { None }
+        if cluster.applied.is_auth_enabled() {
+            self.find(uri, headers)
+        } else {
+            Identity::default()
+        }
     }
 
-    fn find(&self, uri: &Uri, headers: &HeaderMap) -> Option<Arc<CallGroup>> {
+    /// For a request with an unknown token: waits for its login, which another member may have just accepted.
+    pub(super) fn await_login<B>(
+        &self,
+        request: &Request<B>,
+        identity: &Identity,
+        memory: &Arc<Reservation>,
+    ) -> Option<BoxFuture<'static, ()>> {
+        let Payer::Anonymous(EtcdError::InvalidAuthToken) = identity.payer else { return None };
+        let token = token(request.uri(), request.headers())?.to_owned();
+        let authorizer = self.services.authorizer.clone();
+        let memory = memory.clone();
+        Some(Box::pin(async move {
+            authorizer.await_user(&token).await.inspect(|user| memory.identify(user));
+        }))
+    }
+
+    fn find(&self, uri: &Uri, headers: &HeaderMap) -> Identity {
         let mut state = self.state.lock();
         let path = uri.path();
-        let is_json = ["/v3/", "/v3beta/"].iter().any(|prefix| path.starts_with(prefix));
-        let names = if is_json { JSON_TOKENS } else { GRPC_TOKENS };
-        let token = names.iter().find_map(|name| headers.get(*name));
+        let token = token(uri, headers);
         // A client may log in with an expired token, or over a connection whose certificate names another user.
         let is_login = path.ends_with("/Authenticate") || path.ends_with("/authenticate");
 
         let auth = self.services.cluster.auth();
         let user = match token {
             Some(token) => self.user_of(token, &mut state),
-            None if is_json || is_login => None,
+            None if is_json(uri) || is_login => None,
             None => self.info.peer.common_name.clone(),
         };
         let Some(user) = user.filter(|name| auth.user(name).is_some()) else {
-            let kind = match token {
-                _ if is_login => Anonymous::Login,
-                Some(_) => Anonymous::InvalidToken,
-                None => Anonymous::NoToken,
+            // Clients retry after the first error, and log in after the others.
+            let refusal = match token {
+                _ if is_login => EtcdError::Busy,
+                Some(_) => EtcdError::InvalidAuthToken,
+                None => EtcdError::UserEmpty,
             };
-            let group = state.anonymous[kind as usize]
-                .get_or_insert_with(|| self.services.accounts.anonymous(&self.info, kind));
-            return Some(group.clone());
+            return Identity { payer: Payer::Anonymous(refusal), group: None };
         };
-        if !auth.has_tenants() {
-            return None;
-        }
 
-        let is_first_user = *state.first_user.get_or_insert_with(|| user.clone()) == user;
+        let group = if auth.has_tenants() {
+            self.group_of(&auth, &user, headers, &mut state)
+        } else {
+            None
+        };
+        Identity { payer: Payer::User(user), group }
+    }
+
+    fn group_of(
+        &self,
+        auth: &Auth,
+        user: &Arc<str>,
+        headers: &HeaderMap,
+        state: &mut State,
+    ) -> Option<Arc<CallGroup>> {
+        let is_first_user = *state.first_user.get_or_insert_with(|| user.clone()) == *user;
         if !is_first_user || self.info.peer.origin(headers).proxy.is_some() {
             self.signal.set_shared();
         }
 
-        let tenant = auth.tenant(&user)?;
+        let tenant = auth.tenant(user)?;
         if tenant.is_elsewhere() {
             // The client then resolves the cluster's name again before it retries.
             self.signal.drain();
@@ -111,16 +140,14 @@ impl ConnectionTenants {
         }
 
         let share = self.admission.tenant_share();
-        let group = self.services.accounts.join(tenant, &self.info, self.signal.clone(), share);
+        let group = self.services.accounts.join(tenant, self.signal.clone(), share);
         state.groups.retain(|_, group| !group.is_canceled());
         state.groups.insert(tenant.id, group.clone());
         self.has_groups.store(true, Ordering::Relaxed);
         Some(group)
     }
 
-    fn user_of(&self, token: &HeaderValue, state: &mut State) -> Option<Arc<str>> {
-        let token = token.to_str().ok()?;
-        let token = token.strip_prefix("Bearer ").unwrap_or(token);
+    fn user_of(&self, token: &str, state: &mut State) -> Option<Arc<str>> {
         if state.login.as_ref().is_none_or(|(known, _)| **known != *token) {
             let owner = self.services.authorizer.tokens.read(token, self.services.cluster.now())?;
             state.login = Some((token.into(), owner.user.into()));
@@ -158,6 +185,17 @@ impl ConnectionTenants {
         })
         .await;
     }
+}
+
+fn is_json(uri: &Uri) -> bool {
+    ["/v3/", "/v3beta/"].iter().any(|prefix| uri.path().starts_with(prefix))
+}
+
+/// A value that is not text is an invalid token.
+fn token<'a>(uri: &Uri, headers: &'a HeaderMap) -> Option<&'a str> {
+    let names = if is_json(uri) { JSON_TOKENS } else { GRPC_TOKENS };
+    let token = names.iter().find_map(|name| headers.get(*name))?.to_str().unwrap_or_default();
+    Some(token.strip_prefix("Bearer ").unwrap_or(token))
 }
 
 impl Drop for ConnectionTenants {

@@ -2,6 +2,7 @@
 
 use super::answers;
 use crate::member::cluster::Cluster;
+use drystone_go::process::status_bytes;
 use drystone_limits::admission::descriptors;
 use http::{HeaderValue, Response, StatusCode};
 use serde_json::json;
@@ -19,11 +20,11 @@ pub(crate) fn vars(cluster: &Cluster) -> Response<Body> {
         (false, false, None) => "StateCandidate",
         (false, _, _) => "StateFollower",
     };
-    let memory = Memory::now();
+    let [anonymous, resident] = ["RssAnon:", "VmRSS:"].map(|it| status_bytes(it).unwrap_or(0));
     let vars = [
         ("cmdline", json!(command_line())),
         ("file_descriptor_limit", json!(descriptors())),
-        ("memstats", json!({ "Alloc": memory.anonymous_bytes, "Sys": memory.resident_bytes })),
+        ("memstats", json!({ "Alloc": anonymous, "Sys": resident })),
         (
             "raft.status",
             json!({
@@ -48,35 +49,13 @@ pub(super) fn command_line() -> Vec<String> {
     drystone_config::without_secrets(&args)
 }
 
-/// Memory of this process as reported by the system; zero if unknown.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Memory {
-    pub(crate) resident_bytes: u64,
-    pub(crate) anonymous_bytes: u64,
-}
-
-impl Memory {
-    pub(crate) fn now() -> Self {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let bytes = |name: &str| {
-            let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-            let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-            Some(kib << 10)
-        };
-        Self {
-            resident_bytes: bytes("VmRSS:").unwrap_or_default(),
-            anonymous_bytes: bytes("RssAnon:").unwrap_or_default(),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_process_has_memory() {
-        let memory = Memory::now();
-        assert!(memory.resident_bytes > memory.anonymous_bytes && memory.anonymous_bytes > 0);
+        let [anonymous, resident] = ["RssAnon:", "VmRSS:"].map(|it| status_bytes(it).unwrap());
+        assert!(resident > anonymous && anonymous > 0);
     }
 }

@@ -3,7 +3,7 @@
 //! The apply thread puts events into a [`Feed`], which never blocks: it does not wait for watchers.
 
 mod inline;
-mod unsent;
+mod meters;
 
 use crate::member::cluster::Cluster;
 use crate::member::idle::IdleSlot;
@@ -18,21 +18,22 @@ use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_auth::Auth;
 use drystone_config::scaled;
+use drystone_limits::memory::{Charge, Memory, Reservation};
 use drystone_member::drive::{HubPause, Room, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory};
 use drystone_observability::calls::{Record, short_key};
 use drystone_observability::metrics::{Metrics, PendingResponses};
 use drystone_types::RevisionEvents;
 use drystone_watch::{History, Hub, Lag, Response, Stats, StreamId, WatchId};
+use meters::{Events, Queue};
 use parking_lot::{Mutex, RwLock};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
-use unsent::{Account, Accounts, Charge};
 
 /// Capacity of the hub's command queue.
 const COMMANDS_MAX: usize = 1_024;
@@ -40,13 +41,8 @@ const COMMANDS_MAX: usize = 1_024;
 const PIECES_MAX: usize = 4;
 /// Approximate size of a piece.
 const PIECE_BYTES: usize = 1 << 20;
-/// Bytes of pieces that may wait for all streams' tasks together. Above this limit each stream gets
-/// one short piece at a time.
-const WAITING_BYTES_MAX: usize = 256 << 20;
-/// The same limit for the streams of one tenant.
-const TENANT_WAITING_BYTES_MAX: usize = WAITING_BYTES_MAX / 8;
-/// Approximate size of a short piece.
-const SHORT_PIECE_BYTES: usize = 4 << 10;
+/// Bytes that all streams' queues may refer to. Above this, only an empty queue accepts events.
+const QUEUES_BYTES_MAX: usize = 256 << 20;
 /// Revisions of history that are read before new commands and events are handled again. History is
 /// read in pieces of up to 1,000 revisions and a few MiB, and a piece is always completed. So this
 /// is one piece of small values, and a few of large ones.
@@ -66,7 +62,7 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Piece {
     pub(crate) responses: Vec<Response>,
     /// Dropped with the piece.
-    pub(crate) held: (PendingResponses, Option<Charge>),
+    pub(crate) held: (PendingResponses, Option<[Charge; 2]>),
 }
 
 /// Commands for the hub.
@@ -230,6 +226,7 @@ pub(crate) struct HubThread {
 impl HubThread {
     pub(crate) fn of(
         cluster: &Cluster,
+        memory: &Arc<Memory>,
         seed: u64,
         hub: HubHandle,
         queue: Receiver<Command>,
@@ -238,12 +235,14 @@ impl HubThread {
             fragment_bytes: cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
             response_bytes_max: scaled(RESPONSE_BYTES_MAX),
             progress_interval: cluster.config.watch_progress_interval,
-            queues_bytes_max: scaled(WAITING_BYTES_MAX),
+            queues_bytes_max: scaled(QUEUES_BYTES_MAX),
             ..drystone_watch::Config::default()
         };
         let view = cluster.view.clone();
         let metrics = cluster.metrics.clone();
-        Self::new(config, seed, hub, queue, view, cluster.origin, metrics)
+        let mut thread = Self::new(config, seed, hub, queue, view, cluster.origin, metrics);
+        thread.watches.hub_mut().meter_events(Box::new(Events(memory.open("watch events"))));
+        thread
     }
 
     fn new(
@@ -260,7 +259,7 @@ impl HubThread {
         let hub = Hub::new(config, seed, revision, compacted);
         Self {
             watches: WatchLoop::new(hub, auth, CATCH_UP_REVISIONS),
-            driver: HubDriver { handle, view, metrics, responses: 0, unsent: Accounts::default() },
+            driver: HubDriver { handle, view, metrics, responses: 0 },
             commands,
             origin,
             idle_waiters: Vec::new(),
@@ -351,16 +350,17 @@ impl HubThread {
         match command {
             Command::Open(responses, reply) => {
                 driver.handle.has_streams.store(true, Ordering::Release);
+                let meter = responses.memory.as_ref().map(Queue::of);
                 let stream = watches.open(responses, self.origin.elapsed());
+                if let Some(meter) = meter {
+                    watches.hub_mut().meter_queue(stream, Box::new(meter));
+                }
                 if reply.send(stream).is_err() {
                     watches.close(stream);
                 }
             }
             Command::Close(stream) => watches.close(stream),
             Command::Create(stream, create) => {
-                if let Some((tenant, outlet)) = create.tenant().zip(watches.outlet(stream)) {
-                    outlet.account.get_or_init(|| driver.unsent.open(tenant.id));
-                }
                 let (request, authority) = create.into_parts();
                 let user = authority.who().map(|who| who.user.clone());
                 if let Some(hash) = authority.password_hash() {
@@ -411,7 +411,6 @@ struct HubDriver {
     metrics: Arc<Metrics>,
     /// Responses with events that were delivered in this round.
     responses: usize,
-    unsent: Accounts,
 }
 
 impl WatchDriver for HubDriver {
@@ -443,17 +442,9 @@ impl WatchDriver for HubDriver {
         if outlet.pieces.is_closed() {
             return Room::Closed;
         }
-        let is_within_share =
-            || outlet.account.get().is_none_or(|it| it.bytes() < scaled(TENANT_WAITING_BYTES_MAX));
         let room = || match outlet.pieces.capacity() {
             0 => Room::Full,
-            _ if self.metrics.watches.waiting_bytes() < scaled(WAITING_BYTES_MAX)
-                && is_within_share() =>
-            {
-                Room::Bytes(scaled(PIECE_BYTES))
-            }
-            PIECES_MAX => Room::Bytes(SHORT_PIECE_BYTES),
-            _ => Room::Full,
+            _ => Room::Bytes(scaled(PIECE_BYTES)),
         };
         match room() {
             Room::Full => {
@@ -469,16 +460,12 @@ impl WatchDriver for HubDriver {
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize) {
         let with_events = responses.iter().filter(|response| !response.events.is_empty()).count();
         self.responses += with_events;
-        let charge = outlet.account.get().map(|account| account.charge(bytes));
-        let held = (self.metrics.watches.held(with_events, bytes), charge);
+        let charges = outlet.memory.as_ref().map(|it| meters::of_piece(it, &responses, bytes));
+        let held = (self.metrics.watches.held(with_events), charges);
         outlet.flags.is_full.store(false, Ordering::Release);
         // The channel has capacity, since only the hub sends to it. If the task has ended, the
         // responses are not needed.
         let _ = outlet.pieces.try_send(Box::new(Piece { responses, held }));
-    }
-
-    fn unsent_bytes(&self, tenant: i64) -> usize {
-        self.unsent.bytes_of(tenant)
     }
 
     fn login_ended(&mut self, outlet: &Self::Outlet) {
@@ -504,8 +491,7 @@ pub(crate) struct PieceSender {
     pieces: mpsc::Sender<Box<Piece>>,
     /// The call of the stream.
     record: Option<Arc<Record>>,
-    /// Set by the first watcher of a tenant.
-    account: OnceLock<Account>,
+    memory: Option<Arc<Reservation>>,
     flags: Arc<Flags>,
 }
 
@@ -538,10 +524,12 @@ impl PieceReceiver {
 }
 
 /// A channel between the hub and a stream's task.
-pub(crate) fn pieces(record: Option<Arc<Record>>) -> (PieceSender, PieceReceiver) {
+pub(crate) fn pieces(
+    record: Option<Arc<Record>>,
+    memory: Option<Arc<Reservation>>,
+) -> (PieceSender, PieceReceiver) {
     let (sender, receiver) = mpsc::channel(PIECES_MAX);
-    let sender =
-        PieceSender { pieces: sender, record, account: OnceLock::new(), flags: Arc::default() };
+    let sender = PieceSender { pieces: sender, record, memory, flags: Arc::default() };
     let receiver = PieceReceiver { pieces: receiver, flags: sender.flags.clone() };
     (sender, receiver)
 }

@@ -121,7 +121,7 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
             reader.cluster.wait_to_read(tenant, cost.whole_work).await;
         }
         if let Some(memory) = caller.memory() {
-            memory.expect(cost.bytes).await;
+            memory.expect(cost.bytes).await?;
         }
         let client = authority.client();
         let own = reader.clone();

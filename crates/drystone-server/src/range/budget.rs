@@ -9,12 +9,10 @@ use tonic::Status;
 const PAIR_BYTES_MAX: usize = 64 << 20;
 /// What cannot be read later may take the memory limit divided by this.
 const MEMORY_SHARE: usize = 4;
-/// As with all other sizes, a lower limit shrinks nothing further.
-const MEMORY_BYTES_MIN: usize = 128 << 20;
 
 /// For one read, or for one batch of writes.
 pub(crate) fn response_budget() -> Budget {
-    let share = hard_memory_limit().map(|limit| limit.max(MEMORY_BYTES_MIN) / MEMORY_SHARE);
+    let share = hard_memory_limit().map(|limit| RESPONSE_BYTES_MAX.min(limit / MEMORY_SHARE));
     Budget { pair_bytes: scaled(PAIR_BYTES_MAX), other_bytes: share.unwrap_or(RESPONSE_BYTES_MAX) }
 }
 

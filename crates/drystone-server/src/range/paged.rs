@@ -4,18 +4,19 @@
 use crate::member::reader::Reader;
 use crate::range::budget::too_large;
 use crate::range::layout::{self, KvResponse, Measure, Part};
-use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, ok_trailers};
+use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, error_trailers, ok_trailers};
 use crate::range::read_error;
 use crate::range::streamed::{ExpiringSnapshot, PAGE_BYTES, framed_bytes};
 use bytes::Bytes;
 use drystone_access::{Authority, Caller};
+use drystone_limits::memory::Kind;
 use drystone_machine::tenancy::pairs_to_tenant;
 use drystone_mvcc::deferred::{DeferredPairs, is_omitted, is_placeholder};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use tokio_stream::Stream;
+use tokio_stream::{Empty, Stream, StreamExt as _};
 use tonic::body::Body;
 use tonic::{Extensions, Response, Status};
 
@@ -39,26 +40,60 @@ impl<T: KvResponse> KvReply<T> {
     ) -> Result<Self, Status> {
         if is_whole(&response) {
             authority.translate(&mut response)?;
-            return Ok(Self::Whole(response));
+            return charge(caller, &response, Kind::Applied).map(|_| Self::Whole(response));
         }
         Box::pin(body(reader, caller, authority, response)).await.map(Self::Paged)
     }
 
-    /// A paged response has an empty message. Pass it to [`take_body`] or [`into_message`].
+    /// A paged response has an empty message. Pass it to [`send_body`] or [`into_message`].
     pub(crate) fn into_response(self) -> Response<T> {
         match self {
             Self::Whole(message) => Response::new(message),
-            Self::Paged(body) => {
-                let mut response = Response::new(T::default());
-                response.extensions_mut().insert(PagedBody(Arc::new(Mutex::new(Some(body)))));
-                response
-            }
+            Self::Paged(body) => with_body(T::default(), body),
         }
     }
 }
 
-/// The body that replaces the message of [`KvReply::into_response`], if there is one.
-pub(crate) fn take_body(extensions: &mut Extensions) -> Option<Body> {
+/// A response for the generated service, whose message [`send_body`] replaces.
+fn with_body<T>(message: T, body: Body) -> Response<T> {
+    let mut response = Response::new(message);
+    response.extensions_mut().insert(PagedBody(Arc::new(Mutex::new(Some(body)))));
+    response
+}
+
+/// A stream of messages for the generated service, each of which `encode` turns into pieces.
+pub(crate) fn streamed<
+    T: Send + 'static,
+    P: IntoIterator<Item = Bytes, IntoIter: Send> + Send + 'static,
+>(
+    messages: impl Stream<Item = Result<T, Status>> + Send + 'static,
+    encode: impl Fn(T) -> Result<P, Status> + Send + 'static,
+) -> Response<Empty<Result<T, Status>>> {
+    let frames = async_stream::stream! {
+        for await pieces in messages.map(move |message| message.and_then(&encode)) {
+            match pieces {
+                Ok(pieces) => for piece in pieces {
+                    yield Ok(Frame::data(piece));
+                },
+                Err(error) => {
+                    yield error_trailers(&error);
+                    return;
+                }
+            }
+        }
+        yield Ok(Frame::trailers(ok_trailers()));
+    };
+    with_body(tokio_stream::empty(), Body::new(StreamBody::new(frames)))
+}
+
+pub(crate) fn send_body(mut response: http::Response<Body>) -> http::Response<Body> {
+    if let Some(body) = take_body(response.extensions_mut()) {
+        *response.body_mut() = body;
+    }
+    response
+}
+
+fn take_body(extensions: &mut Extensions) -> Option<Body> {
     extensions.remove::<PagedBody>()?.0.lock().take()
 }
 
@@ -68,6 +103,18 @@ pub(crate) async fn into_message<T: KvResponse>(mut response: Response<T>) -> Re
     let framed = body.collect().await?.to_bytes();
     T::decode(framed.slice(FRAME_HEADER_BYTES..))
         .map_err(|error| Status::internal(error.to_string()))
+}
+
+/// Charges the caller for a whole response, and returns its size. Fails if it is far larger than was expected, and
+/// has no room.
+pub(crate) fn charge(
+    caller: &Caller,
+    response: &impl KvResponse,
+    kind: Kind,
+) -> Result<usize, Status> {
+    let bytes = response.sum(<[u8]>::len);
+    caller.memory().map_or(Ok(()), |memory| memory.answer(bytes, kind))?;
+    Ok(bytes)
 }
 
 fn is_whole(response: &impl KvResponse) -> bool {
@@ -88,7 +135,7 @@ pub(crate) async fn body(
 ) -> Result<Body, Status> {
     check_fits(&response)?;
     if let Some(memory) = caller.memory() {
-        memory.expect_instead(response.sum(<[u8]>::len) + 2 * PAGE_BYTES).await;
+        memory.expect(response.sum(<[u8]>::len) + 2 * PAGE_BYTES).await?;
     }
 
     let client = authority.client();
@@ -116,8 +163,7 @@ fn frames(
                 Part::Deferred(key, rest) => (key, Vec::new(), rest),
             };
             loop {
-                let mut pieces = Pieces::of_field(key, page);
-                while let Some(piece) = pieces.next_piece() {
+                for piece in Pieces::of_field(key, page) {
                     yield Frame::data(piece);
                 }
                 if rest.is_empty() {

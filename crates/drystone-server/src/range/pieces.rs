@@ -5,12 +5,13 @@ use crate::range::streamed::{COPY_PAIRS_MAX, StreamedRange, framed_bytes};
 use bytes::{BufMut, Bytes, BytesMut};
 use drystone_api::limits::RESPONSE_BYTES_MAX;
 use drystone_api::raw;
-use futures::StreamExt as _;
 use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
+use http_body_util::StreamBody;
 use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint};
 use tokio_stream::Stream;
+use tonic::body::Body;
 use tonic::{Code, Status};
 
 /// Length of gRPC's message header: a flag for compression and the message's length.
@@ -40,6 +41,12 @@ pub(crate) fn ok_trailers() -> HeaderMap {
     trailers
 }
 
+/// The trailers of a call that has failed after its response began.
+pub(crate) fn error_trailers(error: &Status) -> Sent {
+    let mut trailers = HeaderMap::new();
+    error.add_header(&mut trailers).map(|()| Frame::trailers(trailers))
+}
+
 /// A message with pairs or events that is being sent.
 #[derive(Debug)]
 pub(crate) struct Pieces {
@@ -55,25 +62,14 @@ pub(crate) struct Pieces {
 }
 
 impl Pieces {
-    /// A message with a whole response.
+    /// A message with a whole response, or with one chunk of `RangeStream`.
     ///
     /// # Errors
     /// The message is larger than the limit for responses.
-    pub(crate) fn of(response: raw::RangeResponse) -> Result<Self, Status> {
+    pub(crate) fn of(response: raw::RangeResponse, is_chunk: bool) -> Result<Self, Status> {
         let raw::RangeResponse { header, kvs, more, count } = response;
         let pairs = kvs.iter().map(|kv| framed_bytes(kv.len())).sum();
-        let (head, tail) = ends(header, more, count, pairs, false)?;
-        Ok(Self { tail, ..Self::on(Some(head), kvs) })
-    }
-
-    /// One message of `RangeStream`.
-    ///
-    /// # Errors
-    /// As [`Pieces::of`].
-    fn of_chunk(chunk: raw::RangeResponse) -> Result<Self, Status> {
-        let raw::RangeResponse { header, kvs, more, count } = chunk;
-        let pairs = kvs.iter().map(|kv| framed_bytes(kv.len())).sum();
-        let (head, tail) = ends(header, more, count, pairs, true)?;
+        let (head, tail) = ends(header, more, count, pairs, is_chunk)?;
         Ok(Self { tail, ..Self::on(Some(head), kvs) })
     }
 
@@ -102,15 +98,17 @@ impl Pieces {
         Self { head, key: KVS_KEY, kvs: kvs.into_iter(), shared: None, tail: None }
     }
 
-    /// Bytes that are not sent yet.
-    pub(crate) fn bytes(&self) -> usize {
-        let ends = [&self.head, &self.shared, &self.tail];
-        let ends: usize = ends.into_iter().flatten().map(Bytes::len).sum();
-        ends + self.kvs.as_slice().iter().map(|kv| framed_bytes(kv.len())).sum::<usize>()
+    /// The body of a successful call with this one message.
+    pub(crate) fn into_body(self) -> Body {
+        let frames = self.map(Frame::data).chain([Frame::trailers(ok_trailers())]);
+        Body::new(StreamBody::new(futures::stream::iter(frames.map(Sent::Ok))))
     }
+}
 
-    /// The next piece of the message; `None` at its end.
-    pub(crate) fn next_piece(&mut self) -> Option<Bytes> {
+impl Iterator for Pieces {
+    type Item = Bytes;
+
+    fn next(&mut self) -> Option<Bytes> {
         if let Some(shared) = self.shared.take() {
             return Some(shared);
         }
@@ -228,8 +226,7 @@ pub(crate) fn of_streamed(range: StreamedRange) -> Result<impl Stream<Item = Sen
         let mut sent = 0_usize;
         loop {
             sent += page.iter().map(|kv| framed_bytes(kv.len())).sum::<usize>();
-            let mut pieces = Pieces::on(head.take(), page);
-            while let Some(piece) = pieces.next_piece() {
+            for piece in Pieces::on(head.take(), page) {
                 yield Frame::data(piece);
             }
             // Cached pairs need no other thread, and no reference counts. After a short piece the
@@ -264,36 +261,14 @@ pub(crate) fn of_streamed(range: StreamedRange) -> Result<impl Stream<Item = Sen
     })
 }
 
-/// Chunks as one message each.
-pub(crate) fn of_chunks(
-    chunks: impl Stream<Item = Result<raw::RangeStreamResponse, Status>> + Send + Unpin,
-) -> impl Stream<Item = Sent> + Send {
-    async_stream::stream! {
-        let mut chunks = chunks;
-        while let Some(chunk) = chunks.next().await {
-            match chunk.and_then(|chunk| Pieces::of_chunk(chunk.range_response.unwrap_or_default())) {
-                Ok(mut pieces) => while let Some(piece) = pieces.next_piece() {
-                    yield Ok(Frame::data(piece));
-                },
-                Err(refused) => {
-                    let mut trailers = HeaderMap::new();
-                    yield refused.add_header(&mut trailers).map(|()| Frame::trailers(trailers));
-                    return;
-                }
-            }
-        }
-        yield Ok(Frame::trailers(ok_trailers()));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use drystone_api::etcdserverpb::ResponseHeader;
 
-    fn sent(mut pieces: Pieces) -> Vec<u8> {
+    fn sent(pieces: Pieces) -> Vec<u8> {
         let mut sent = Vec::new();
-        while let Some(piece) = pieces.next_piece() {
+        for piece in pieces {
             assert!(!piece.is_empty());
             sent.extend_from_slice(&piece);
         }
@@ -339,12 +314,10 @@ mod tests {
                 let kvs: Vec<Bytes> =
                     sizes.iter().map(|size| Bytes::from(vec![0x5a; *size])).collect();
                 let response = raw::RangeResponse { header, kvs, more, count };
-                let pieces = Pieces::of(response.clone()).unwrap();
-                let bytes = pieces.bytes();
+                let pieces = Pieces::of(response.clone(), false).unwrap();
                 let whole = sent(pieces);
-                assert_eq!(bytes, whole.len(), "{} pairs", sizes.len());
                 assert!(whole == framed(&response), "{} pairs", sizes.len());
-                let chunk = sent(Pieces::of_chunk(response.clone()).unwrap());
+                let chunk = sent(Pieces::of(response.clone(), true).unwrap());
                 let response = raw::RangeStreamResponse { range_response: Some(response) };
                 assert!(chunk == framed(&response), "{} pairs in a chunk", sizes.len());
             }

@@ -21,7 +21,7 @@ use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender};
 use drystone_audit::AuditLog;
 use drystone_config::{Config, scaled};
-use drystone_limits::memory::MemoryLimitLayer;
+use drystone_limits::memory::Memory;
 use drystone_limits::pool::Pool;
 use drystone_machine::Membership;
 use drystone_observability::calls::Observers;
@@ -98,7 +98,13 @@ pub(super) fn launch(
     }
     let links = apply_links(&services, backup.clone(), flush, synced);
     let apply_thread = ApplyThread::new(proposer.clone(), applier, apply_inputs, links);
-    let hub_thread = HubThread::of(&services.cluster, seed, services.hub.clone(), hub_commands);
+    let hub_thread = HubThread::of(
+        &services.cluster,
+        &services.memory,
+        seed,
+        services.hub.clone(),
+        hub_commands,
+    );
     let idle_apply = Arc::new(IdleSlot::<ApplyThread>::default());
     let for_log = idle_apply.clone();
     let for_member = proposer.clone();
@@ -134,7 +140,7 @@ fn make_services(
         hub,
         audit,
         received: Arc::default(),
-        memory_limit: MemoryLimitLayer::default(),
+        memory: Memory::of_member(drystone_config::hard_memory_limit()),
         scrapes: [1..=2, 1..=2].map(Pool::new),
         downloads: Arc::default(),
         failed_logins: Arc::default(),

@@ -1,17 +1,15 @@
 //! The accounts and connections of tenants, and when those connections are closed.
 //!
-//! A connection is closed if its tenant is removed or served elsewhere, if it exceeds the tenant's share of
-//! connections, or if it hangs with memory that other clients need. It is first drained, so that a working
+//! A connection is closed if its tenant is removed or served elsewhere, or if it exceeds the tenant's share of
+//! connections. It is first drained, so that a working
 //! client gets its responses. A hung client ignores that, so the remaining calls are then canceled. A connection
 //! that several users share stays open, and loses only that tenant's calls.
 
 use crate::member::cluster::Cluster;
 use crate::periodic::sleep_unless_stopped;
-use drystone_api::errors::EtcdError;
 use drystone_auth::Auth;
 use drystone_limits::account::Account;
-use drystone_limits::connection::ConnectionInfo;
-use drystone_limits::memory::MemoryLimitLayer;
+use drystone_limits::memory::Payer;
 use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::Tenant;
 use futures::task::AtomicWaker;
@@ -25,10 +23,24 @@ use tokio::sync::watch;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Sweeps between draining a connection and canceling its calls.
 const GRACE_SWEEPS: u32 = 2;
-/// Sweeps without progress after which a connection counts as hung.
-const HUNG_SWEEPS: u32 = 5;
-/// A connection that holds less is merely idle.
-const HUNG_BYTES_MIN: usize = 16 << 10;
+
+/// Whose a call is, as far as its headers tell.
+#[derive(Debug, Default)]
+pub(crate) struct Identity {
+    pub(crate) payer: Payer,
+    /// Set for a tenant.
+    pub(crate) group: Option<Arc<CallGroup>>,
+}
+
+impl Identity {
+    pub(crate) fn account(&self) -> Option<&Arc<Account>> {
+        self.group.as_ref().map(|group| &group.account)
+    }
+
+    pub(crate) fn is_canceled(&self) -> bool {
+        self.group.as_ref().is_some_and(|group| group.is_canceled())
+    }
+}
 
 /// Tells the task of a connection to close it.
 #[derive(Debug, Default)]
@@ -67,11 +79,10 @@ impl CloseSignal {
     }
 }
 
-/// The calls of one tenant on one connection, or its anonymous calls.
+/// The calls of one tenant on one connection.
 #[derive(Debug)]
 pub(crate) struct CallGroup {
-    /// Charges them to the tenant.
-    pub(crate) info: ConnectionInfo,
+    account: Arc<Account>,
     signal: Arc<CloseSignal>,
     /// Whether the connection exceeded the tenant's share.
     is_excess: bool,
@@ -122,61 +133,15 @@ impl Entry {
     fn connections(&self) -> usize {
         self.groups.iter().filter(|group| group.strong_count() > 0).count()
     }
-
-    /// Returns the groups that hang.
-    fn sweep(&mut self, is_served: bool, is_alone: bool) -> Vec<Arc<CallGroup>> {
-        self.account.set_alone(is_alone);
-
-        let mut hung = Vec::new();
-        self.groups.retain(|group| {
-            let Some(group) = group.upgrade().filter(|it| !it.is_canceled()) else { return false };
-            group.sweep(is_served, is_alone);
-            if group.info.tick_idle() >= HUNG_SWEEPS && group.info.bytes() >= HUNG_BYTES_MIN {
-                hung.push(group);
-            }
-            true
-        });
-        hung
-    }
-}
-
-/// The kinds of calls without valid credentials. Each has its own share of memory.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Anonymous {
-    NoToken,
-    InvalidToken,
-    Login,
 }
 
 /// The tenants that have used this member, by ID. A purged tenant is forgotten with its last connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Accounts {
     tenants: Mutex<HashMap<i64, Entry>>,
-    /// By [`Anonymous`].
-    anonymous: [Arc<Account>; 3],
-}
-
-impl Default for Accounts {
-    fn default() -> Self {
-        // Clients log in after the first two errors, and retry after the last.
-        let refusals = [EtcdError::UserEmpty, EtcdError::InvalidAuthToken, EtcdError::Busy];
-        let anonymous = refusals.map(|refusal| Arc::new(Account::anonymous(refusal)));
-        Self { tenants: Mutex::default(), anonymous }
-    }
 }
 
 impl Accounts {
-    /// The group for a connection's anonymous calls. It is never closed.
-    pub(crate) fn anonymous(&self, connection: &ConnectionInfo, kind: Anonymous) -> Arc<CallGroup> {
-        Arc::new(CallGroup {
-            info: connection.for_tenant(self.anonymous[kind as usize].clone()),
-            signal: Arc::default(),
-            is_excess: false,
-            draining_sweeps: AtomicU32::new(0),
-            is_canceled: AtomicBool::new(false),
-        })
-    }
-
     pub(crate) fn of(&self, tenant: &Tenant) -> Arc<Account> {
         self.tenants.lock().entry(tenant.id).or_insert_with(|| Entry::new(tenant)).account.clone()
     }
@@ -193,14 +158,13 @@ impl Accounts {
     pub(crate) fn join(
         &self,
         tenant: &Tenant,
-        connection: &ConnectionInfo,
         signal: Arc<CloseSignal>,
         connections_max: Option<usize>,
     ) -> Arc<CallGroup> {
         let mut entries = self.tenants.lock();
         let entry = entries.entry(tenant.id).or_insert_with(|| Entry::new(tenant));
         let group = Arc::new(CallGroup {
-            info: connection.for_tenant(entry.account.clone()),
+            account: entry.account.clone(),
             signal,
             is_excess: connections_max.is_some_and(|max| entry.connections() > max),
             draining_sweeps: AtomicU32::new(0),
@@ -213,11 +177,10 @@ impl Accounts {
     pub(crate) async fn sweep_periodically(
         self: Arc<Self>,
         cluster: Arc<Cluster>,
-        memory: MemoryLimitLayer,
         mut stop: watch::Receiver<bool>,
     ) {
         while sleep_unless_stopped(SWEEP_INTERVAL, &mut stop).await {
-            self.sweep(|| cluster.auth(), &memory);
+            self.sweep(|| cluster.auth());
 
             // The connections of the last tenant must still be closed after it is purged.
             let is_unused = self.tenants.lock().is_empty();
@@ -227,37 +190,22 @@ impl Accounts {
         }
     }
 
-    fn sweep(&self, auth: impl FnOnce() -> Arc<Auth>, memory: &MemoryLimitLayer) {
+    fn sweep(&self, auth: impl FnOnce() -> Arc<Auth>) {
         let mut entries = self.tenants.lock();
         // Read under the lock, or a tenant that was just added would look purged.
         let auth = auth();
-        let shortage = memory.take_shortage();
 
-        let mut hung_tenants = Vec::new();
         entries.retain(|id, entry| {
             let tenant = auth.tenant(&entry.name).filter(|tenant| tenant.id == *id);
             let is_served = tenant
                 .map(|it| it.lifecycle())
                 .is_some_and(|it| !it.is_removed() && !it.is_elsewhere());
-            let hung = entry.sweep(is_served, !auth.has_several_tenants());
-            let bytes: usize = hung.iter().map(|group| group.info.bytes()).sum();
-            if shortage.is_some_and(|heavy_bytes| bytes >= heavy_bytes) {
-                hung_tenants.push((bytes, entry.name.clone(), hung));
-            }
+            entry.groups.retain(|group| {
+                let group = group.upgrade().filter(|it| !it.is_canceled());
+                group.inspect(|it| it.sweep(is_served, !auth.has_several_tenants())).is_some()
+            });
             tenant.is_some() || !entry.groups.is_empty()
         });
-        drop(entries);
-
-        // Events and the responses to writes cannot wait for memory, so shares alone do not bound them.
-        if let Some((bytes, tenant, hung)) = hung_tenants.into_iter().max_by_key(|it| it.0) {
-            tracing::warn!(
-                %tenant,
-                bytes,
-                connections = hung.len(),
-                "closing a tenant's hung connections to free memory for other clients"
-            );
-            hung.iter().for_each(|group| group.cancel());
-        }
     }
 }
 

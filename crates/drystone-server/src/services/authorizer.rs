@@ -181,20 +181,43 @@ impl Authorizer {
         caller: &Caller,
         request: &mut impl ClientRequest,
     ) -> Result<Authority, EtcdError> {
-        check(&self.cluster.auth(), caller, request, |token| {
-            self.tokens.read(token, self.cluster.now())
-        })
+        let auth = self.cluster.auth();
+        let authority =
+            check(&auth, caller, request, |token| self.tokens.read(token, self.cluster.now()))?;
+
+        // This member may have applied the login, or the user, only after the call began.
+        if let (Some(who), Some(memory)) = (authority.who(), caller.memory())
+            && !memory.is_identified()
+            && auth.user(&who.user).is_some()
+        {
+            memory.identify(&who.user);
+        }
+        Ok(authority)
+    }
+
+    /// Whether a token may be unknown only because this member has not applied its login yet.
+    fn is_newer(&self, token: &str) -> bool {
+        match token_index(token) {
+            Some(index) => index >= self.cluster.applied.index(),
+            // A valid signed token is refused only if this member has another password for its user.
+            None => self.tokens.read(token, self.cluster.now()).is_some(),
+        }
+    }
+
+    /// The user of a token that was unknown a moment ago.
+    pub(crate) async fn await_user(&self, token: &str) -> Option<String> {
+        if self.is_newer(token) {
+            self.try_to_catch_up().await;
+        }
+        self.tokens.read(token, self.cluster.now()).map(|owner| owner.user)
     }
 
     /// If the token is unknown because this member may not have applied its login yet, waits for
     /// that. Otherwise returns `error`.
     async fn await_token(&self, caller: &Caller, error: EtcdError) -> Result<(), EtcdError> {
-        let is_newer = |token| match token_index(token) {
-            Some(index) => index >= self.cluster.applied.index(),
-            // A valid signed token is refused only if this member has another password for its user.
-            None => self.tokens.read(token, self.cluster.now()).is_some(),
-        };
-        if error != EtcdError::InvalidAuthToken || !caller.token().is_some_and(is_newer) {
+        if error != EtcdError::InvalidAuthToken
+            || !caller.token().is_some_and(|it| self.is_newer(it))
+        {
             return Err(error);
         }
         self.reader.confirm_read().await

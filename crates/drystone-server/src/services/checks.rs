@@ -3,16 +3,11 @@
 use crate::member::cluster::Cluster;
 use drystone_api::errors::EtcdError;
 use drystone_api::methods::{KV, Maintenance, Method, Migration};
-use futures::future::{BoxFuture, Either, FutureExt as _, Ready, ready};
-use http::{HeaderMap, Request, Response};
-use std::convert::Infallible;
+use http::HeaderMap;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::Status;
-use tonic::body::Body;
-use tower::Service;
 
 /// The metadata key with which a call requires a leader.
 pub(crate) const REQUIRE_LEADER: &str = "hasleader";
@@ -49,7 +44,7 @@ fn served_by_learner_and_quarantined(method: Method) -> (bool, bool) {
     }
 }
 
-/// What a call's method and headers demand of the member. The layers and [`super::unary`] both ask
+/// What a call's method and headers demand of the member. [`super::stack`] and [`super::unary`] both ask
 /// here.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CallRules {
@@ -90,6 +85,19 @@ impl CallRules {
             Ok(())
         }
     }
+
+    /// [`Self::check`], but a call that needs a leader waits an election timeout for one. etcd refuses it at once,
+    /// which a client sees as an error whenever the leadership is transferred at that moment.
+    pub(crate) async fn admit(self, cluster: &Cluster) -> Result<(), EtcdError> {
+        let outcome = self.check(cluster);
+        let limit = cluster.config.election_timeout();
+        if outcome == Err(EtcdError::NoLeader)
+            && Box::pin(cluster.raft.leader_becomes(limit, |leader| leader.is_some())).await
+        {
+            return Ok(());
+        }
+        outcome
+    }
 }
 
 /// Whether a call requires a leader.
@@ -126,60 +134,6 @@ pub(crate) fn until_leaderless<T: Send>(
                     }
                 }
             }
-        }
-    }
-}
-
-/// Refuses calls by their [`CallRules`]. One that needs a leader waits an election timeout for it.
-#[derive(Clone, Debug)]
-pub(crate) struct CallChecks<S> {
-    pub(super) inner: S,
-    pub(super) cluster: Arc<Cluster>,
-}
-
-type Answer = Result<Response<Body>, Infallible>;
-
-/// Calls the service once there is a leader. etcd refuses such a call at once, which a client sees
-/// as an error whenever the leadership is transferred at that moment.
-async fn call_with_leader<S>(mut inner: S, cluster: Arc<Cluster>, request: Request<Body>) -> Answer
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
-{
-    if cluster
-        .raft
-        .leader_becomes(cluster.config.election_timeout(), |leader| leader.is_some())
-        .await
-    {
-        return inner.call(request).await;
-    }
-    Ok(Status::from(EtcdError::NoLeader).into_http())
-}
-
-impl<S> Service<Request<Body>> for CallChecks<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
-    S: Clone + Send + 'static,
-    S::Future: Send,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Either<Ready<Answer>, Either<S::Future, BoxFuture<'static, Answer>>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.inner.poll_ready(context)
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        match CallRules::of(request.uri().path(), request.headers()).check(&self.cluster) {
-            Ok(()) => Either::Right(Either::Left(self.inner.call(request))),
-            Err(EtcdError::NoLeader) => {
-                // The clone may not be ready yet; the service that was polled is.
-                let next = self.inner.clone();
-                let inner = std::mem::replace(&mut self.inner, next);
-                let waiting = call_with_leader(inner, self.cluster.clone(), request);
-                Either::Right(Either::Right(waiting.boxed()))
-            }
-            Err(refusal) => Either::Left(ready(Ok(Status::from(refusal).into_http()))),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The Election service: a lock whose key has a value set by its holder.
 
 use crate::member::cluster::Cluster;
+use crate::range::paged::streamed;
 use crate::services::Services;
 use crate::services::checks::{REQUIRE_LEADER, needs_leader, until_leaderless};
 use crate::services::recipe::{
@@ -10,15 +11,16 @@ use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::request_op::Request as Op;
 use drystone_api::etcdserverpb::{PutRequest, ResponseHeader, TxnRequest, TxnResponse};
+use drystone_api::frames::framed;
 use drystone_api::mvccpb::{KeyValue, event::EventType};
 use drystone_api::v3electionpb::election_server::Election;
 use drystone_api::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ProclaimResponse, ResignRequest, ResignResponse,
 };
-use std::pin::Pin;
+use prost::Message as _;
 use std::sync::Arc;
-use tokio_stream::Stream;
+use tokio_stream::{Empty, Stream};
 use tonic::{Request, Response, Status};
 
 /// Serves `v3electionpb.Election`.
@@ -94,7 +96,8 @@ fn observe(
         let queue = queue(&name);
         loop {
             let (kv, at) = present(&recipe, &queue).await.map_err(unknown)?;
-            let key = kv.key.clone();
+            // A slice would keep the value in memory.
+            let key = Bytes::copy_from_slice(&kv.key);
             yield LeaderResponse { header: cluster.header(at), kv: Some(kv) };
             let mut events =
                 recipe.watch(key, Bytes::new(), at + 1).await.map_err(unknown)?;
@@ -169,7 +172,7 @@ impl Election for ElectionService {
         Ok(Response::new(LeaderResponse { header, kv: Some(kv) }))
     }
 
-    type ObserveStream = Pin<Box<dyn Stream<Item = Result<LeaderResponse, Status>> + Send>>;
+    type ObserveStream = Empty<Result<LeaderResponse, Status>>;
 
     async fn observe(
         &self,
@@ -180,7 +183,9 @@ impl Election for ElectionService {
         request.metadata_mut().remove(REQUIRE_LEADER);
         let (recipe, request) = self.recipes.of(request);
         let leaders = observe(recipe, self.cluster.clone(), request.name);
-        Ok(Response::new(Box::pin(until_leaderless(self.cluster.clone(), needs_leader, leaders))))
+        // tonic would keep a buffer of the largest value for as long as the stream is open.
+        let leaders = until_leaderless(self.cluster.clone(), needs_leader, leaders);
+        Ok(streamed(leaders, |leader| Ok([framed(&leader.encode_to_vec())])))
     }
 
     async fn resign(

@@ -1,37 +1,30 @@
 //! Splits the body of a request into gRPC messages, and charges the memory of each before it is decoded.
 
-use crate::services::request_cost;
+use crate::services::{gzip, request_cost};
 use bytes::Bytes;
-use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
-use drystone_api::frames::{Frames, HEADER_BYTES, framed, length};
+use drystone_api::frames::{Frames, HEADER_BYTES, TooLong, framed, length};
+use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_api::methods::{Form, Lease, Method};
-use drystone_limits::memory::Reservation;
-use futures::future::{Either, Ready, ready};
-use http::{Request, Response};
+use drystone_config::Config;
+use drystone_limits::memory::{Charge, Reservation};
+use drystone_observability::calls::Record;
+use http::Request;
 use http_body::Frame;
 use prost::Message;
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use tonic::Status;
 use tonic::body::Body;
-use tonic::{Code, Status};
-use tower::Service;
 
 /// A longer lease renewal contains unknown fields.
 const RENEWAL_BYTES_MAX: usize = 64;
 
 /// Go's error for a message that is too long.
-pub(crate) fn too_large(length: impl Display, bytes_max: impl Display) -> Status {
+fn too_large(length: impl Display, bytes_max: impl Display) -> Status {
     Status::resource_exhausted(drystone_go::grpc::too_large(length, bytes_max))
-}
-
-/// Whether a stream's request had no memory. The client must get this error, so that it opens a new stream.
-pub(crate) fn is_refusal(error: &Status) -> bool {
-    matches!(error.code(), Code::Unavailable | Code::Unauthenticated)
-        || error.message() == EtcdError::UserEmpty.message()
 }
 
 /// Decodes the first message of a request.
@@ -53,80 +46,72 @@ pub(crate) fn decode<M: Message + Default>(body: &Bytes, bytes_max: usize) -> Re
         .map_err(|error| Status::internal(error.to_string()))
 }
 
-/// Gives a service each message as one frame, once it is complete and its memory is reserved. A message that is too
-/// long or cut off is passed on as the last frame, so that the service reports the error.
-#[derive(Clone, Debug)]
-pub(crate) struct WholeMessages<S> {
-    pub(crate) inner: S,
-    pub(crate) bytes_max: usize,
-    pub(crate) txn_ops_max: usize,
-}
-
-impl<S> Service<Request<Body>> for WholeMessages<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Either<S::Future, Ready<Result<Response<Body>, Infallible>>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.inner.poll_ready(context)
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        // An unknown method is refused without reading its request.
-        let Some(method) = Method::of_path(request.uri().path()) else {
-            return Either::Left(self.inner.call(request));
-        };
-        let memory = request.extensions().get::<Arc<Reservation>>();
-        let memory = memory.expect("the memory limit wraps this layer").clone();
-        if let Err(error) = memory.keep_for_call(request_cost::of_call(method)) {
-            return Either::Right(ready(Ok(Status::from(error).into_http())));
-        }
-
-        let Self { bytes_max, txn_ops_max, .. } = *self;
-        Either::Left(self.inner.call(request.map(|body| {
-            let frames = Frames::default();
-            let body = Some(body);
-            let passed_bytes = 0;
-            Body::new(Messages {
-                body,
-                frames,
-                method,
-                memory,
-                passed_bytes,
-                bytes_max,
-                txn_ops_max,
-            })
-        })))
-    }
-}
-
-struct Messages {
+/// Gives a service each message as one frame, once it is complete and decompressed, and its memory is reserved. A
+/// message that is cut off is passed on as the last frame, so that the service reports the error.
+pub(super) struct Messages {
     /// `None` after the last frame.
     body: Option<Body>,
     frames: Frames,
     method: Method,
-    memory: Arc<Reservation>,
+    is_gzip: bool,
+    call: Arc<Reservation>,
+    memory: Charge,
     /// The charge for the messages that the service still holds.
     passed_bytes: usize,
+    record: Option<Arc<Record>>,
     bytes_max: usize,
     txn_ops_max: usize,
 }
 
 impl Messages {
+    /// Also charges for the call's buffers and tasks.
+    pub(super) fn of(
+        request: Request<Body>,
+        method: Method,
+        is_gzip: bool,
+        config: &Config,
+    ) -> Result<Request<Body>, Status> {
+        let call = request.extensions().get::<Arc<Reservation>>().cloned();
+        let call = call.expect("the transport reserves memory for each call");
+        call.keep_for_call(request_cost::of_call(method))?;
+
+        let record = request.extensions().get().cloned();
+        Ok(request.map(|body| {
+            Body::new(Self {
+                body: Some(body),
+                frames: Frames::default(),
+                method,
+                is_gzip,
+                memory: call.buffer(),
+                call,
+                passed_bytes: 0,
+                record,
+                bytes_max: config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
+                txn_ops_max: config.max_txn_ops,
+            })
+        }))
+    }
+
     fn is_stream(&self) -> bool {
         self.method.form() == Form::BidiStream
     }
 
-    /// The received bytes of a single request are counted already.
-    fn charge(&self) -> Result<(), Status> {
-        let counted = if self.is_stream() { 0 } else { self.frames.pending_bytes() };
-        Ok(self.memory.set_buffered(self.passed_bytes + self.frames.allocated_bytes() - counted)?)
+    fn charge(&mut self) -> Result<(), Status> {
+        // Admission has reserved a single request's final size, which its buffer never exceeds.
+        let held = if self.is_stream() {
+            self.frames.allocated_bytes()
+        } else {
+            self.frames.pending_bytes()
+        };
+        Ok(self.memory.resize(self.passed_bytes + held)?)
     }
 
-    fn admit(&mut self, message: Bytes) -> Result<Bytes, Status> {
+    fn admit(&mut self, mut message: Bytes) -> Result<Bytes, Status> {
+        if self.is_gzip && message[0] != 0 {
+            message = gzip::decompress(&message[HEADER_BYTES..], self.bytes_max)?;
+        }
+        self.record.as_ref().inspect(|record| record.received(&message));
+
         // tonic would keep a buffer of this size for as long as the stream is open.
         if self.method == Method::Lease(Lease::LeaseKeepAlive) && message.len() > RENEWAL_BYTES_MAX
         {
@@ -134,15 +119,14 @@ impl Messages {
             return Ok(framed(&renewal.encode_to_vec()));
         }
 
-        self.passed_bytes += request_cost::of_message(
-            self.method,
-            &message[HEADER_BYTES..],
-            self.txn_ops_max,
-            &self.memory,
-        )?;
-        if self.is_stream() {
-            self.passed_bytes += message.len();
-        }
+        let content = &message[HEADER_BYTES..];
+        self.passed_bytes += message.len()
+            + request_cost::of_message(
+                self.method,
+                content,
+                self.txn_ops_max,
+                self.call.memory().limit(),
+            )?;
         self.charge().map(|()| message)
     }
 
@@ -152,8 +136,9 @@ impl Messages {
             self.passed_bytes = 0;
         }
 
-        while let Ok(message) = self.frames.take(self.bytes_max) {
-            if let Some(message) = message {
+        loop {
+            let message = self.frames.take(self.bytes_max);
+            if let Some(message) = message.map_err(|TooLong(it)| too_large(it, self.bytes_max))? {
                 return Poll::Ready(self.admit(message).map(Some));
             }
             self.charge()?;
@@ -187,60 +172,4 @@ impl http_body::Body for Messages {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use drystone_api::methods::{KV, Watch};
-    use drystone_limits::connection::{ConnectionInfo, PeerIdentity};
-    use drystone_limits::memory::MemoryLimitLayer;
-    use futures::{FutureExt as _, StreamExt as _, stream};
-    use http_body_util::{BodyExt as _, StreamBody};
-
-    fn messages(layer: &MemoryLimitLayer, method: Method, body: Body, max: usize) -> Messages {
-        Messages {
-            body: Some(body),
-            frames: Frames::default(),
-            method,
-            memory: layer.reserve(&ConnectionInfo::new(PeerIdentity::default()), 0).unwrap(),
-            passed_bytes: 0,
-            bytes_max: max,
-            txn_ops_max: 128,
-        }
-    }
-
-    #[tokio::test]
-    async fn a_message_is_passed_on_when_it_is_complete_too_long_or_cut_off() {
-        let cases: [(&[&[u8]], &[usize]); 4] = [
-            (&[b"\0\0\0", b"\0\x03a", b"bc", b"more"], &[8, 4]),
-            (&[b"\0\0\0\0\x04", b"ab", b"cd"], &[5]),
-            (&[b"\0\0\0\0\x03", b"a"], &[6]),
-            (&[], &[]),
-        ];
-        for (frames, expected) in cases {
-            let frames = frames.iter().map(|it| Ok::<_, Status>(Frame::data(Bytes::from(*it))));
-            let body = Body::new(StreamBody::new(stream::iter(Vec::from_iter(frames))));
-            let mut body = messages(&MemoryLimitLayer::default(), Method::KV(KV::Put), body, 3);
-            let mut lengths = Vec::new();
-            while let Some(frame) = body.frame().await {
-                lengths.push(frame.unwrap().into_data().unwrap().len());
-            }
-            assert_eq!(lengths, expected);
-        }
-    }
-
-    #[test]
-    fn a_stream_is_charged_for_its_current_message_only() {
-        let layer = MemoryLimitLayer::default();
-        // An unknown field of 160,000 bytes.
-        let message = framed(&[&[0x7a, 0x80, 0xe2, 0x09][..], &vec![0; 160_000]].concat());
-        let frames = [message.clone(), message.clone()].map(|it| Ok::<_, Status>(Frame::data(it)));
-        let body = Body::new(StreamBody::new(stream::iter(frames).chain(stream::pending())));
-        let mut body = messages(&layer, Method::Watch(Watch::Watch), body, 1 << 20);
-
-        // The connection's guarantee and the call's prepaid buffer do not count.
-        let charged = message.len() - (49 << 10);
-        for expected in [charged, charged, 0] {
-            assert_eq!(body.frame().now_or_never().is_some(), expected > 0);
-            assert_eq!(layer.client_bytes().0, expected);
-        }
-    }
-}
+pub(super) mod tests;

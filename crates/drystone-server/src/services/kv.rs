@@ -2,8 +2,6 @@
 //!
 //! Rare steps are boxed, so that the future of each usual call is small.
 
-pub(crate) mod wire;
-
 use crate::member::cluster::Cluster;
 use crate::member::etcd_checks::{check_compaction, check_txn};
 use crate::member::proposer::Proposer;
@@ -12,7 +10,7 @@ use crate::range::admit::{self, Admitted, Cost};
 use crate::range::budget::{applied_but, response_budget};
 use crate::range::layout::KvResponse;
 use crate::range::paged::{self, KvReply};
-use crate::range::pieces::of_streamed;
+use crate::range::pieces::{Pieces, of_streamed};
 use crate::range::read_error;
 use crate::range::streamed::{self, RangeReply};
 use crate::services::Services;
@@ -27,18 +25,20 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::limits::{TXN_DEPTH_MAX, txn_depth};
 use drystone_api::raw::{self, kv_server::Kv};
+use drystone_limits::memory;
 use drystone_machine::command::Command;
 use drystone_machine::{Answer, convert};
 use drystone_mvcc::deferred::Budget;
 use drystone_mvcc::{Op, Txn, validate};
 use drystone_observability::metrics::Kind;
 use http_body_util::StreamBody;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
-use tokio_stream::Stream;
 use tonic::body::Body;
 use tonic::{Request, Response, Status};
+
+/// A longer response to a range is not copied into one buffer.
+const WHOLE_BYTES_MAX: usize = 16 << 10;
 
 /// Serves `etcdserverpb.KV`.
 #[derive(Clone, Debug)]
@@ -110,7 +110,12 @@ impl KvService {
         self.note_read("Range", listed.is_ok(), began);
 
         Ok(match listed? {
-            RangeReply::Whole(response) => KvReply::Whole(response),
+            RangeReply::Whole(response) => {
+                match paged::charge(caller, &response, memory::Kind::Call)? {
+                    ..=WHOLE_BYTES_MAX => KvReply::Whole(response),
+                    _ => KvReply::Paged(Pieces::of(response, false)?.into_body()),
+                }
+            }
             RangeReply::Streamed(range) => {
                 KvReply::Paged(Body::new(StreamBody::new(of_streamed(*range)?)))
             }
@@ -298,12 +303,9 @@ fn remove_writes(txn: &mut Txn) {
     }
 }
 
-fn unexpected(answer: &Answer) -> Status {
+pub(super) fn unexpected(answer: &Answer) -> Status {
     Status::internal(format!("unexpected result of a proposal: {answer:?}"))
 }
-
-/// The response to `RangeStream`.
-type Chunks = Pin<Box<dyn Stream<Item = Result<raw::RangeStreamResponse, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl Kv for KvService {
@@ -315,7 +317,7 @@ impl Kv for KvService {
         self.list(&caller, request).await.map(KvReply::into_response)
     }
 
-    type RangeStreamStream = Chunks;
+    type RangeStreamStream = tokio_stream::Empty<Result<raw::RangeStreamResponse, Status>>;
 
     async fn range_stream(
         &self,
@@ -334,7 +336,10 @@ impl Kv for KvService {
         let query = convert::range(request);
         let chunks =
             crate::range::chunks::stream(self.reader.clone(), &caller, authority, query).await?;
-        Ok(Response::new(Box::pin(until_leaderless(self.cluster.clone(), needs_leader, chunks))))
+        let chunks = until_leaderless(self.cluster.clone(), needs_leader, chunks);
+        Ok(paged::streamed(chunks, |chunk| {
+            Pieces::of(chunk.range_response.unwrap_or_default(), true)
+        }))
     }
 
     async fn put(

@@ -12,6 +12,7 @@ use crate::member::settings::settings;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::checks::{needs_leader, until_leaderless};
+use crate::services::kv::unexpected;
 use drystone_access::{Authority, split};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -205,9 +206,7 @@ impl Lease for LeaseService {
                 Err(EtcdError::LeaseExist) if picked => {}
                 Err(error) => return Err(error.into()),
                 Ok(other) => {
-                    return Err(Status::internal(format!(
-                        "unexpected result of a lease grant: {other:?}"
-                    )));
+                    return Err(unexpected(&other));
                 }
             }
         }
@@ -233,9 +232,7 @@ impl Lease for LeaseService {
                 self.cluster.complete(&mut response.header);
                 Ok(Response::new(response))
             }
-            other => {
-                Err(Status::internal(format!("unexpected result of a lease revocation: {other:?}")))
-            }
+            other => Err(unexpected(&other)),
         }
     }
 

@@ -9,6 +9,7 @@ use crate::membership::reconfigure::Reconfigurer;
 use crate::range::read_error;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
+use crate::services::kv::unexpected;
 use crate::services::snapshot;
 use drystone_access::Authority;
 use drystone_access::split;
@@ -211,9 +212,7 @@ impl Maintenance for MaintenanceService {
                 self.cluster.complete(&mut response.header);
                 Ok(Response::new(response))
             }
-            other => {
-                Err(Status::internal(format!("unexpected result of an alarm request: {other:?}")))
-            }
+            other => Err(unexpected(&other)),
         }
     }
 

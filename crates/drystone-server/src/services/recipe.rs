@@ -85,7 +85,7 @@ pub(crate) struct Claim {
     pub(crate) revision: i64,
     /// The existing key, if the caller was in the queue already.
     pub(crate) present: Option<KeyValue>,
-    /// The oldest key of the queue.
+    /// The oldest key of the queue, without its value.
     pub(crate) first: Option<KeyValue>,
     pub(crate) answer: TxnResponse,
 }
@@ -230,7 +230,8 @@ impl Recipe {
         let lease = session.lease;
         let put = PutRequest { key: key.clone(), value, lease, ..Default::default() };
         let own = RangeRequest { key: key.clone(), ..Default::default() };
-        let oldest = || op(Op::RequestRange(first(queue)));
+        // A waiter must not keep the values of others in memory.
+        let oldest = || op(Op::RequestRange(RangeRequest { keys_only: true, ..first(queue) }));
         let answer = self
             .txn(TxnRequest {
                 compare: vec![made_at(&key, 0)],
@@ -299,6 +300,7 @@ impl Recipe {
                 sort_order: SortOrder::Descend.into(),
                 limit: 1,
                 max_create_revision: made_max,
+                keys_only: true,
                 ..whole(queue)
             };
             let older = self.range(youngest_older).await?;
@@ -347,9 +349,9 @@ impl Recipe {
         let create = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = tokio_stream::once(Ok(create)).chain(tokio_stream::pending());
-        let mut request = self.asks(Box::pin(requests));
-        // The call has paid for its watcher, so a waiting lock is not refused halfway.
-        request.extensions_mut().remove::<Arc<Reservation>>();
+        let request = self.asks(Box::pin(requests));
+        // What was read before is not sent to the client, which may now wait for any time.
+        self.extensions.get::<Arc<Reservation>>().inspect(|memory| memory.expect_nothing());
         Ok(WatchedQueue { responses: self.services.watch.open(request).await? })
     }
 

@@ -4,7 +4,6 @@
 
 use drystone_api::errors::EtcdError;
 use drystone_api::methods::{Election, Field, Form, KV, Lease, Lock, Method, Shape};
-use drystone_limits::memory::Reservation;
 use drystone_types::field::{self, Value};
 use tonic::Status;
 
@@ -20,10 +19,12 @@ const NAME_COPIES: usize = 16;
 const TEXT_COPIES: usize = 2;
 /// A transaction below this is decoded even if it has too many operations, so that other errors keep their precedence.
 const DECODED_ANYWAY_BYTES: usize = 1 << 20;
+/// A request may take this much when it is decoded, or two fifths of the memory for all clients.
+const DECODED_BYTES_MAX: usize = 128 << 20;
 /// prost decodes no deeper.
 const DEPTH_MAX: usize = 100;
 
-/// The buffers and tasks of an open call that goes through the layers.
+/// The buffers and tasks of an open call that goes through the stack.
 pub(super) fn of_call(method: Method) -> usize {
     match method {
         Method::Watch(_) => 3 << 10,
@@ -44,7 +45,7 @@ pub(super) fn of_message(
     method: Method,
     message: &[u8],
     txn_ops_max: usize,
-    memory: &Reservation,
+    limit_bytes: usize,
 ) -> Result<usize, Status> {
     let mut lists = Lists::default();
     lists.add(method.request(), message, DEPTH_MAX);
@@ -60,12 +61,13 @@ pub(super) fn of_message(
     if method == Method::KV(KV::Txn) && is_too_long && bytes > DECODED_ANYWAY_BYTES {
         return Err(EtcdError::TooManyOps.into());
     }
-    if bytes > memory.buffered_max() {
+    let bytes_max = (limit_bytes / 5 * 2).min(DECODED_BYTES_MAX);
+    if bytes > bytes_max {
         return Err(Status::resource_exhausted(format!(
             "the request needs {} MiB of memory, but this member allows {} MiB per request: \
              split it into smaller requests",
             bytes.div_ceil(1 << 20),
-            memory.buffered_max() >> 20
+            bytes_max >> 20
         )));
     }
     Ok(bytes)
@@ -125,15 +127,11 @@ impl Lists {
 mod tests {
     use super::*;
     use drystone_api::etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op::Request};
-    use drystone_limits::connection::{ConnectionInfo, PeerIdentity};
-    use drystone_limits::memory::MemoryLimitLayer;
     use prost::Message as _;
     use rand::{Rng as _, SeedableRng as _};
 
     fn cost(method: Method, message: &[u8], txn_ops_max: usize) -> Result<usize, Status> {
-        let connection = ConnectionInfo::new(PeerIdentity::default());
-        let memory = MemoryLimitLayer::default().reserve(&connection, 0).unwrap();
-        of_message(method, message, txn_ops_max, &memory)
+        of_message(method, message, txn_ops_max, 2 << 30)
     }
 
     fn txn(op: Request, count: usize) -> TxnRequest {

@@ -4,19 +4,17 @@
 //! keep-alive streams and calls that wait for a lock would delay that until the timeout. So they
 //! end at once, with an error after which etcd's clients open them again on another member.
 
+use crate::range::pieces::error_trailers;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
-use futures::future::{BoxFuture, Either, FutureExt as _};
-use http::{HeaderMap, Request, Response};
-use http_body::{Frame, SizeHint};
-use std::convert::Infallible;
+use futures::future::{BoxFuture, FutureExt as _};
+use http::Response;
+use http_body::Frame;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::body::Body;
-use tower::Service;
 
 /// Calls that last until the client ends them or a lock is released.
 const LONG_CALLS: [&str; 6] = [
@@ -28,56 +26,22 @@ const LONG_CALLS: [&str; 6] = [
     "/grpc.health.v1.Health/Watch",
 ];
 
-/// Ends long-running calls when shutdown begins.
-#[derive(Clone, Debug)]
-pub(crate) struct ShutdownService<S> {
-    pub(super) inner: S,
-    /// True once shutdown begins.
-    pub(super) closing: Arc<watch::Sender<bool>>,
+/// Completes when shutdown begins, if the call at this path must end then.
+pub(super) fn closing(path: &str, closing: &watch::Sender<bool>) -> Option<BoxFuture<'static, ()>> {
+    let mut closing = LONG_CALLS.contains(&path).then(|| closing.subscribe())?;
+    // The sender lives as long as the member's `Cluster`.
+    Some(Box::pin(async move { _ = closing.wait_for(|closing| *closing).await }))
 }
 
-type Answer = Result<Response<Body>, Infallible>;
-
-impl<S> Service<Request<Body>> for ShutdownService<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
-    S::Future: Send + 'static,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Either<S::Future, BoxFuture<'static, Answer>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.inner.poll_ready(context)
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if !LONG_CALLS.contains(&request.uri().path()) {
-            return Either::Left(self.inner.call(request));
-        }
-        let mut closing = self.closing.subscribe();
-        let closing = async move {
-            // The sender lives as long as the member's `Cluster`.
-            let _ = closing.wait_for(|closing| *closing).await;
-        };
-        Either::Right(end_with(self.inner.call(request), closing.boxed()).boxed())
-    }
-}
-
-async fn end_with(
-    answer: impl Future<Output = Answer>,
-    mut closing: BoxFuture<'static, ()>,
-) -> Answer {
+pub(super) async fn end_with(
+    answer: Pin<&mut impl Future<Output = Result<Response<Body>, Status>>>,
+    closing: Option<BoxFuture<'static, ()>>,
+) -> Result<Response<Body>, Status> {
+    let Some(mut closing) = closing else { return answer.await };
     tokio::select! {
-        answer = answer => {
-            answer.map(|answer| answer.map(|body| Body::new(EndedBody { body, closing: Some(closing) })))
-        }
-        () = &mut closing => Ok(stopped().into_http()),
+        answer = answer => Ok(answer?.map(|body| Body::new(EndedBody { body, closing: Some(closing) }))),
+        () = &mut closing => Err(EtcdError::Stopped.into()),
     }
-}
-
-fn stopped() -> Status {
-    EtcdError::Stopped.into()
 }
 
 /// A response body that ends with an error when shutdown begins.
@@ -98,19 +62,12 @@ impl http_body::Body for EndedBody {
         let Some(closing) = &mut self.closing else { return Poll::Ready(None) };
         if closing.poll_unpin(context).is_ready() {
             self.closing = None;
-            let mut trailers = HeaderMap::new();
-            return Poll::Ready(Some(
-                stopped().add_header(&mut trailers).map(|()| Frame::trailers(trailers)),
-            ));
+            return Poll::Ready(Some(error_trailers(&EtcdError::Stopped.into())));
         }
         Pin::new(&mut self.body).poll_frame(context)
     }
 
     fn is_end_stream(&self) -> bool {
         self.closing.is_none() || self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        SizeHint::default()
     }
 }

@@ -1,24 +1,25 @@
-//! Range, Put, DeleteRange and Txn without the layers of [`super::stack`], which cost more than these
+//! Range, Put, DeleteRange and Txn without the steps of [`super::stack`], which cost more than these
 //! calls themselves.
 //!
 //! Only the usual case is served here: one valid, uncompressed message, for a member that accepts it.
-//! Deadline, memory limit and observers apply as in the layers. Every other call goes through the
-//! layers, which have the errors for it.
+//! Deadline, memory limit and observers apply as they do there. Every other call goes through the
+//! stack, which has the errors for it.
 
 use crate::range::paged::KvReply;
 use crate::range::pieces::{FRAME_HEADER_BYTES, frame};
 use crate::services::Services;
+use crate::services::accounts::Identity;
 use crate::services::checks::CallRules;
-use crate::services::kv::{KvService, wire};
+use crate::services::kv::KvService;
+use crate::services::stack::within;
 use crate::services::{framing, request_cost};
 use bytes::Bytes;
 use drystone_access::Caller;
-use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::limits::RESPONSE_BYTES_MAX;
 use drystone_api::{frames, methods};
 use drystone_limits::connection::ConnectionInfo;
-use drystone_limits::memory::{Reservation, counted_response, head_bytes};
+use drystone_limits::memory::{Reservation, counted_response};
 use drystone_limits::read_batch::ReadBatch;
 use drystone_observability::calls::CallEnd;
 use drystone_observability::metrics::CallCounters;
@@ -31,13 +32,10 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 
-/// A longer response to a range is not copied into one buffer.
-const RANGE_BYTES_MAX: usize = 16 << 10;
-
 /// The result of a call.
 pub(crate) enum Reply {
-    /// The message of a successful call with gRPC's prefix, and the memory to hold until it is sent.
-    Message(Bytes, Arc<Reservation>),
+    /// The message of a successful call with gRPC's prefix.
+    Message(Bytes),
     Response(Response<Body>),
 }
 
@@ -62,7 +60,6 @@ pub(crate) struct UnaryRoute {
     caller: Caller,
     rules: CallRules,
     counters: CallCounters,
-    head_bytes: usize,
     request_headers: HeaderMap,
     response_headers: HeaderMap,
 }
@@ -92,7 +89,6 @@ impl UnaryService {
             "Txn" => Method::Txn,
             _ => return None,
         };
-        let head_bytes = head_bytes(&request);
         let (mut head, _) = request.into_parts();
         let is_compressed =
             head.headers.get("grpc-encoding").is_some_and(|name| name != "identity");
@@ -107,18 +103,17 @@ impl UnaryService {
             caller: Caller::of(&metadata, &head.extensions),
             rules: CallRules::of(head.uri.path(), metadata.as_ref()),
             counters: self.services.observers.calls.counters(head.uri.path(), metadata.as_ref())?,
-            head_bytes,
             request_headers: metadata.into_headers(),
             response_headers,
         }))
     }
 
     /// Starts a call with this body. `None` if it is not the usual case; nothing was done then.
-    /// For a tenant's call, `tenant` replaces the connection.
     pub(crate) fn call(
         &mut self,
         route: &Arc<UnaryRoute>,
-        tenant: Option<&ConnectionInfo>,
+        identity: &Identity,
+        memory: &Arc<Reservation>,
         timeout: Option<Duration>,
         body: &Bytes,
     ) -> Option<BoxFuture<'static, Reply>> {
@@ -126,25 +121,17 @@ impl UnaryService {
         if FRAME_HEADER_BYTES + frames::length(body)? != body.len() {
             return None;
         }
-        let connection = tenant.unwrap_or(&self.connection);
-        let memory =
-            self.services.memory_limit.reserve(connection, route.head_bytes + body.len())?;
         // Each method has a future of its own, which is no larger than that method needs.
         macro_rules! start {
             ($method:ident) => {{
                 let request =
                     framing::decode(body, self.services.cluster.config.max_request_bytes).ok()?;
-                let (caller, end) = self.begin(route, tenant, body, &memory);
+                let (caller, end) = self.begin(route, identity, body, memory);
                 let route = route.clone();
                 Some(Box::pin(async move {
                     let output = std::pin::pin!(route.$method(&caller, request));
-                    let output = match timeout {
-                        Some(timeout) => tokio::time::timeout(timeout, output)
-                            .await
-                            .unwrap_or_else(|_| Err(EtcdError::ContextDeadlineExceeded.into())),
-                        None => output.await,
-                    };
-                    route.reply(output, memory, end)
+                    let output = within(timeout, output).await;
+                    route.reply(output, &caller, end)
                 }))
             }};
         }
@@ -156,8 +143,14 @@ impl UnaryService {
                 let method = methods::Method::KV(methods::KV::Txn);
                 let ops_max = self.services.cluster.config.max_txn_ops;
                 let message = &body[FRAME_HEADER_BYTES..];
-                let cost = request_cost::of_message(method, message, ops_max, &memory).ok()?;
-                memory.set_buffered(cost).ok()?;
+                let cost = request_cost::of_message(
+                    method,
+                    message,
+                    ops_max,
+                    self.services.memory.limit(),
+                )
+                .ok()?;
+                memory.cover_request(cost).ok()?;
                 start!(txn)
             }
         }
@@ -166,7 +159,7 @@ impl UnaryService {
     fn begin(
         &mut self,
         route: &UnaryRoute,
-        tenant: Option<&ConnectionInfo>,
+        identity: &Identity,
         body: &Bytes,
         memory: &Arc<Reservation>,
     ) -> (Caller, CallEnd) {
@@ -176,7 +169,7 @@ impl UnaryService {
             &route.request_headers,
             Some(body),
         );
-        if let Some(account) = tenant.and_then(ConnectionInfo::account) {
+        if let Some(account) = identity.account() {
             end.count_for(account);
         }
         let reads = ReadBatch::join(&mut self.reads);
@@ -186,14 +179,7 @@ impl UnaryService {
 
 impl UnaryRoute {
     async fn range(&self, caller: &Caller, request: pb::RangeRequest) -> Result<Output, Status> {
-        match self.kv.list(caller, request).await? {
-            KvReply::Whole(range)
-                if range.kvs.iter().map(Bytes::len).sum::<usize>() <= RANGE_BYTES_MAX =>
-            {
-                encode(&range)
-            }
-            range => wire::body(range).map(Output::Body),
-        }
+        output(self.kv.list(caller, request).await?)
     }
 
     async fn put(&self, caller: &Caller, request: pb::PutRequest) -> Result<Output, Status> {
@@ -212,23 +198,18 @@ impl UnaryRoute {
         output(self.kv.serve_txn(caller, request).await?)
     }
 
-    fn reply(
-        &self,
-        output: Result<Output, Status>,
-        memory: Arc<Reservation>,
-        end: CallEnd,
-    ) -> Reply {
+    fn reply(&self, output: Result<Output, Status>, caller: &Caller, end: CallEnd) -> Reply {
         let mut response = match output {
             Ok(Output::Message(message)) => {
-                memory.hold(message.len());
                 end.succeeded(&message);
-                return Reply::Message(message, memory);
+                return Reply::Message(message);
             }
-            Ok(Output::Body(body)) => counted_response(Response::new(body), memory),
+            Ok(Output::Body(body)) => Response::new(body),
             Err(status) => status.into_http(),
         };
         response.headers_mut().extend(self.response_headers.clone());
-        Reply::Response(end.observe(response))
+        let memory = caller.memory().expect("the call was begun with it").clone();
+        Reply::Response(counted_response(end.observe(response), memory))
     }
 }
 

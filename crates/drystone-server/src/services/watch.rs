@@ -3,8 +3,6 @@
 mod memory;
 mod wire;
 
-pub(crate) use wire::Wire;
-
 use crate::member::cluster::Cluster;
 use crate::member::hub::{Command, HubHandle, Piece, PieceReceiver, pieces};
 use crate::services::Services;
@@ -31,7 +29,7 @@ use tonic::{Code, Request, Status};
 /// watchers. So a client whose password was only set again misses nothing.
 const LOGIN_ENDED: &str = "the user's password was changed; log in again to resume the watch";
 
-/// Serves `etcdserverpb.Watch`; [`Wire`] is its gRPC side.
+/// Serves `etcdserverpb.Watch`; `watch/wire.rs` is its gRPC side.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchService {
     cluster: Arc<Cluster>,
@@ -74,7 +72,7 @@ impl WatchService {
     ) -> Result<Responses, Status> {
         let needs_leader = needs_leader(request.metadata().as_ref());
         let caller = Caller::of(request.metadata(), request.extensions());
-        let (outlet, responses) = pieces(caller.record().cloned());
+        let (outlet, responses) = pieces(caller.record().cloned(), caller.memory().cloned());
         let (reply, opened) = oneshot::channel();
         if !self.hub.send(Command::Open(outlet, reply)).await {
             return Err(EtcdError::Stopped.into());
@@ -120,6 +118,14 @@ fn serve(
                         return;
                     }
                     let Piece { responses, held } = piece;
+                    let copied = memory::copied_bytes(&caller, tenant.is_some(), &responses);
+                    if let Some((memory, bytes)) = copied
+                        && let Err(error) = Box::pin(memory.expect(bytes)).await
+                    {
+                        yield Err(error.into());
+                        return;
+                    }
+
                     let sent = Sent::of(&responses);
                     let began = Instant::now();
                     for response in responses {
@@ -132,6 +138,7 @@ fn serve(
                     }
                     // The stream continues here when the transport requests the next response.
                     cluster.metrics.watches.sent(sent, began);
+                    copied.inspect(|(memory, _)| memory.expect_nothing());
                     drop(held);
                 }
                 Some(checked) = OptionFuture::from(checking.as_mut()) => {
@@ -153,8 +160,6 @@ fn serve(
                     Some(Err(broken)) => {
                         if broken.code() != Code::Cancelled {
                             cluster.metrics.stream_broke("watch");
-                        }
-                        if super::framing::is_refusal(&broken) {
                             yield Err(broken);
                         }
                         return;
@@ -209,7 +214,7 @@ async fn command_for(
         }
         RequestUnion::CreateRequest(request) => {
             match authorizer.authorize_current(caller, request).await {
-                Ok(create) => match memory::charged(caller, create) {
+                Ok(create) => match memory::charged(caller, create).await {
                     Some(create) => Command::Create(stream, Box::new(create)),
                     None => Command::Refuse(stream, memory::REFUSAL.to_owned()),
                 },

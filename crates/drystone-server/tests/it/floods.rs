@@ -219,12 +219,10 @@ async fn floods_of_frames_without_calls_end_their_connections() {
     server.stop().await;
 }
 
-/// Unread responses are held by the server, whose memory for them is limited. Further reads wait.
+/// Unread responses are held by the server. Below its memory limit, they delay no other read.
 #[tokio::test(flavor = "multi_thread")]
-async fn unread_responses_are_bounded_and_leave_memory_for_others() {
+async fn unread_responses_delay_nobody_and_are_sent_once_the_client_reads() {
     const CALLS: u32 = 100;
-    /// Responses of 3 MiB that fit into the share of a connection.
-    const HELD: usize = 16;
     let folder = tempfile::tempdir().unwrap();
     let (server, channel) = start(folder.path()).await;
     let mut kv = KvClient::new(channel);
@@ -243,13 +241,12 @@ async fn unread_responses_are_bounded_and_leave_memory_for_others() {
         stream.write_all(&frames).await.unwrap();
     }
     let mut begun = 0;
-    while begun < HELD {
-        begun += usize::from(read_frame(&mut stream).await.unwrap().0 == HEADERS);
+    while begun < CALLS {
+        begun += u32::from(read_frame(&mut stream).await.unwrap().0 == HEADERS);
     }
     let everything =
         RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() };
     assert_eq!(kv.range(everything).await.unwrap().into_inner().kvs.len(), 3);
-    // A short read of the same connection passes those that wait. Until then no other one begins.
     let short = 2 * CALLS + 1;
     let mut frames = frame(HEADERS, END_HEADERS, short, &call("/etcdserverpb.KV/Range"));
     frames.extend(frame(DATA, END_STREAM, short, b"\0\0\0\0\x03\x0a\x01z"));
@@ -311,10 +308,9 @@ async fn a_thousand_calls_and_watches_on_one_connection_meet_no_limit() {
     server.stop().await;
 }
 
-/// Together they are far more than the connection's share of memory, and each is incomplete until
-/// all have begun. The client sends a frame of each in turn, as Go's does.
+/// Each is incomplete until all have begun. The client sends a frame of each in turn, as Go's does.
 #[tokio::test(flavor = "multi_thread")]
-async fn large_requests_of_one_connection_wait_for_memory_and_none_is_refused() {
+async fn none_of_many_interleaved_large_requests_is_refused() {
     const CALLS: usize = 200;
     let folder = tempfile::tempdir().unwrap();
     let (server, _) = start(folder.path()).await;

@@ -44,11 +44,11 @@ fn batch(events: Vec<Event>) -> RevisionEvents {
 #[test]
 fn bytes_are_those_of_mvccpb() {
     let put = event(EventKind::Put, 3, 0, None);
-    assert_eq!(encode(&put, None), &b"\x12\x02kv"[..]);
+    assert_eq!(encode(&put, None, None), &b"\x12\x02kv"[..]);
     let delete = event(EventKind::Delete, 3, 0, None);
-    assert_eq!(encode(&delete, Some(&"old".into())), &b"\x08\x01\x12\x02kv\x1a\x03old"[..]);
+    assert_eq!(encode(&delete, Some(&"old".into()), None), &b"\x08\x01\x12\x02kv\x1a\x03old"[..]);
     let large = Bytes::from(vec![7; 300]);
-    let bytes = encode(&put, Some(&large));
+    let bytes = encode(&put, Some(&large), None);
     assert_eq!(bytes[4..7], [0x1a, 0xac, 0x02]);
     assert_eq!(bytes.len(), 307);
 }
@@ -170,7 +170,7 @@ fn replaced_pairs_are_read_together_and_only_those_that_are_watched() {
             let event = &batch.events[0];
             if !event.key.starts_with(b"2/") {
                 let prev = store.0.value_at(event.prev.unwrap()).unwrap();
-                expected.push(encode(event, Some(&prev.unwrap())));
+                expected.push(encode(event, Some(&prev.unwrap()), None));
             }
         }
         let mut sent =

@@ -36,10 +36,6 @@ impl Hub {
         for (slot, share) in &self.shares.all {
             let streams = || self.streams.iter().filter(|(_, it)| it.share == Some(slot));
             assert_eq!(share.streams, streams().count());
-            assert_eq!(
-                share.queued_bytes,
-                streams().map(|(_, it)| it.queue.bytes()).sum::<usize>()
-            );
         }
         assert_eq!(self.ticks.len(), self.streams.len());
         for (_, stream) in &self.streams {
@@ -360,7 +356,7 @@ impl World {
             Action::CatchUp(budget) => {
                 let answer = self.hub.catch_up(&self.store, budget);
                 prop_assert!(answer.is_ok() || self.store.failing.get());
-                let answer = self.hub.take_turn(&self.store, |_| 0);
+                let answer = self.hub.take_turn(&self.store);
                 prop_assert!(answer.is_ok() || self.store.failing.get());
             }
             Action::Tick(milliseconds) => {
@@ -567,7 +563,7 @@ impl World {
         }
         revisions.dedup();
         prop_assert!(revisions.len() <= self.config.response_revisions_max);
-        let bytes = crate::response::events_bytes(&response.events);
+        let bytes = events_bytes(&response.events);
         prop_assert!(revisions.len() <= 1 || bytes <= self.config.response_bytes_max);
         prop_assert!(receiver.last_revision <= response.header_revision);
         if let Some(header) = receiver.fragment {
@@ -620,7 +616,7 @@ impl World {
             let more = self.hub.catch_up(&self.store, 3).unwrap();
             self.now = self.now.max(self.hub.next_turn().unwrap_or_default());
             self.hub.set_time(self.now);
-            self.hub.take_turn(&self.store, |_| 0).unwrap();
+            self.hub.take_turn(&self.store).unwrap();
             self.hub.check();
             let ready = self.hub.ready_streams();
             for client in 0..self.clients.len() {

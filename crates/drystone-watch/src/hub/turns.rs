@@ -17,14 +17,13 @@ const TURN_DELIVERIES_MAX: usize = 256;
 const TURN_BYTES_MAX: usize = 64 << 10;
 /// The wait after a turn that could do nothing.
 const RETRY: Duration = Duration::from_millis(50);
-/// However little memory there is, a tenant can catch up while it holds less than this.
-const HELD_BYTES_MIN: usize = 8 << 20;
 
 impl Hub {
-    /// Sets the time for the rates of shares. It has the same origin as in [`Hub::tick`].
+    /// Sets the time for the rates of shares, and for retries after a lack of memory. It has the same origin as in [`Hub::tick`].
     #[doc(hidden)]
     pub fn set_time(&mut self, now: Duration) {
         self.now = now;
+        self.resume_starved();
     }
 
     /// Updates a tenant's allowance, and charges a stream to it unless the stream already has watchers.
@@ -47,30 +46,18 @@ impl Hub {
         self.shares.next_turn().map(|(at, _)| at)
     }
 
-    /// Delivers one short piece of history for the tenant whose turn is due, if any. `unsent_bytes` returns
-    /// how much was drained from a tenant's streams and is still in memory.
+    /// Delivers one short piece of history for the tenant whose turn is due, if any.
     ///
     /// # Errors
     /// As [`Hub::catch_up`].
     #[doc(hidden)]
-    pub fn take_turn(
-        &mut self,
-        history: &dyn History,
-        unsent_bytes: impl FnOnce(i64) -> usize,
-    ) -> Result<(), HistoryError> {
+    pub fn take_turn(&mut self, history: &dyn History) -> Result<(), HistoryError> {
         let now = self.now;
         let Some((_, slot)) = self.shares.next_turn().filter(|(at, _)| *at <= now) else {
             return Ok(());
         };
         // This stands unless the turn makes progress.
         self.shares.schedule(slot, now.saturating_add(RETRY));
-
-        // An empty queue always accepts a response, so enough hung streams could take all memory.
-        let share = &self.shares.all[slot];
-        let held = share.queued_bytes + unsent_bytes(share.allowance.tenant);
-        if held >= (self.config.queues_bytes_max / 2).max(HELD_BYTES_MIN) {
-            return Ok(());
-        }
 
         if let Some(cost) = self.serve_share(slot, history)? {
             self.shares.all[slot].charge(cost, now);
@@ -154,32 +141,10 @@ impl Hub {
             .unwrap_or_else(|| history.changes(from, self.revision, revisions, bytes))
     }
 
-    /// Whether a stream must be emptied first, because its tenant holds an eighth of the queues' memory.
-    pub(super) fn exceeds_share(&self, stream_slot: Slot) -> bool {
-        let stream = &self.streams[stream_slot];
-        stream.share.is_some_and(|share| {
-            !stream.queue.is_empty()
-                && self.shares.all[share].queued_bytes >= self.config.queues_bytes_max / 8
-        })
-    }
-
-    /// Updates a share's queued bytes after a stream's queue has changed.
-    pub(super) fn count_queue(&mut self, stream_slot: Slot) {
-        let stream = &mut self.streams[stream_slot];
-        if let Some(share) = stream.share {
-            let share = &mut self.shares.all[share];
-            share.queued_bytes = share.queued_bytes - stream.counted_bytes + stream.queue.bytes();
-            stream.counted_bytes = stream.queue.bytes();
-        }
-    }
-
     /// The stream must have no watchers.
     pub(super) fn leave_share(&mut self, stream_slot: Slot) {
-        let stream = &mut self.streams[stream_slot];
-        if let Some(share) = stream.share.take() {
-            let share = &mut self.shares.all[share];
-            share.streams -= 1;
-            share.queued_bytes -= std::mem::take(&mut stream.counted_bytes);
+        if let Some(share) = self.streams[stream_slot].share.take() {
+            self.shares.all[share].streams -= 1;
         }
     }
 }

@@ -1,135 +1,117 @@
-//! Makes a client wait with its requests, instead of refusing them, when it sends more than the
-//! member can hold.
+//! Makes uploads wait at the client while memory is short.
 //!
-//! The connection's window cannot do that. Clients interleave their requests, so with 200 puts of
-//! 1 MB none is complete before 200 MB have arrived. Instead the windows of all streams are narrowed,
-//! and widened again for a few requests at a time, the shortest first. A request that fits into a
-//! narrow window never waits.
+//! The connection's window cannot do that. Clients interleave their requests, so with 200 puts of 1 MB none is
+//! complete before 200 MB have arrived. Instead the windows of all streams are narrowed, and the window of an upload
+//! is widened when the ledger admits it. A request that fits into a narrow window never waits.
+//!
+//! A proxy has already accepted data for the waiting uploads. That data can fill its buffers, so that nothing else
+//! from its client arrives: neither the admitted uploads nor lease renewals. So the waiting uploads are refused when
+//! their connection stops advancing.
 
-use super::route::Route;
-use super::{CONNECTION_WINDOW_BYTES, Protocol};
-use drystone_api::frames;
+use super::{CONNECTION_WINDOW_BYTES, OUTPUT_BYTES, Protocol};
 use drystone_http2::{NARROW_WINDOW_BYTES, StreamId};
-use drystone_limits::memory::Uploads;
+use drystone_limits::memory::{Reservation, Upload};
 use std::collections::BTreeSet;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::Context;
+use std::time::Duration;
+use tokio::time::{Sleep, sleep};
 
-/// Windows are narrowed when a connection's requests exceed [`Uploads::spare_bytes`] divided by this,
-/// and until they are half of that.
-const NARROW_SHARE: usize = 3;
-/// The same for the requests that may arrive meanwhile.
-const ADMITTED_SHARE: usize = 6;
-/// A connection with fewer bytes of requests is left alone.
-const UNCHECKED_BYTES_MAX: usize = 1 << 20;
+/// How long admitted uploads may stand still while others wait.
+const ADMITTED_PATIENCE: Duration = Duration::from_secs(2);
+/// How long a connection may wait without any admitted upload.
+const WAITING_PATIENCE: Duration = Duration::from_secs(10);
+/// The output while memory is short, so that thousands of slow clients hold little.
+const NARROW_OUTPUT_BYTES: usize = 16 << 10;
 
-/// What is known of the request of one call.
-#[derive(Default)]
-pub(super) struct Upload {
-    received: usize,
-    /// Its whole length, if it may need a wide window. 0 for a stream of requests, which is read one
-    /// message at a time.
-    length: Option<usize>,
-}
-
-/// The requests of one connection.
+/// The incomplete requests of one connection.
 pub(super) struct Backpressure {
-    memory: Uploads,
-    request_bytes_max: usize,
-    is_narrowed: bool,
-    /// Received bytes of the requests that are not answered yet.
-    received: usize,
-    /// Incomplete requests that need a wide window, with their lengths.
-    waiting: BTreeSet<(usize, StreamId)>,
-    /// Requests that were given one and are not answered yet, and the sum of their lengths.
+    connection: Arc<Reservation>,
     admitted: BTreeSet<StreamId>,
-    admitted_bytes: usize,
+    waiting: BTreeSet<StreamId>,
+    open: BTreeSet<StreamId>,
+    pub(super) is_narrowed: bool,
+    /// Set once narrow windows have blocked admitted uploads. An upload without room is then refused at once.
+    is_proxy: bool,
+    /// Runs while uploads wait and none advances.
+    standstill: Option<Pin<Box<Sleep>>>,
 }
 
 impl Backpressure {
-    pub(super) fn new(memory: Uploads, request_bytes_max: usize) -> Self {
+    pub(super) fn new(connection: Arc<Reservation>) -> Self {
+        let [admitted, waiting, open] = Default::default();
         Self {
-            memory,
-            request_bytes_max,
+            connection,
+            admitted,
+            waiting,
+            open,
             is_narrowed: false,
-            received: 0,
-            waiting: BTreeSet::new(),
-            admitted: BTreeSet::new(),
-            admitted_bytes: 0,
+            is_proxy: false,
+            standstill: None,
         }
     }
 
-    /// Counts a part of a request.
-    pub(super) fn receive(
-        &mut self,
-        stream: StreamId,
-        (route, upload): (&Route, &mut Upload),
-        data: &[u8],
-        end: bool,
-    ) {
-        if upload.received == 0 && upload.length.is_none() && !end {
-            upload.length = self.length(route, data);
-            self.waiting.extend(upload.length.map(|length| (length, stream)));
+    pub(super) fn set(&mut self, stream: StreamId, upload: Upload, protocol: &mut Protocol) {
+        let sets = [&mut self.admitted, &mut self.waiting, &mut self.open];
+        for (set, state) in sets.into_iter().zip([Upload::Admitted, Upload::Waiting, Upload::Open])
+        {
+            let _ = if upload == state { set.insert(stream) } else { set.remove(&stream) };
         }
-        if let (true, Some(length)) = (end, upload.length) {
-            self.waiting.remove(&(length, stream));
+        if self.is_narrowed && matches!(upload, Upload::Admitted | Upload::Open) {
+            protocol.widen_window(stream);
         }
-        if !route.has_request_stream {
-            upload.received += data.len();
-            self.received += data.len();
+        if upload == Upload::Admitted || self.waiting.is_empty() {
+            self.standstill = None;
         }
-        // The holder of the lock may need one of the later requests to release it.
-        if end && route.may_block {
-            self.end(stream, &std::mem::take(upload));
+
+        // A client that interleaves uploads may send a whole window of them before it learns that some must wait.
+        match self.admitted.len() + self.waiting.len() {
+            0 => self.connection.set_credit(0),
+            2.. if !self.is_narrowed && !self.admitted.is_empty() => {
+                self.connection.set_credit(CONNECTION_WINDOW_BYTES as usize);
+            }
+            _ => {}
         }
     }
 
-    /// [`Upload::length`] of a request that begins with `data`.
-    fn length(&self, route: &Route, data: &[u8]) -> Option<usize> {
-        if route.has_request_stream {
-            return Some(0);
+    pub(super) fn received(&mut self, stream: StreamId, bytes: usize) {
+        // On a slow link, the data that was in flight for waiting uploads comes first.
+        let was_in_flight =
+            || bytes > NARROW_WINDOW_BYTES as usize && self.waiting.contains(&stream);
+        if self.standstill.is_some() && (self.admitted.contains(&stream) || was_in_flight()) {
+            self.standstill = None;
         }
-        let announced = route.head.content_length.and_then(|length| usize::try_from(length).ok());
-        // Text in the place of gRPC's prefix reads as a huge length, and so counts as the longest.
-        let length = announced.or_else(|| frames::length(data)).unwrap_or(usize::MAX);
-        // The other half of the window is for the prefix and padding.
-        (length > NARROW_WINDOW_BYTES as usize / 2).then(|| length.min(self.request_bytes_max))
     }
 
-    /// Forgets a call that has ended.
-    pub(super) fn end(&mut self, stream: StreamId, upload: &Upload) {
-        self.received -= upload.received;
-        let Some(length) = upload.length else { return };
-        self.waiting.remove(&(length, stream));
-        if self.admitted.remove(&stream) {
-            self.admitted_bytes -= length;
+    /// Returns the waiting uploads if they must be refused.
+    pub(super) fn take_refused(&mut self, cx: &mut Context<'_>) -> BTreeSet<StreamId> {
+        if self.waiting.is_empty() {
+            return BTreeSet::new();
         }
+
+        let patience = if self.admitted.is_empty() { WAITING_PATIENCE } else { ADMITTED_PATIENCE };
+        let timer = self.standstill.get_or_insert_with(|| Box::pin(sleep(patience)));
+        if !self.is_proxy && timer.as_mut().poll(cx).is_pending() {
+            return BTreeSet::new();
+        }
+        self.is_proxy |= !self.admitted.is_empty();
+        self.standstill = None;
+        std::mem::take(&mut self.waiting)
     }
 
     /// Sets the windows for the memory that is free now.
     pub(super) fn adjust(&mut self, protocol: &mut Protocol) {
-        if !self.is_narrowed && self.received <= UNCHECKED_BYTES_MAX {
-            return;
-        }
-        let spare = self.memory.spare_bytes();
-        let limit = (spare / NARROW_SHARE).max(UNCHECKED_BYTES_MAX);
-        let must_narrow = self.received > if self.is_narrowed { limit / 2 } else { limit };
+        let is_short = self.connection.memory().is_short();
+        protocol.set_output_bytes_max(if is_short { NARROW_OUTPUT_BYTES } else { OUTPUT_BYTES });
+
+        let must_narrow = !self.is_proxy && (is_short || !self.waiting.is_empty());
         if std::mem::replace(&mut self.is_narrowed, must_narrow) != must_narrow {
             protocol.narrow_windows(must_narrow);
-            // What is under way and what is admitted cannot be stopped any more.
-            let admitted = (spare / ADMITTED_SHARE).max(self.request_bytes_max);
-            let more = 2 * CONNECTION_WINDOW_BYTES as usize + admitted;
-            self.memory.promise(must_narrow.then_some(more));
-        }
-        // One request is always admitted: only those that end give memory back.
-        while self.is_narrowed
-            && let Some(&(length, stream)) = self.waiting.first()
-            && (self.admitted_bytes == 0
-                || length == 0
-                || self.admitted_bytes + length <= spare / ADMITTED_SHARE)
-        {
-            self.waiting.pop_first();
-            self.admitted.insert(stream);
-            self.admitted_bytes += length;
-            protocol.widen_window(stream);
+            self.admitted
+                .iter()
+                .chain(&self.open)
+                .for_each(|stream| protocol.widen_window(*stream));
         }
     }
 }

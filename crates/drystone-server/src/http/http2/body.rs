@@ -32,10 +32,14 @@ struct Buffer {
 impl Buffer {
     /// Brings the charge up to date. Without room, the request fails.
     fn charge(&mut self) {
-        if let Err(refusal) = self.memory.resize(self.data.capacity()) {
-            self.refusal = Some(refusal);
-            self.discard();
+        if let Err(refusal) = self.memory.resize(self.data.len()) {
+            self.refuse(refusal);
         }
+    }
+
+    fn refuse(&mut self, refusal: EtcdError) {
+        self.refusal = Some(refusal);
+        self.discard();
     }
 
     fn discard(&mut self) {
@@ -91,6 +95,18 @@ impl BodySender {
         if let Some(reader) = buffer.reader.take() {
             reader.wake();
         }
+    }
+
+    /// Makes an incomplete request fail, so that it is never proposed.
+    pub(super) fn refuse(&self) {
+        if !self.is_complete() {
+            self.buffer.lock().refuse(EtcdError::Busy);
+            self.call.wake_by_ref();
+        }
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.buffer.lock().is_complete
     }
 
     /// Bytes that the service has read since [`BodySender::take_consumed`].
@@ -189,14 +205,13 @@ impl Drop for RequestBody {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_limits::connection::ConnectionInfo;
-    use drystone_limits::memory::MemoryLimitLayer;
+    use drystone_limits::memory::Memory;
     use futures::FutureExt as _;
     use http_body_util::BodyExt as _;
 
     #[test]
     fn one_poll_reads_one_frame_and_only_that_is_released() {
-        let memory = MemoryLimitLayer::default().buffer(&ConnectionInfo::new(Default::default()));
+        let memory = Memory::of_member(None).open("client").buffer();
         let (sender, mut body) =
             channel(vec![1; FRAME_BYTES_MAX], false, None, memory, Waker::noop());
         sender.send(&[2; 2 * FRAME_BYTES_MAX], true);

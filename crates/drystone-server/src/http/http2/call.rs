@@ -1,18 +1,17 @@
 //! One call, from its headers to the end of its response.
 
 use super::Protocol;
-use super::backpressure::Upload;
 use super::body::{self, BodySender};
 use super::route::{Route, Router};
 use super::wake::{CallWaker, ReadyCalls};
 use crate::http::answers;
 use crate::range::pieces::ok_trailers;
-use crate::services::accounts::CallGroup;
+use crate::services::accounts::Identity;
 use crate::services::unary::Reply;
 use bytes::{Buf as _, Bytes};
 use drystone_go::grpc::{name_unknown_method, respell_status};
 use drystone_http2::{ErrorCode, HeaderBlock, StreamId, Timeout};
-use drystone_limits::memory::{Charge, Reservation};
+use drystone_limits::memory::{Direction, Transfer, Upload};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Response, header};
 use http_body::{Body as _, Frame};
@@ -24,20 +23,12 @@ use tonic::body::Body;
 
 static OK_TRAILERS: LazyLock<HeaderBlock> = LazyLock::new(|| HeaderBlock::trailers(&ok_trailers()));
 
-/// The output keeps all of a buffer that it refers to, even after its call has ended. So larger ones are copied.
-const SHARED_BYTES_MAX: usize = 72 << 10;
-
-/// What a header takes in a map, beside its text.
-const HEADER_BYTES: usize = 128;
-
 enum State {
     /// Not started. It has this part of the request's body.
     Collecting(Vec<u8>),
     Running(BoxFuture<'static, Reply>),
     /// Sends a single message, which `grpc-status: 0` follows.
-    SendingMessage {
-        _memory: Arc<Reservation>,
-    },
+    SendingMessage,
     /// A body works when it is polled, which is useless while nothing of it can be sent.
     AwaitingWindow(Body),
     SendingBody(Body),
@@ -47,18 +38,17 @@ enum State {
 pub(super) struct Call {
     stream: StreamId,
     route: Arc<Route>,
-    /// Set if the call is a tenant's, or anonymous.
-    group: Option<Arc<CallGroup>>,
+    pub(super) identity: Identity,
     timeout: Option<Timeout>,
     state: State,
     /// Set if the service reads the request as a stream.
     request: Option<BodySender>,
-    /// Some responses are made before any layer counts the call, and stay until the client reads them.
-    head_memory: Option<Charge>,
-    upload: Upload,
+    /// As the connection last saw it.
+    pub(super) upload: Upload,
+    /// Set once the call has started. It keeps the call's memory reserved.
+    download: Option<Transfer>,
     /// Data of the response that waits for flow control.
     unsent: Bytes,
-    may_share: bool,
     wake: Arc<CallWaker>,
     waker: Waker,
 }
@@ -67,33 +57,27 @@ impl Call {
     pub(super) fn new(
         stream: StreamId,
         route: Arc<Route>,
-        group: Option<Arc<CallGroup>>,
+        identity: Identity,
         timeout: Option<Timeout>,
         ready: &ReadyCalls,
     ) -> Self {
         let wake = ready.waker(stream);
         let state = State::Collecting(Vec::new());
         let waker = wake.clone().into();
-        let upload = Upload::default();
         let unsent = Bytes::new();
         Self {
             stream,
             route,
-            group,
+            identity,
             timeout,
             state,
             request: None,
-            head_memory: None,
-            upload,
+            upload: Upload::Idle,
+            download: None,
             unsent,
-            may_share: false,
             wake,
             waker,
         }
-    }
-
-    pub(super) fn is_canceled(&self) -> bool {
-        self.group.as_ref().is_some_and(|group| group.is_canceled())
     }
 
     /// Whether it waits for the result of a write or for events, and can send them as they are.
@@ -103,10 +87,6 @@ impl Call {
             State::SendingBody(_) => self.route.is_plain_watch,
             _ => false,
         }
-    }
-
-    pub(super) fn upload(&mut self) -> (&Route, &mut Upload) {
-        (&self.route, &mut self.upload)
     }
 
     pub(super) fn collected_bytes(&self) -> usize {
@@ -127,6 +107,17 @@ impl Call {
         }
     }
 
+    pub(super) fn refuse(&self) {
+        self.request.as_ref().expect("only a request that is being read can wait").refuse();
+    }
+
+    /// The state of the request, if it has changed.
+    pub(super) fn take_upload_change(&mut self) -> Option<Upload> {
+        let is_complete = self.request.as_ref()?.is_complete();
+        let upload = if is_complete { Upload::Idle } else { self.download.as_ref()?.call.upload() };
+        (std::mem::replace(&mut self.upload, upload) != upload).then_some(upload)
+    }
+
     /// Passes the request to its service.
     pub(super) fn start(
         &mut self,
@@ -134,37 +125,52 @@ impl Call {
         router: &mut Router,
         protocol: &mut Protocol,
     ) {
-        let State::Collecting(data) = &mut self.state else { return };
+        let Self { route, identity, timeout, state: State::Collecting(data), .. } = self else {
+            return;
+        };
         let data = Bytes::from(std::mem::take(data));
-        let tenant = self.group.as_ref().map(|group| &group.info);
-        if is_complete
-            && let Some(reply) = router.call_unary(&self.route, tenant, self.timeout, &data)
+        let memory = router.memory().call(&identity.payer, route.demand);
+        let is_unary = is_complete && route.unary.is_some();
+
+        let reply = if let Err(refusal) = memory.begin(if is_unary { data.len() } else { 0 }) {
+            let refusal = Reply::Response(answers::refusal(refusal, &route.head.headers));
+            Box::pin(std::future::ready(refusal))
+        } else if is_unary
+            && let Some(reply) = router.call_unary(route, identity, &memory, *timeout, &data)
         {
             protocol.release(self.stream, data.len());
-            self.state = State::Running(reply);
-            return;
-        }
-
-        let head = &self.route.head;
-        let mut memory = router.buffer(tenant);
-        if memory.resize(head.bytes + head.headers.len() * HEADER_BYTES).is_err() {
-            let refusal = Reply::Response(answers::busy(&head.headers));
-            self.state = State::Running(Box::pin(std::future::ready(refusal)));
-            return;
-        }
-        self.head_memory = Some(memory);
-
-        let length = head.content_length;
-        let memory = router.buffer(tenant);
-        let (sender, body) = body::channel(data.into(), is_complete, length, memory, &self.waker);
-        self.request = Some(sender);
-        self.state =
-            State::Running(router.call(&self.route, tenant, self.timeout, Body::new(body)));
+            reply
+        } else {
+            let length = route.head.content_length;
+            let (sender, body) =
+                body::channel(data.into(), is_complete, length, memory.buffer(), &self.waker);
+            self.request = Some(sender);
+            router.call(route, identity, &memory, *timeout, Body::new(body))
+        };
+        self.state = State::Running(reply);
+        self.download = Some(Transfer::new(memory, Direction::Download));
     }
 
     /// Sends as much of the response as possible. Ready when its stream has ended.
     pub(super) fn poll(&mut self, protocol: &mut Protocol) -> Poll<()> {
-        let Self { stream, route, state, unsent, .. } = self;
+        if self.poll_response(protocol).is_ready() {
+            return Poll::Ready(());
+        }
+
+        // A stream that only waits for its turn advances with its connection.
+        let Some(download) = &mut self.download else { return Poll::Pending };
+        let has_data = !self.unsent.is_empty() || matches!(self.state, State::AwaitingWindow(_));
+        if !has_data || !protocol.wait_for_window(self.stream) {
+            download.rest();
+        } else if download.must_end(&Context::from_waker(&self.waker)) {
+            protocol.reset(self.stream, super::RESUMABLE);
+            return Poll::Ready(());
+        }
+        Poll::Pending
+    }
+
+    fn poll_response(&mut self, protocol: &mut Protocol) -> Poll<()> {
+        let Self { stream, route, state, unsent, download, .. } = self;
         let stream = *stream;
         let cx = &mut Context::from_waker(&self.waker);
         self.wake.rearm();
@@ -174,11 +180,13 @@ impl Call {
         loop {
             if !unsent.is_empty() {
                 let end = matches!(state, State::SendingBody(body) if body.is_end_stream());
-                let sent = if self.may_share {
+                // The output may outlive the call. A body's data stays counted until it is dropped, but a message does not.
+                let sent = if matches!(state, State::SendingBody(_)) {
                     protocol.send_shared(stream, unsent, end)
                 } else {
                     protocol.send_data(stream, unsent, end)
                 };
+                download.iter_mut().for_each(|download| download.moved(sent));
                 if sent < unsent.len() {
                     unsent.advance(sent);
                     return Poll::Pending;
@@ -191,10 +199,10 @@ impl Call {
             match state {
                 State::Collecting(_) => return Poll::Pending,
                 State::Running(reply) => match ready!(reply.as_mut().poll(cx)) {
-                    Reply::Message(message, memory) => {
+                    Reply::Message(message) => {
                         let (_, headers) = route.unary.as_ref().expect("it was a unary call");
                         protocol.send_headers(stream, headers, false);
-                        (*unsent, *state) = (message, State::SendingMessage { _memory: memory });
+                        (*unsent, *state) = (message, State::SendingMessage);
                     }
                     Reply::Response(mut response) => {
                         let end =
@@ -210,7 +218,7 @@ impl Call {
                         *state = State::AwaitingWindow(response.into_body());
                     }
                 },
-                State::SendingMessage { .. } => {
+                State::SendingMessage => {
                     protocol.send_headers(stream, &OK_TRAILERS, true);
                     return Poll::Ready(());
                 }
@@ -223,7 +231,6 @@ impl Call {
                         .map(|frame| frame.map(Frame::into_data))
                     {
                         Some(Ok(Ok(data))) => {
-                            self.may_share = data.len() <= SHARED_BYTES_MAX;
                             *unsent = data;
                             continue;
                         }

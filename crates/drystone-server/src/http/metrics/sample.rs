@@ -154,12 +154,11 @@ fn queues(services: &Services, registry: &Registry) {
     size(registry, metric!("drystone_inbox_depth"), services.proposer.consensus.waiting());
     size(registry, metric!("drystone_inbox_depth_max"), crate::member::inbox::INBOX_MAX);
     size(registry, metric!("drystone_apply_queue_depth"), services.proposer.consensus.apply.len());
-    let (bytes, bytes_max) = services.memory_limit.bytes();
-    size(registry, metric!("drystone_request_bytes"), bytes);
-    size(registry, metric!("drystone_request_bytes_max"), bytes_max);
-    let (bytes, bytes_max) = services.memory_limit.client_bytes();
-    size(registry, metric!("drystone_client_bytes"), bytes);
-    size(registry, metric!("drystone_client_bytes_max"), bytes_max);
+    let usage = services.memory.usage();
+    size(registry, metric!("drystone_request_bytes"), usage.calls);
+    size(registry, metric!("drystone_client_bytes"), usage.bytes());
+    size(registry, metric!("drystone_request_bytes_max"), services.memory.limit());
+    size(registry, metric!("drystone_client_bytes_max"), services.memory.limit());
     let (reading, waiting) = services.reader.range_pool.load();
     size(registry, metric!("drystone_lists_reading"), reading);
     size(registry, metric!("drystone_lists_waiting"), waiting);

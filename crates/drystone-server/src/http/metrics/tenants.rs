@@ -30,7 +30,7 @@ pub(super) fn sample(services: &Services, registry: &Registry) {
                 .increment(count);
         }
         for (family, value) in [
-            (metric!("drystone_tenant_request_bytes"), account.bytes()),
+            (metric!("drystone_tenant_request_bytes"), services.memory.usage_of(name).bytes()),
             (metric!("drystone_tenant_connections"), connections),
             (metric!("drystone_tenant_watchers"), watchers.get(&tenant.id).copied().unwrap_or(0)),
         ] {

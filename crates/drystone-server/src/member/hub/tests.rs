@@ -28,7 +28,7 @@ fn put(revision: i64) -> RevisionEvents {
 #[test]
 fn a_cancel_response_never_has_an_older_revision_than_earlier_responses() {
     let (mut thread, handle) = hub();
-    let (responses, mut pieces) = pieces(None);
+    let (responses, mut pieces) = pieces(None, None);
     let (reply, stream) = oneshot::channel();
     thread.take(Command::Open(responses, reply));
     let stream = stream.blocking_recv().unwrap();
@@ -56,7 +56,7 @@ fn a_cancel_response_never_has_an_older_revision_than_earlier_responses() {
 #[test]
 fn a_stream_reports_its_room_only_after_the_hub_found_none() {
     let (mut thread, _) = hub();
-    let (sender, mut receiver) = pieces(None);
+    let (sender, mut receiver) = pieces(None, None);
     for count in [1, PIECES_MAX, PIECES_MAX - 1] {
         (0..count).for_each(|_| thread.driver.deliver(&sender, Vec::new(), 0));
         assert_eq!(matches!(thread.driver.room(&sender), Room::Full), count == PIECES_MAX);
@@ -70,7 +70,7 @@ fn a_stream_reports_its_room_only_after_the_hub_found_none() {
 #[test]
 fn a_stream_that_does_not_take_its_responses_must_hold_back_its_requests() {
     let (mut thread, _) = hub();
-    let (responses, pieces) = pieces(None);
+    let (responses, pieces) = pieces(None, None);
     let (reply, stream) = oneshot::channel();
     thread.take(Command::Open(responses, reply));
     let stream = stream.blocking_recv().unwrap();
@@ -97,23 +97,30 @@ async fn a_sender_waits_at_a_full_queue_until_the_hub_takes_commands() {
 }
 
 #[test]
-fn a_tenant_with_hung_streams_shortens_only_its_own_pieces() {
-    let (mut thread, _) = hub();
-    let driver = &mut thread.driver;
-    let [mut hung, sibling, other] = [1, 1, 2].map(|tenant| {
-        let (sender, receiver) = pieces(None);
-        sender.account.set(driver.unsent.open(tenant)).unwrap();
-        (sender, receiver)
-    });
+fn an_event_counts_once_however_many_streams_have_it() {
+    let (mut thread, handle) = hub();
+    let memory = Memory::of_member(None);
+    thread.watches.hub_mut().meter_events(Box::new(Events(memory.open("events"))));
+    let open = |_| {
+        let (responses, receiver) = pieces(None, Some(memory.open("client")));
+        let (reply, stream) = oneshot::channel();
+        thread.take(Command::Open(responses, reply));
+        let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
+        thread.watches.create(&mut thread.driver, stream.blocking_recv().unwrap(), None, request);
+        receiver
+    };
+    let mut receivers = Vec::from_iter((0..600).map(open));
 
-    driver.deliver(&hung.0, Vec::new(), scaled(TENANT_WAITING_BYTES_MAX));
-    assert_eq!(driver.unsent_bytes(1), scaled(TENANT_WAITING_BYTES_MAX));
-    assert_eq!(driver.room(&hung.0), Room::Full);
-    assert_eq!(driver.room(&sibling.0), Room::Bytes(SHORT_PIECE_BYTES));
-    assert_eq!(driver.room(&other.0), Room::Bytes(scaled(PIECE_BYTES)));
-
-    hung.1.pieces.try_recv().unwrap();
-    assert_eq!(driver.unsent_bytes(1), 0);
+    let mut large = put(2);
+    large.events[0].kv = vec![0; 1_000_000].into();
+    handle.publish(vec![large], 2, -1);
+    thread.round();
+    for remaining in [600, 1] {
+        receivers.truncate(remaining);
+        assert_eq!(memory.usage().bytes() / 10_000, 100);
+    }
+    receivers.clear();
+    assert_eq!(memory.usage().bytes(), 0);
 }
 
 #[test]
@@ -121,7 +128,7 @@ fn only_a_short_round_of_an_idle_hub_runs_on_the_applying_thread() {
     for (watchers, are_few, is_inline) in [(3, true, true), (3, false, false), (1_001, true, false)]
     {
         let (mut hub, handle) = hub();
-        let (responses, mut receiver) = pieces(None);
+        let (responses, mut receiver) = pieces(None, None);
         let stream = hub.watches.open(responses, Duration::ZERO);
         for _ in 0..watchers {
             let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };

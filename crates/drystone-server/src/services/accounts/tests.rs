@@ -1,19 +1,16 @@
 //! Which connections a sweep closes.
 
 use super::*;
-use drystone_limits::connection::PeerIdentity;
 use drystone_machine::tenancy::{Phase, TenantState, Transfer};
 
 #[derive(Default)]
 struct Member {
     accounts: Accounts,
-    memory: MemoryLimitLayer,
 }
 
 impl Member {
     fn connect(&self, id: i64, connections_max: Option<usize>) -> Arc<CallGroup> {
-        let connection = ConnectionInfo::new(PeerIdentity::default());
-        self.accounts.join(&tenant(id), &connection, Arc::default(), connections_max)
+        self.accounts.join(&tenant(id), Arc::default(), connections_max)
     }
 
     fn sweep(&self, tenants: &[Tenant], times: u32) {
@@ -23,7 +20,7 @@ impl Member {
         }
         let auth = Arc::new(auth);
         for _ in 0..times {
-            self.accounts.sweep(|| auth.clone(), &self.memory);
+            self.accounts.sweep(|| auth.clone());
         }
     }
 }
@@ -64,34 +61,10 @@ fn only_connections_beyond_the_share_of_their_tenant_are_closed() {
 }
 
 #[test]
-fn a_hung_connection_is_closed_only_when_another_client_lacks_memory() {
-    let member = Member::default();
-    let tenants = [tenant(1), tenant(2)];
-    let groups = [1, 1, 2].map(|id| member.connect(id, None));
-    let [hung, reading] = [0, 1].map(|n| member.memory.reserve(&groups[n].info, 3_000).unwrap());
-    hung.hold(600 << 20);
-    assert!(member.memory.reserve(&groups[1].info, 3_000).is_none());
-    member.sweep(&tenants, 2 * HUNG_SWEEPS);
-    assert!(groups.iter().all(|it| it.is_open()));
-
-    reading.hold(1 << 20);
-    assert!(member.memory.reserve(&groups[2].info, 3_000).is_some(), "a small call always fits");
-    assert!(member.memory.reserve(&groups[2].info, 100_000).is_none());
-    member.sweep(&tenants, 1);
-    assert_eq!(groups.map(|it| it.is_canceled()), [true, false, false]);
-}
-
-#[test]
 fn the_only_tenant_is_not_held_to_a_share() {
     let member = Member::default();
     let groups = [1; 400].map(|id| member.connect(id, Some(1)));
-    let uploads =
-        || Vec::from_iter(groups.iter().filter_map(|it| member.memory.reserve(&it.info, 1 << 20)));
 
     member.sweep(&[tenant(1)], GRACE_SWEEPS + 1);
     assert!(groups.iter().all(|it| it.is_open()));
-    assert_eq!(uploads().len(), 400);
-
-    member.sweep(&[tenant(1), tenant(2)], 1);
-    assert_eq!(uploads().len(), 257);
 }

@@ -1,6 +1,9 @@
 //! Requests and responses in pieces of any size, and messages that are too large.
 
 use super::*;
+use crate::services::framing::Messages;
+use crate::services::framing::tests::messages;
+use drystone_api::methods::{KV, Method};
 use futures::stream;
 use http_body_util::{BodyExt as _, StreamBody};
 use tonic::Code;
@@ -16,6 +19,10 @@ fn cut(bytes: &[u8], size: usize) -> Body {
     let pieces: Vec<_> = bytes.chunks(size).map(Bytes::copy_from_slice).collect();
     let frames = pieces.into_iter().map(|piece| Ok::<_, Status>(Frame::data(piece)));
     Body::new(StreamBody::new(stream::iter(frames)))
+}
+
+fn decompressed(body: Body, bytes_max: usize) -> Messages {
+    messages(Method::KV(KV::Put), body, bytes_max)
 }
 
 async fn collected(body: impl HttpBody<Data = Bytes, Error = Status>) -> Result<Bytes, Status> {
@@ -35,26 +42,14 @@ async fn what_is_zipped_here_is_what_is_read_here_however_it_is_cut() {
             "the long one is as it was"
         );
         let bytes_max = long.len();
-        let unzipped = DecompressedBody {
-            body: cut(&zipped, size),
-            frames: Frames::default(),
-            memory: None,
-            bytes_max,
-        };
+        let unzipped = decompressed(cut(&zipped, size), bytes_max);
         assert!(collected(unzipped).await.unwrap() == clear, "in pieces of {size}");
     }
 }
 
 #[tokio::test]
 async fn a_small_request_does_not_expand_beyond_the_limit() {
-    let read = |bytes: Vec<u8>| {
-        collected(DecompressedBody {
-            body: cut(&bytes, 100),
-            frames: Frames::default(),
-            memory: None,
-            bytes_max: 10_000,
-        })
-    };
+    let read = |bytes: Vec<u8>| collected(decompressed(cut(&bytes, 100), 10_000));
     let fits = compress(&[0; 10_000]).unwrap().to_vec();
     assert!(fits.len() < 200);
     assert_eq!(read(fits).await.unwrap().len(), 10_005);
@@ -63,12 +58,7 @@ async fn a_small_request_does_not_expand_beyond_the_limit() {
     assert!(read(bomb).await.unwrap_err().message().starts_with(text));
     let smaller = compress(&vec![0; 5 << 20]).unwrap().to_vec();
     assert!(smaller.len() < 30_000);
-    let refused = collected(DecompressedBody {
-        body: cut(&smaller, 100),
-        frames: Frames::default(),
-        memory: None,
-        bytes_max: 30_000,
-    });
+    let refused = collected(decompressed(cut(&smaller, 100), 30_000));
     let refused = refused.await.unwrap_err();
     assert_eq!(refused.code(), Code::ResourceExhausted);
     assert!(refused.message().contains("after decompression larger than max 30000"), "{refused}");
@@ -79,32 +69,8 @@ async fn a_small_request_does_not_expand_beyond_the_limit() {
     assert_eq!(read(vec![1, 0, 0]).await.unwrap(), [1, 0, 0][..]);
 }
 
-/// Echoes the request.
-#[derive(Clone)]
-struct Echo;
-
-impl Service<Request<Body>> for Echo {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Answer;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Answer {
-        assert_ne!(request.headers().get(ENCODING), Some(&GZIP));
-        Box::pin(async move {
-            let asked = request.into_body().collect().await.unwrap().to_bytes();
-            assert_eq!(asked[0], 0, "not compressed");
-            Ok(Response::new(cut(&asked, usize::MAX)))
-        })
-    }
-}
-
 #[tokio::test]
 async fn an_answer_is_compressed_if_its_client_accepts_that() {
-    let service = GzipService::new(Echo, 10_000, &MemoryLimitLayer::default());
     let clear = plain(&[b'x'; 5_000]);
     for (encoding, accepted, answers) in [
         (None, Some("gzip"), None),
@@ -113,25 +79,25 @@ async fn an_answer_is_compressed_if_its_client_accepts_that() {
         (Some("gzip"), Some("identity"), None),
         (Some("identity"), None, None),
     ] {
-        let zips = encoding == Some("gzip");
-        let asked = if zips { compress(&[b'x'; 5_000]).unwrap().to_vec() } else { clear.clone() };
-        let mut request = Request::new(cut(&asked, usize::MAX));
+        let mut headers = HeaderMap::new();
         for (name, value) in [(ENCODING, encoding), (ACCEPT_ENCODING, accepted)] {
             if let Some(value) = value {
-                request.headers_mut().insert(name, HeaderValue::from_static(value));
+                headers.insert(name, HeaderValue::from_static(value));
             }
         }
-        let answer = service.clone().oneshot(request).await.unwrap();
+        let is_gzip = take_encoding(&mut headers);
+        assert_eq!(is_gzip, encoding == Some("gzip"));
+        assert_ne!(headers.get(ENCODING), Some(&GZIP));
+
+        let mut answer = Response::new(cut(&clear, usize::MAX));
+        if is_gzip && accepts_gzip(&headers) {
+            answer = compressed(answer);
+        }
         let text = answer.headers().get(ENCODING).map(|value| value.to_str().unwrap());
         assert_eq!(text, answers, "{encoding:?} {accepted:?}");
         let body = answer.into_body().collect().await.unwrap().to_bytes();
         assert_eq!(body.len() < 200, answers.is_some());
-        let unzipped = DecompressedBody {
-            body: cut(&body, 9),
-            frames: Frames::default(),
-            memory: None,
-            bytes_max: 10_000,
-        };
+        let unzipped = decompressed(cut(&body, 9), 10_000);
         assert!(collected(unzipped).await.unwrap() == clear);
     }
 }

@@ -9,7 +9,6 @@ use super::{LeaseService, ask_leader, may_pass, pause};
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::services::authorizer::Authorizer;
-use crate::services::framing;
 use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -59,9 +58,7 @@ pub(super) fn serve(
             && broken.code() != Code::Cancelled
         {
             metrics.stream_broke("lease-keepalive");
-            if framing::is_refusal(broken) {
-                refusal.get_or_init(|| broken.clone());
-            }
+            refusal.get_or_init(|| broken.clone());
         }
         ready(request.ok().map(|request| request.id))
     });

@@ -7,7 +7,8 @@
 
 use super::{Responses, WatchService};
 use crate::range::pieces::{
-    EVENTS_KEY, FRAME_HEADER_BYTES, Pieces, SHARE_BYTES, begin_field, frame, ok_trailers,
+    EVENTS_KEY, FRAME_HEADER_BYTES, Pieces, SHARE_BYTES, begin_field, error_trailers, frame,
+    ok_trailers,
 };
 use crate::range::streamed::framed_bytes;
 use crate::services::framing;
@@ -15,12 +16,10 @@ use bytes::Bytes;
 use drystone_api::etcdserverpb::watch_create_request::FilterType;
 use drystone_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use drystone_api::raw::WatchResponse;
-use http::{HeaderMap, HeaderValue, Request, Response, header};
+use http::{HeaderValue, Request, Response, header};
 use http_body::{Body as HttpBody, Frame};
 use http_body_util::BodyExt as _;
 use prost::Message as _;
-use std::convert::Infallible;
-use std::future::Future;
 use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -28,30 +27,17 @@ use tokio_stream::StreamExt as _;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
-use tonic::server::NamedService;
-use tower::Service;
 
-const WATCH: &str = "/etcdserverpb.Watch/Watch";
 /// Approximate size up to which short responses are sent together. Longer ones are sent in pieces.
 const TOGETHER_BYTES: usize = 32 << 10;
 
-/// `etcdserverpb.Watch` as gRPC.
-#[derive(Clone, Debug)]
-pub(crate) struct Wire {
-    watches: WatchService,
-    request_bytes_max: usize,
-}
-
-impl Wire {
-    /// `request_bytes_max` is the maximum size of a request.
-    pub(crate) fn new(watches: WatchService, request_bytes_max: usize) -> Self {
-        Self { watches, request_bytes_max }
-    }
-
-    async fn open(self, request: Request<Body>) -> Result<Responses, Status> {
-        if request.uri().path() != WATCH {
-            return Err(Status::unimplemented(""));
-        }
+impl WatchService {
+    /// Serves `Watch` as gRPC. `bytes_max` is the maximum size of a request.
+    pub(crate) async fn serve(
+        &self,
+        request: Request<Body>,
+        bytes_max: usize,
+    ) -> Result<Response<Body>, Status> {
         let (parts, body) = request.into_parts();
         if let Some(encoding) = parts.headers.get("grpc-encoding")
             && encoding != "identity"
@@ -61,14 +47,19 @@ impl Wire {
                 "Content is compressed with `{encoding}` which isn't supported"
             )));
         }
-        let bytes_max = self.request_bytes_max;
         let requests = body.into_data_stream().map(move |message| decode(&message?, bytes_max));
         let metadata = MetadataMap::from_headers(parts.headers);
-        self.watches.open(tonic::Request::from_parts(metadata, parts.extensions, requests)).await
+        let responses =
+            self.open(tonic::Request::from_parts(metadata, parts.extensions, requests)).await?;
+
+        let mut response = Response::new(Body::new(WatchBody::new(responses)));
+        let grpc = HeaderValue::from_static("application/grpc");
+        response.headers_mut().insert(header::CONTENT_TYPE, grpc);
+        Ok(response)
     }
 }
 
-/// Decodes one frame from [`framing::WholeMessages`]. The result does not refer to the message, which may be far
+/// Decodes one frame from [`framing::Messages`]. The result does not refer to the message, which may be far
 /// larger than its fields.
 fn decode(message: &Bytes, bytes_max: usize) -> Result<WatchRequest, Status> {
     let mut request: WatchRequest = framing::decode(message, bytes_max)?;
@@ -79,34 +70,6 @@ fn decode(message: &Bytes, bytes_max: usize) -> Result<WatchRequest, Status> {
         create.filters = known.into_iter().filter(|it| create.filters.contains(it)).collect();
     }
     Ok(request)
-}
-
-impl NamedService for Wire {
-    const NAME: &'static str = "etcdserverpb.Watch";
-}
-
-type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
-
-impl Service<Request<Body>> for Wire {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Answer;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Answer {
-        let opening = self.clone().open(request);
-        Box::pin(async move {
-            Ok(opening.await.map_or_else(Status::into_http, |responses| {
-                let mut response = Response::new(Body::new(WatchBody::new(responses)));
-                let grpc = HeaderValue::from_static("application/grpc");
-                response.headers_mut().insert(header::CONTENT_TYPE, grpc);
-                response
-            }))
-        })
-    }
 }
 
 /// The responses of a watch stream as an HTTP body.
@@ -123,7 +86,7 @@ struct WatchBody {
     /// The unsent part of a long response, which follows the short ones.
     long: Option<Pieces>,
     /// The final status.
-    trailers: Option<Result<HeaderMap, Status>>,
+    trailers: Option<Result<Frame<Bytes>, Status>>,
 }
 
 impl WatchBody {
@@ -173,13 +136,10 @@ impl WatchBody {
 
     fn end(&mut self, outcome: Result<(), Status>) {
         self.responses = None;
-        self.trailers = Some(outcome.map_or_else(
-            |status| {
-                let mut trailers = HeaderMap::new();
-                status.add_header(&mut trailers).map(|()| trailers)
-            },
-            |()| Ok(ok_trailers()),
-        ));
+        self.trailers = Some(match outcome {
+            Ok(()) => Ok(Frame::trailers(ok_trailers())),
+            Err(status) => error_trailers(&status),
+        });
     }
 }
 
@@ -217,16 +177,13 @@ impl HttpBody for WatchBody {
                     return Poll::Ready(Some(Ok(Frame::data(short))));
                 }
                 Poll::Pending if self.long.is_some() => {
-                    if let Some(piece) = self.long.as_mut().and_then(Pieces::next_piece) {
+                    if let Some(piece) = self.long.as_mut().and_then(Pieces::next) {
                         return Poll::Ready(Some(Ok(Frame::data(piece))));
                     }
                     self.long = None;
                 }
                 Poll::Pending if self.responses.is_some() => return Poll::Pending,
-                Poll::Pending => {
-                    let trailers = self.trailers.take();
-                    return Poll::Ready(trailers.map(|trailers| trailers.map(Frame::trailers)));
-                }
+                Poll::Pending => return Poll::Ready(self.trailers.take()),
             }
         }
     }

@@ -1,6 +1,8 @@
 use super::*;
-use crate::{Config, Create, MemoryHistory};
+use crate::{Config, Create, MemoryHistory, QueueMeter};
 use drystone_types::KeyRange;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 const RATE: usize = 100_000_000;
 const NOISY: i64 = 1;
@@ -44,7 +46,7 @@ impl Fixture {
         let now = self.hub.now + Duration::from_millis(2);
         self.hub.set_time(now);
         while self.hub.next_turn().is_some_and(|at| at <= now) {
-            self.hub.take_turn(&self.store, |_| 0).unwrap();
+            self.hub.take_turn(&self.store).unwrap();
         }
     }
 
@@ -132,19 +134,34 @@ fn replaying_history_delays_only_its_own_tenant_even_after_a_reconnect() {
     fixture.hub.close_stream(noisy);
     let noisy = fixture.open(NOISY, 100, &replay);
     let quiet = fixture.open(QUIET, 1, &Create { start_revision: 102, ..key_of(QUIET) });
-    fixture.hub.take_turn(&fixture.store, |_| 0).unwrap();
+    fixture.hub.take_turn(&fixture.store).unwrap();
     assert_eq!(fixture.events(quiet), 1);
-    fixture.hub.take_turn(&fixture.store, |_| 0).unwrap();
+    fixture.hub.take_turn(&fixture.store).unwrap();
     assert_eq!(fixture.events(noisy), 0);
 }
 
+/// Has memory for as many bytes as it says.
+#[derive(Clone, Debug, Default)]
+struct Room(Arc<AtomicUsize>);
+
+impl QueueMeter for Room {
+    fn resize(&mut self, bytes: usize) -> bool {
+        bytes <= self.0.load(Ordering::Relaxed)
+    }
+}
+
 #[test]
-fn hung_streams_leave_queue_memory_for_other_tenants() {
-    for (streams, queued_max) in [(5, 3 << 20), (500, 9 << 20)] {
-        let mut fixture = Fixture::new(Config { queues_bytes_max: 16 << 20, ..Config::default() });
-        for _ in 0..streams {
-            fixture.open(NOISY, 1, &key_of(NOISY));
-        }
+fn a_stream_without_memory_queues_nothing_loses_nothing_and_delays_nobody() {
+    for has_share in [true, false] {
+        let mut fixture = Fixture::new(Config::default());
+        let noisy = match has_share {
+            true => fixture.open(NOISY, 0, &key_of(NOISY)),
+            false => fixture.hub.open_stream(Duration::ZERO),
+        };
+        fixture.hub.create(noisy, key_of(NOISY));
+        fixture.events(noisy);
+        let room = Room::default();
+        fixture.hub.meter_queue(noisy, Box::new(room.clone()));
         let quiet = fixture.open(QUIET, 1, &key_of(QUIET));
 
         for _ in 0..200 {
@@ -152,7 +169,17 @@ fn hung_streams_leave_queue_memory_for_other_tenants() {
             fixture.put(QUIET, 1);
             fixture.pass();
         }
-        assert_eq!(fixture.events(quiet), 200);
-        assert!(fixture.hub.stats().queued_bytes < queued_max, "{:?}", fixture.hub.stats());
+        assert_eq!((fixture.events(quiet), fixture.events(noisy)), (200, 0));
+        assert!(!fixture.hub.wants_catch_up() && fixture.hub.next_turn().is_none());
+
+        room.0.store(usize::MAX, Ordering::Relaxed);
+        let mut events = 0;
+        for _ in 0..1_000 {
+            fixture.pass();
+            fixture.hub.catch_up(&fixture.store, 100).unwrap();
+            events += fixture.events(noisy);
+        }
+        assert_eq!(events, 200);
+        fixture.hub.check();
     }
 }

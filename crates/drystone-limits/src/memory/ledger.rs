@@ -1,0 +1,429 @@
+//! Decides who may hold memory. It does no I/O, and takes the time as an argument.
+//!
+//! Each connection and each call has one entry. An entry belongs to a holder: a user, or else its connection.
+//!
+//! # Invariants
+//! * A request for memory that fits below the limit is granted at once. Only two things come before that rule:
+//!   the cap for anonymous callers, and the order of one holder's requests that are already waiting.
+//! * Above the limit, a holder that is refused holds at least as much as any that gets the same amount.
+//! * Granted memory exceeds the limit by no more than the reserves and one call, which has the overdraft.
+//! * The line moves whenever the overdraft is free, and the call that has the overdraft never waits. So calls
+//!   that hold memory while they wait for more cannot deadlock.
+
+mod stalls;
+
+pub use stalls::Direction;
+
+use drystone_api::errors::EtcdError;
+use slab::Slab;
+use stalls::Progress;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::Waker;
+
+/// A call that holds more than this is large.
+pub(super) const SMALL_BYTES_MAX: usize = 64 << 10;
+/// The reserves are measured in these parts of the limit.
+const PARTS: usize = 40;
+/// How far the total may be above the limit and the separate reserves for each of these to grow. Large calls stop
+/// first, so whatever they release goes to watchers and connections before it goes to the next call.
+const LARGE_PARTS: usize = 4;
+const STATE_PARTS: usize = 6;
+const CONNECTION_PARTS: usize = 8;
+/// Separate reserves for small calls, state and renewals, so that a flood of one kind cannot stop the others.
+const RESERVE_PARTS: [usize; 3] = [6, 2, 1];
+/// The cap for all anonymous callers together: a sixteenth of the limit, and at most this.
+const ANONYMOUS_BYTES_MAX: usize = 32 << 20;
+/// What a connection may hold beyond that cap, so that a flood cannot prevent a login.
+const LOGIN_BYTES: usize = 32 << 10;
+
+pub(super) type Id = usize;
+/// A place in the line: what the holder will hold once it is served, and the order of arrival.
+pub(super) type Ticket = (usize, u64);
+
+/// Who pays for a call.
+#[derive(Clone, Debug, Default)]
+pub enum Payer {
+    /// Authentication is disabled.
+    #[default]
+    Connection,
+    /// The call has no valid credentials. Without room it gets this error, so that a client that must log in does so.
+    Anonymous(EtcdError),
+    User(Arc<str>),
+}
+
+/// What memory is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// A request or a response, which is released when the call ends.
+    Call,
+    /// What an upload cannot wait for, such as data that was already sent. It counts as small, whatever its call holds.
+    InFlight,
+    /// The response to a write, which can neither wait nor be retried. It may use the room of connections, and
+    /// then the reserve for small calls. It never takes the overdraft, which is how the line moves.
+    Applied,
+    /// Shared watch events. They count against each stream that pins them, but not toward the total.
+    Pinned,
+    /// Watchers and waiting locks, which last for as long as the client wants.
+    State,
+    /// A stream of lease renewals.
+    Renewal,
+    Connection,
+}
+
+impl Kind {
+    /// The index in [`RESERVE_PARTS`].
+    fn reserve(self) -> Option<usize> {
+        match self {
+            Self::Call | Self::InFlight | Self::Applied | Self::Pinned => Some(0),
+            Self::State => Some(1),
+            Self::Renewal => Some(2),
+            Self::Connection => None,
+        }
+    }
+}
+
+/// The bytes of an entry, of a holder, or of everyone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Requests and responses.
+    pub calls: usize,
+    /// Connections, watchers, waiting locks and open streams.
+    pub lasting: usize,
+    pinned: usize,
+    /// The parts of the above that belong to large calls, and to anonymous ones with what they wait for.
+    large: usize,
+    anonymous: usize,
+}
+
+impl Usage {
+    /// The memory that is really held.
+    pub fn bytes(&self) -> usize {
+        self.calls + self.lasting
+    }
+
+    fn of(&mut self, kind: Kind) -> &mut usize {
+        match kind {
+            Kind::Call | Kind::InFlight | Kind::Applied => &mut self.calls,
+            Kind::Pinned => &mut self.pinned,
+            Kind::State | Kind::Renewal | Kind::Connection => &mut self.lasting,
+        }
+    }
+
+    fn replace(&mut self, old: &Self, new: &Self) {
+        self.calls = self.calls + new.calls - old.calls;
+        self.lasting = self.lasting + new.lasting - old.lasting;
+        self.pinned = self.pinned + new.pinned - old.pinned;
+        self.large = self.large + new.large - old.large;
+        self.anonymous = self.anonymous + new.anonymous - old.anonymous;
+    }
+}
+
+#[derive(Debug, Default)]
+struct Holder {
+    /// A user's name, or a connection's address for the log.
+    name: Arc<str>,
+    is_user: bool,
+    entries: usize,
+    usage: Usage,
+    /// What it has taken from each reserve.
+    borrowed: [usize; 3],
+    /// The bytes that it is waiting for, and the rank of its last ticket.
+    waiting: usize,
+    last_rank: usize,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    holder: usize,
+    /// The entry of its connection, which outlives it.
+    connection: Id,
+    is_anonymous: bool,
+    usage: Usage,
+    waiting: usize,
+    progress: Progress,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    entry: Id,
+    bytes: usize,
+    waker: Option<Waker>,
+}
+
+/// There is no room, and the caller cannot wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Refused;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    limit: usize,
+    usage: Usage,
+    borrowed: [usize; 3],
+    entries: Slab<Entry>,
+    holders: Slab<Holder>,
+    users: BTreeMap<Arc<str>, usize>,
+    line: BTreeMap<Ticket, Waiter>,
+    arrivals: u64,
+    /// The one call that may grow whatever the total is, until it is small again.
+    overdraft: Option<Id>,
+    /// The largest refusal since the last sweep, and whether the anonymous callers' cap caused one.
+    refused_bytes: usize,
+    has_refused_anonymous: bool,
+    /// Set at the limit. Only a sweep clears it, so that it does not flap.
+    pub(super) is_short: bool,
+    /// The tasks that the caller must wake.
+    pub(super) woken: Vec<Waker>,
+}
+
+impl Ledger {
+    pub(super) fn new(limit: usize) -> Self {
+        Self { limit, ..Self::default() }
+    }
+
+    pub(super) fn usage(&self) -> Usage {
+        self.usage
+    }
+
+    pub(super) fn usage_of(&self, user: &str) -> Usage {
+        self.users.get(user).map(|holder| self.holders[*holder].usage).unwrap_or_default()
+    }
+
+    /// An empty entry that is its own holder.
+    pub(super) fn open_connection(&mut self, name: Arc<str>) -> Id {
+        let holder = self.holders.insert(Holder { name, entries: 1, ..Holder::default() });
+        let connection = self.entries.vacant_key();
+        self.entries.insert(Entry { holder, connection, ..Entry::default() })
+    }
+
+    pub(super) fn open_call(&mut self, connection: Id, payer: &Payer) -> Id {
+        let holder = match payer {
+            Payer::User(user) => self.holder_of(user),
+            Payer::Connection | Payer::Anonymous(_) => self.entries[connection].holder,
+        };
+        self.holders[holder].entries += 1;
+        let is_anonymous = matches!(payer, Payer::Anonymous(_));
+        self.entries.insert(Entry { holder, connection, is_anonymous, ..Entry::default() })
+    }
+
+    fn holder_of(&mut self, user: &Arc<str>) -> usize {
+        *self.users.entry(user.clone()).or_insert_with(|| {
+            self.holders.insert(Holder { name: user.clone(), is_user: true, ..Holder::default() })
+        })
+    }
+
+    /// Moves a call and all that it holds to a user.
+    pub(super) fn identify(&mut self, id: Id, user: &Arc<str>) {
+        let holder = self.holder_of(user);
+        self.holders[holder].entries += 1;
+
+        let Entry { holder: former, usage, waiting, .. } = self.entries[id];
+        self.holders[former].waiting -= waiting;
+        self.holders[holder].waiting += waiting;
+        self.update(id, |entry| (entry.usage, entry.is_anonymous) = Default::default());
+        self.leave(former);
+        self.update(id, |entry| (entry.holder, entry.usage) = (holder, usage));
+    }
+
+    /// Releases all that an entry still holds as `kind`, and as a call.
+    pub(super) fn close(&mut self, id: Id, kind: Kind) {
+        let Entry { holder, usage, waiting, .. } = self.entries[id];
+        assert_eq!((waiting, usage.pinned), (0, 0), "waits and pins keep their entry open");
+        self.update(id, |entry| entry.usage = Usage::default());
+        self.repay(holder, Kind::Call, usage.calls);
+        self.repay(holder, kind, usage.lasting);
+
+        self.entries.remove(id);
+        self.leave(holder);
+        self.overdraft.take_if(|it| *it == id);
+        self.serve_line();
+    }
+
+    fn leave(&mut self, holder: usize) {
+        self.holders[holder].entries -= 1;
+        if self.holders[holder].entries == 0
+            && let Holder { name, is_user: true, .. } = self.holders.remove(holder)
+        {
+            self.users.remove(&name);
+        }
+    }
+
+    /// Grants memory to a caller that cannot wait.
+    pub(super) fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
+        self.check_anonymous(id, bytes)?;
+        // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
+        // the overdraft, though, so it gets no more events while others wait.
+        let may_overdraw = kind == Kind::Pinned && self.line.is_empty();
+        if self.grant(id, kind, bytes) || may_overdraw && self.overdraw(id, kind, bytes) {
+            return Ok(());
+        }
+        self.refused_bytes = self.refused_bytes.max(bytes);
+        self.is_short = true;
+        Err(Refused)
+    }
+
+    /// Grants memory for a request or a response, or returns a ticket for [`Self::is_served`].
+    pub(super) fn add_or_wait(&mut self, id: Id, bytes: usize) -> Result<Option<Ticket>, Refused> {
+        self.check_anonymous(id, bytes)?;
+        let holder = &self.holders[self.entries[id].holder];
+        // A large request must not pass an earlier one of its holder, which could then wait forever.
+        let may_pass =
+            holder.waiting == 0 || !self.is_large(id, bytes) || self.overdraft == Some(id);
+        if may_pass && self.grant(id, Kind::Call, bytes) {
+            return Ok(None);
+        }
+
+        let holder = &mut self.holders[self.entries[id].holder];
+        let earlier = if holder.waiting > 0 { holder.last_rank } else { 0 };
+        holder.waiting += bytes;
+        holder.last_rank = earlier.max(holder.usage.large + holder.waiting);
+        self.arrivals += 1;
+        let ticket = (holder.last_rank, self.arrivals);
+        self.line.insert(ticket, Waiter { entry: id, bytes, waker: None });
+        self.update(id, |entry| entry.waiting += bytes);
+        self.is_short = true;
+
+        self.serve_line();
+        Ok(self.line.contains_key(&ticket).then_some(ticket))
+    }
+
+    /// Whether the ticket's memory was granted. If not, `waker` is woken when it is.
+    pub(super) fn is_served(&mut self, ticket: Ticket, waker: &Waker) -> bool {
+        self.line.get_mut(&ticket).map(|waiter| waiter.waker = Some(waker.clone())).is_none()
+    }
+
+    /// Leaves the line, or releases the memory if it was granted meanwhile.
+    pub(super) fn cancel(&mut self, id: Id, ticket: Ticket, bytes: usize) {
+        if self.line.remove(&ticket).is_none() {
+            return self.release(id, Kind::Call, bytes);
+        }
+        self.end_wait(id, bytes);
+        self.serve_line();
+    }
+
+    /// Counts memory that is already in use, and cannot be given up.
+    pub(super) fn add(&mut self, id: Id, kind: Kind, bytes: usize) {
+        self.update(id, |entry| *entry.usage.of(kind) += bytes);
+        self.is_short |= self.usage.bytes() > self.limit;
+    }
+
+    pub(super) fn release(&mut self, id: Id, kind: Kind, bytes: usize) {
+        self.update(id, |entry| *entry.usage.of(kind) -= bytes);
+        self.repay(self.entries[id].holder, kind, bytes);
+        self.overdraft.take_if(|it| *it == id && self.entries[id].usage.large == 0);
+        self.serve_line();
+    }
+
+    fn update(&mut self, id: Id, change: impl FnOnce(&mut Entry)) {
+        let entry = &mut self.entries[id];
+        let old = entry.usage;
+        change(entry);
+
+        let weight = entry.usage.calls + entry.usage.pinned;
+        entry.usage.large = if weight > SMALL_BYTES_MAX { weight } else { 0 };
+        entry.usage.anonymous =
+            if entry.is_anonymous { entry.usage.bytes() + entry.waiting } else { 0 };
+        self.holders[entry.holder].usage.replace(&old, &entry.usage);
+        self.usage.replace(&old, &entry.usage);
+    }
+
+    fn is_large(&self, id: Id, more: usize) -> bool {
+        let usage = &self.entries[id].usage;
+        usage.calls + usage.pinned + more > SMALL_BYTES_MAX
+    }
+
+    fn check_anonymous(&mut self, id: Id, bytes: usize) -> Result<(), Refused> {
+        let entry = &self.entries[id];
+        let is_refused = entry.is_anonymous
+            && self.usage.anonymous + bytes > ANONYMOUS_BYTES_MAX.min(self.limit / 16)
+            && self.holders[entry.holder].usage.anonymous + bytes > LOGIN_BYTES;
+        self.has_refused_anonymous |= is_refused;
+        if is_refused { Err(Refused) } else { Ok(()) }
+    }
+
+    fn grant(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
+        let added = if kind == Kind::Pinned { 0 } else { bytes };
+        let has_room = self.usage.bytes() + added <= self.limit
+            || self.overdraft == Some(id) && matches!(kind, Kind::Call | Kind::Applied)
+            || self.borrow(id, kind, bytes, added);
+        if has_room {
+            self.add(id, kind, bytes);
+        }
+        has_room
+    }
+
+    /// A holder may go above the limit until it holds as much as is left there. So the largest holders are
+    /// stopped first, and each leaves room for smaller ones. `added` is the part that is not in the total yet.
+    fn borrow(&mut self, id: Id, kind: Kind, bytes: usize, added: usize) -> bool {
+        let is_large = matches!(kind, Kind::Call | Kind::Pinned) && self.is_large(id, bytes);
+        let overdrawn = self.overdraft.map_or(0, |it| self.entries[it].usage.calls);
+        let covered = self.limit + overdrawn + self.borrowed.iter().sum::<usize>();
+        let excess = self.usage.bytes().saturating_sub(covered);
+        // A large call leaves room for two more of its size, and a pin for none: its event is counted already.
+        let needed = if is_large { bytes + 2 * added } else { 2 * bytes };
+        let fits = |held, used, parts| held + used + needed <= self.limit / PARTS * parts;
+
+        // Lasting memory counts against a holder only if that alone has reached the limit.
+        let holder = &mut self.holders[self.entries[id].holder];
+        let is_cause = kind == Kind::State && self.usage.lasting > self.limit;
+        let lasting = if is_cause { holder.usage.lasting } else { 0 };
+        let reserve = match kind.reserve() {
+            None => return fits(0, excess, CONNECTION_PARTS),
+            Some(_) if kind == Kind::Applied && fits(0, excess, CONNECTION_PARTS) => return true,
+            Some(_) if is_large => return fits(holder.usage.large, excess, LARGE_PARTS),
+            Some(_) if kind == Kind::State && fits(lasting, excess, STATE_PARTS) => return true,
+            Some(reserve) => reserve,
+        };
+
+        let held = holder.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
+        // Large responses to writes leave half of the reserve to small calls.
+        let divisor = if kind == Kind::Applied && bytes > SMALL_BYTES_MAX { 2 } else { 1 };
+        let has_room = fits(held, self.borrowed[reserve], RESERVE_PARTS[reserve] / divisor);
+        if has_room {
+            holder.borrowed[reserve] += bytes;
+            self.borrowed[reserve] += bytes;
+        }
+        has_room
+    }
+
+    fn repay(&mut self, holder: usize, kind: Kind, bytes: usize) {
+        if let Some(reserve) = kind.reserve() {
+            let debt = &mut self.holders[holder].borrowed[reserve];
+            let repaid = bytes.min(*debt);
+            *debt -= repaid;
+            self.borrowed[reserve] = self.borrowed[reserve].saturating_sub(repaid);
+        }
+
+        // What has found room below the limit no longer occupies a reserve.
+        let excess = self.usage.bytes().saturating_sub(self.limit);
+        self.borrowed = self.borrowed.map(|debt| debt.min(excess));
+    }
+
+    fn overdraw(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
+        let is_free = self.overdraft.is_none_or(|it| it == id);
+        if is_free {
+            self.overdraft = Some(id);
+            self.add(id, kind, bytes);
+        }
+        is_free
+    }
+
+    fn serve_line(&mut self) {
+        while let Some((&ticket, &Waiter { entry, bytes, .. })) = self.line.first_key_value()
+            && (self.grant(entry, Kind::Call, bytes) || self.overdraw(entry, Kind::Call, bytes))
+        {
+            self.woken.extend(self.line.remove(&ticket).and_then(|waiter| waiter.waker));
+            self.end_wait(entry, bytes);
+        }
+    }
+
+    fn end_wait(&mut self, id: Id, bytes: usize) {
+        self.update(id, |entry| entry.waiting -= bytes);
+        self.entries[id].progress.restart();
+        self.holders[self.entries[id].holder].waiting -= bytes;
+    }
+}
+
+#[cfg(test)]
+mod tests;

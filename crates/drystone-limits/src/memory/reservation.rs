@@ -1,0 +1,395 @@
+//! The memory of one connection or call.
+
+use super::ledger::{Id, SMALL_BYTES_MAX, Ticket};
+use super::{Demand, Kind, Memory, Payer};
+use bytes::Bytes;
+use drystone_api::errors::EtcdError;
+use futures::FutureExt as _;
+use parking_lot::Mutex;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+/// An idle connection: its task, its TLS session and its tables.
+const CONNECTION_BYTES: usize = 16 << 10;
+/// How often a watcher that is waiting for memory tries again.
+const RETRY: Duration = Duration::from_millis(50);
+/// The part of each buffer that a call's fixed cost covers. So an open stream can always receive and send a short
+/// message, such as a renewal, and does not touch the ledger for it.
+pub(super) const PREPAID_BYTES: usize = 1 << 10;
+
+/// See the module. Its memory is released on drop.
+#[derive(Debug)]
+pub struct Reservation {
+    pub(super) memory: Arc<Memory>,
+    pub(super) id: Id,
+    pub(super) demand: Demand,
+    /// That of [`Payer::Anonymous`].
+    refusal: Option<EtcdError>,
+    is_identified: AtomicBool,
+    /// A single request. It only grows, until the response is ready.
+    request: AtomicUsize,
+    /// The sum of the buffers for a stream of requests.
+    pub(super) buffered: AtomicUsize,
+    response: Mutex<Response>,
+    pub(super) upload: Mutex<Upload>,
+    /// What a connection has set aside for data that is in flight.
+    credit: AtomicUsize,
+    connection: Option<Arc<Self>>,
+}
+
+/// How far a request has come, for a transport that can hold it back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Upload {
+    /// A long upload that has memory for all of its length.
+    Admitted,
+    Waiting,
+    /// It needs no memory in advance: it is short, of unknown length, or a stream of requests.
+    Open,
+    /// It has not begun, or is complete.
+    Idle,
+}
+
+/// A response is charged for what was expected, or for what is in memory if that is more.
+#[derive(Debug, Default)]
+pub(super) struct Response {
+    pub(super) expected: usize,
+    /// What the transport has taken from the body.
+    pub(super) sending: usize,
+    charged: usize,
+}
+
+impl Memory {
+    /// The reservation of a new connection, or `None` if there is no room. `name` is for the log.
+    pub fn connect(self: &Arc<Self>, name: &str) -> Option<Arc<Reservation>> {
+        let connection = self.open(name);
+        connection.try_add(Kind::Connection, CONNECTION_BYTES).ok().map(|()| connection)
+    }
+
+    /// An empty reservation that is its own holder.
+    pub fn open(self: &Arc<Self>, name: &str) -> Arc<Reservation> {
+        let id = self.with(|ledger| ledger.open_connection(name.into()));
+        let demand = Demand { kind: Kind::Connection, ..Demand::of("", &Default::default()) };
+        Reservation::new(self.clone(), id, demand, &Payer::Connection, None)
+    }
+}
+
+impl Reservation {
+    fn new(
+        memory: Arc<Memory>,
+        id: Id,
+        demand: Demand,
+        payer: &Payer,
+        connection: Option<Arc<Self>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            memory,
+            id,
+            demand,
+            refusal: if let Payer::Anonymous(refusal) = payer { Some(*refusal) } else { None },
+            is_identified: matches!(payer, Payer::User(_)).into(),
+            request: 0.into(),
+            buffered: 0.into(),
+            response: Mutex::default(),
+            upload: Mutex::new(Upload::Idle),
+            credit: 0.into(),
+            connection,
+        })
+    }
+
+    /// Opens a call on this connection. It holds nothing until [`Self::begin`].
+    pub fn call(self: &Arc<Self>, payer: &Payer, demand: Demand) -> Arc<Self> {
+        let id = self.memory.with(|ledger| ledger.open_call(self.id, payer));
+        Self::new(self.memory.clone(), id, demand, payer, Some(self.clone()))
+    }
+
+    /// Charges for the call itself, and for what it already has of its request.
+    pub fn begin(&self, body_bytes: usize) -> Result<(), EtcdError> {
+        self.try_add(self.demand.kind, self.demand.head_bytes + body_bytes)
+    }
+
+    pub fn upload(&self) -> Upload {
+        *self.upload.lock()
+    }
+
+    /// Sets aside so many bytes for data that the client sends before it learns that its uploads must wait.
+    pub fn set_credit(&self, bytes: usize) {
+        let old = self.credit.load(Ordering::Acquire);
+        if bytes > old && self.try_add(Kind::Call, bytes - old).is_err() {
+            return;
+        }
+        self.credit.store(bytes, Ordering::Release);
+        self.replace(Kind::Call, old.max(bytes), bytes);
+    }
+
+    pub fn memory(&self) -> &Memory {
+        &self.memory
+    }
+
+    pub fn demand(&self) -> Demand {
+        self.demand
+    }
+
+    pub fn is_identified(&self) -> bool {
+        self.is_identified.load(Ordering::Acquire)
+    }
+
+    /// Moves the call to a user that this member did not know when the call began.
+    pub fn identify(&self, user: &str) {
+        self.memory.with(|ledger| ledger.identify(self.id, &user.into()));
+        self.is_identified.store(true, Ordering::Release);
+    }
+
+    fn refusal(&self) -> EtcdError {
+        if self.is_identified() { EtcdError::Busy } else { self.refusal.unwrap_or(EtcdError::Busy) }
+    }
+
+    fn try_add(&self, kind: Kind, bytes: usize) -> Result<(), EtcdError> {
+        self.memory.with(|ledger| ledger.try_add(self.id, kind, bytes)).or(Err(self.refusal()))
+    }
+
+    /// Records a change without asking.
+    fn replace(&self, kind: Kind, old: usize, new: usize) {
+        if new > old {
+            self.memory.with(|ledger| ledger.add(self.id, kind, new - old));
+        } else if new < old {
+            self.memory.with(|ledger| ledger.release(self.id, kind, old - new));
+        }
+    }
+
+    async fn wait_for(&self, bytes: usize) -> Result<(), EtcdError> {
+        let ticket = self.memory.with(|ledger| ledger.add_or_wait(self.id, bytes));
+        let Some(ticket) = ticket.or(Err(self.refusal()))? else { return Ok(()) };
+
+        let waiting = Waiting { call: self, ticket, bytes };
+        poll_fn(|cx| match self.memory.with(|ledger| ledger.is_served(ticket, cx.waker())) {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        })
+        .await;
+        std::mem::forget(waiting);
+        Ok(())
+    }
+
+    /// Charges the call for buffers and tasks that last as long as it does.
+    pub fn keep_for_call(&self, bytes: usize) -> Result<(), EtcdError> {
+        // The gateway calls its service after the upload, which must not be lost for a few more bytes.
+        let kind = self.demand.kind;
+        self.try_add(if kind == Kind::Call { Kind::InFlight } else { kind }, bytes)
+    }
+
+    /// An empty charge for something that has its own lifetime.
+    pub fn charge(self: &Arc<Self>, kind: Kind) -> Charge {
+        Charge { call: self.clone(), kind, bytes: 0, is_buffer: false }
+    }
+
+    /// An empty charge for one layer's view of the request.
+    pub fn buffer(self: &Arc<Self>) -> Charge {
+        Charge { call: self.clone(), kind: self.demand.kind, bytes: 0, is_buffer: true }
+    }
+
+    /// Waits until there is room for the whole of an upload.
+    pub(super) async fn admit(&self, length: usize) -> Result<Upload, EtcdError> {
+        // The eighth is for decoding, so that a usual request needs nothing more once it is admitted.
+        let bytes = self.demand.of_message(length) + length / 8;
+        let more = self.uncovered(bytes);
+        if more > 0 {
+            // A lock's request lasts as long as the lock is contended, so nobody may wait behind it.
+            match self.demand.kind {
+                Kind::Call => self.wait_for(more).await?,
+                kind => self.try_add(kind, more)?,
+            }
+            // More of it may have arrived during the wait.
+            let needed = self.uncovered(bytes);
+            self.request.fetch_add(needed, Ordering::AcqRel);
+            self.replace(self.demand.kind, more, needed);
+        }
+
+        // Anonymous callers must get no credit, which their cap would not cover.
+        let is_long = length > SMALL_BYTES_MAX && (self.refusal.is_none() || self.is_identified());
+        Ok(if is_long { Upload::Admitted } else { Upload::Open })
+    }
+
+    fn uncovered(&self, request_bytes: usize) -> usize {
+        request_bytes.saturating_sub(PREPAID_BYTES + self.request.load(Ordering::Acquire))
+    }
+
+    /// Makes sure that the request is charged at least this much. All layers hold the same bytes in turn.
+    pub fn cover_request(&self, bytes: usize) -> Result<(), EtcdError> {
+        let more @ 1.. = self.uncovered(bytes) else { return Ok(()) };
+        let connection = self.connection.as_deref().unwrap_or(self);
+        let is_in_flight = matches!(self.upload(), Upload::Idle | Upload::Waiting);
+
+        if !is_in_flight || self.demand.kind != Kind::Call {
+            self.try_add(self.demand.kind, more)?;
+        } else if let Some(rest) = connection.credit.load(Ordering::Acquire).checked_sub(more) {
+            self.replace(Kind::Call, 0, more);
+            connection.set_credit(rest);
+        } else {
+            self.try_add(Kind::InFlight, more)?;
+        }
+        self.request.fetch_add(more, Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// The charge for a response of this length, and what of it is not charged yet.
+    fn missing(&self, length: usize) -> (usize, usize) {
+        let bytes = self.demand.of_message(length);
+        (bytes, bytes.saturating_sub(PREPAID_BYTES + self.response.lock().charged))
+    }
+
+    /// Reserves memory for a response that is not made yet, if that needs no waiting.
+    pub fn try_expect(&self, length: usize) -> bool {
+        length <= PREPAID_BYTES || self.expect(length).now_or_never() == Some(Ok(()))
+    }
+
+    /// Waits until there is room for a response that is not made yet. It replaces what was expected before.
+    pub async fn expect(&self, length: usize) -> Result<(), EtcdError> {
+        // An estimate may be far too high, and must not take all memory from other clients.
+        let (bytes, more) = self.missing(length.min(self.memory.limit / 4));
+        if more > 0 {
+            self.wait_for(more).await?;
+        }
+        self.update_response(more, |response| response.expected = bytes);
+        Ok(())
+    }
+
+    /// Releases what was expected, for a call that continues.
+    pub fn expect_nothing(&self) {
+        self.update_response(0, |response| response.expected = 0);
+    }
+
+    /// Charges for a response that is made, in place of the request and of what was expected.
+    pub fn answer(&self, length: usize, kind: Kind) -> Result<(), EtcdError> {
+        if length <= PREPAID_BYTES {
+            return Ok(());
+        }
+
+        let (bytes, more) = self.missing(length);
+        let is_exchange = self.demand.kind == Kind::Call;
+        let request = if is_exchange { self.request.swap(0, Ordering::AcqRel) } else { 0 };
+        // Reading again would cost more than the error of a reasonable estimate.
+        let more = if more <= bytes / 2 { 0 } else { more.saturating_sub(request) };
+        if more > 0 {
+            self.try_add(kind, more)?;
+        }
+        self.update_response(request + more, |response| response.expected = bytes);
+        Ok(())
+    }
+
+    /// Changes the response, for which `granted` more bytes are in the ledger already.
+    pub(super) fn update_response(&self, granted: usize, change: impl FnOnce(&mut Response)) {
+        let mut response = self.response.lock();
+        change(&mut response);
+        let bytes = response.expected.max(response.sending);
+        let bytes = bytes.saturating_sub(PREPAID_BYTES);
+        let old = std::mem::replace(&mut response.charged, bytes);
+        self.replace(Kind::Call, old + granted, bytes);
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.memory.with(|ledger| ledger.close(self.id, self.demand.kind));
+    }
+}
+
+/// Takes a canceled call out of the line.
+struct Waiting<'a> {
+    call: &'a Reservation,
+    ticket: Ticket,
+    bytes: usize,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.call.memory.with(|ledger| ledger.cancel(self.call.id, self.ticket, self.bytes));
+    }
+}
+
+/// Memory that counts for a call until this is dropped.
+#[derive(Debug)]
+pub struct Charge {
+    call: Arc<Reservation>,
+    kind: Kind,
+    bytes: usize,
+    is_buffer: bool,
+}
+
+impl Charge {
+    /// Fails only if it grows, and is unchanged then.
+    pub fn resize(&mut self, bytes: usize) -> Result<(), EtcdError> {
+        if self.is_buffer && !self.call.demand.has_request_stream {
+            return self.call.cover_request(bytes);
+        }
+
+        let bytes = self.without_prepaid(bytes);
+        if bytes > self.bytes {
+            self.call.try_add(self.kind, bytes - self.bytes)?;
+        } else {
+            self.call.replace(self.kind, self.bytes, bytes);
+        }
+        if self.is_buffer {
+            self.call.buffered.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::AcqRel);
+        }
+        self.bytes = bytes;
+        Ok(())
+    }
+
+    /// [`Self::resize`], but waits while the shortage is due to requests and responses, which end. It takes no
+    /// place in their line, where it would stay forever if lasting memory grew meanwhile.
+    pub async fn resize_when_free(&mut self, bytes: usize) -> Result<(), EtcdError> {
+        loop {
+            let outcome = self.resize(bytes);
+            let memory = &self.call.memory;
+            if outcome != Err(EtcdError::Busy) || memory.usage().lasting + bytes > memory.limit {
+                return outcome;
+            }
+            tokio::time::sleep(RETRY).await;
+        }
+    }
+
+    /// [`Self::resize`] for memory that is already in use.
+    pub fn set(&mut self, bytes: usize) {
+        assert!(!self.is_buffer, "a buffer can be refused");
+        let bytes = self.without_prepaid(bytes);
+        self.call.replace(self.kind, std::mem::replace(&mut self.bytes, bytes), bytes);
+    }
+
+    /// [`Self::set`] for a new charge.
+    #[must_use]
+    pub fn of(mut self, bytes: usize) -> Self {
+        self.set(bytes);
+        self
+    }
+
+    /// Bytes that keep this charge for as long as they exist.
+    pub fn owning(self, data: Vec<u8>) -> Bytes {
+        Bytes::from_owner(Owner { data, _guard: self })
+    }
+
+    fn without_prepaid(&self, bytes: usize) -> usize {
+        let is_prepaid = self.is_buffer || self.kind == Kind::Pinned;
+        bytes.saturating_sub(if is_prepaid { PREPAID_BYTES } else { 0 })
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.resize(0).expect("only growth is refused");
+    }
+}
+
+/// Data that keeps its `guard` until the last reference to it is dropped.
+pub(super) struct Owner<D, G> {
+    pub(super) data: D,
+    pub(super) _guard: G,
+}
+
+impl<D: AsRef<[u8]>, G> AsRef<[u8]> for Owner<D, G> {
+    fn as_ref(&self) -> &[u8] {
+        self.data.as_ref()
+    }
+}

@@ -1,0 +1,48 @@
+//! Resumes the streams whose events had no memory.
+
+use super::Hub;
+use crate::{EventMeter, QueueMeter, StreamId};
+use std::time::Duration;
+
+const RETRY: Duration = Duration::from_millis(50);
+
+#[doc(hidden)]
+impl Hub {
+    pub fn meter_events(&mut self, meter: Box<dyn EventMeter>) {
+        self.encoder.meter = Some(meter);
+    }
+
+    /// The caller must then call [`Hub::set_time`] regularly while any watcher is unsynced.
+    pub fn meter_queue(&mut self, stream: StreamId, meter: Box<dyn QueueMeter>) {
+        if let Some(&slot) = self.stream_slots.get(&stream) {
+            self.streams[slot].queue.meter = Some(meter);
+        }
+    }
+
+    /// Each stream that resumes reads history, and may be refused again. So only a few resume at a time.
+    pub(super) fn resume_starved(&mut self) {
+        if self.starved.is_empty() || self.now < self.retry_at {
+            return;
+        }
+        self.retry_at = self.now.saturating_add(RETRY);
+
+        let mut resumed_bytes = 0;
+        for _ in 0..self.starved.len() {
+            let (stream, bytes) = self.starved.pop_front().expect("it was counted");
+            let Some(&slot) = self.stream_slots.get(&stream) else { continue };
+            if !self.streams[slot].stalled {
+                continue;
+            }
+            if self.streams[slot].queue.report(bytes) {
+                self.streams[slot].queue.report(0);
+                self.unstall(slot);
+                resumed_bytes += bytes;
+            } else {
+                self.starved.push_back((stream, bytes));
+            }
+            if resumed_bytes >= self.config.queue_bytes_max {
+                break;
+            }
+        }
+    }
+}
