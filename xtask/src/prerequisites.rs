@@ -84,6 +84,11 @@ const IN_CI: &[Need] = &[
         found: || is_there("logrotate") && in_path("rsyslogd"),
     },
     Need {
+        what: "HAProxy, to send uploads through an HTTP/2 proxy",
+        packages: &["haproxy", "liblua5.3-0", "libopentracing-c-wrapper0"],
+        found: || in_path("haproxy"),
+    },
+    Need {
         what: "systemd-analyze, to check the unit",
         packages: &["systemd"],
         found: || in_path("systemd-analyze"),

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// Their services would run at every boot, and etcd's takes port 2379.
-pub(crate) const PACKAGES: [&str; 4] = ["etcd-server", "logrotate", "prometheus", "rsyslog"];
+pub(crate) const PACKAGES: [&str; 5] =
+    ["etcd-server", "haproxy", "logrotate", "prometheus", "rsyslog"];
 
 fn folder() -> anyhow::Result<PathBuf> {
     Ok(rocksdb::cache()?.join("debian"))
