@@ -2,6 +2,10 @@
 
 mod cgroup;
 mod flood;
+mod ordinary;
+mod overload;
+mod proxy;
+mod receivers;
 mod requests;
 mod responses;
 

@@ -38,6 +38,13 @@ pub(super) fn http1(address: &str, head: &str, body: &[u8]) -> TcpStream {
     socket
 }
 
+/// Lets the member send all that it has on a connection from [`http2`].
+pub(super) fn open_windows(mut socket: &TcpStream) {
+    let initial = [0, 0, 6, SETTINGS, 0, 0, 0, 0, 0, 0, 4, 0x40, 0, 0, 0];
+    let whole = [0, 0, 4, WINDOW_UPDATE, 0, 0, 0, 0, 0, 0x40, 0, 0, 0];
+    socket.write_all(&[&initial[..], &whole].concat()).unwrap();
+}
+
 /// Sends `streams` requests on one HTTP/2 connection, as far as the member takes them.
 pub(super) fn http2(
     address: &str,

@@ -3,7 +3,9 @@
 //! The requests are generated from the method table and the gateway's routes, so new ones are covered too.
 
 use super::cgroup::Cgroup;
-use super::flood;
+use super::proxy::Proxy;
+use super::receivers::{ASKS, ENCODINGS, KEY, PACES, Receiver};
+use super::{flood, ordinary, overload};
 use crate::{DRYSTONE, drystone};
 use drystone_api::frames::framed;
 use drystone_api::methods::{Field, Form, Method, Shape};
@@ -22,12 +24,14 @@ const REQUEST_BYTES: usize = 1_400_000;
 /// So many large requests, or so many short ones, exceed the limit.
 const LARGE_REQUESTS: u32 = 200;
 const SHORT_REQUESTS: u32 = 40_000;
+const RECEIVERS: usize = 300;
 const CONNECTIONS: u32 = 4;
 /// A field that no request has.
 const UNKNOWN: u32 = 15_000;
 const PAGES: [&str; 6] = ["/metrics", "/health", "/livez", "/readyz", "/version", "/debug/vars"];
-const USERS: &str = "users:\n  root: {password: secret}\ntenants:\n  \
-     shop: {quota: 10MiB, password: secret}\n  other: {quota: 10MiB}\n";
+const USERS: &str = "users:\n  root: {password: secret}\n  \
+     reader: {password: secret, roles: [root]}\ntenants:\n  \
+     shop: {quota: 500MiB, password: secret}\n  other: {quota: 10MiB}\n";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -133,18 +137,19 @@ fn json(method: Method, kind: Kind) -> Vec<u8> {
 }
 
 /// A member under attack.
-struct Target {
-    member: Process,
-    urls: Urls,
+pub(super) struct Target {
+    pub(super) member: Process,
+    pub(super) urls: Urls,
     peak_bytes: AtomicU64,
 }
 
 impl Target {
-    fn start(mut server: Command, dir: &std::path::Path) -> Self {
+    pub(super) fn start(mut server: Command, dir: &std::path::Path) -> Self {
         let urls = Urls::free();
         std::fs::write(dir.join("users.yaml"), USERS).unwrap();
         server.args(urls.flags()).arg(format!("--initial-cluster=default={}", urls.peer));
         server.args(["--initial-auth-file=users.yaml", "--bcrypt-cost=4", "--data-dir=data"]);
+        server.arg("--drystone-grpc-web");
 
         let mut member = Process::start(server.current_dir(dir), &dir.join("log")).unwrap();
         let read = ["ctl", "get", "a", "--user=shop:secret", "--endpoints", &urls.client];
@@ -152,13 +157,14 @@ impl Target {
         Self { member, urls, peak_bytes: AtomicU64::new(0) }
     }
 
-    fn address(&self) -> &str {
+    pub(super) fn address(&self) -> &str {
         self.urls.client_address()
     }
 
-    fn tenant_token(&self) -> String {
+    pub(super) fn token(&self, user: &str) -> String {
         let url = format!("{}/v3/auth/authenticate", self.urls.client);
-        let login = ["-sS", "--noproxy", "*", "-d", r#"{"name":"shop","password":"secret"}"#, &url];
+        let body = format!(r#"{{"name":"{user}","password":"secret"}}"#);
+        let login = ["-sS", "--noproxy", "*", "-d", &body, &url];
         let json = crate::stdout_of(Command::new("curl").args(login));
         serde_json::from_str::<serde_json::Value>(&json).unwrap()["token"].as_str().unwrap().into()
     }
@@ -181,15 +187,18 @@ impl Target {
                 break;
             }
         }
+        self.check_peak(name);
+    }
 
+    fn check_peak(&self, name: &str) {
         let peak_mib = self.peak_bytes.swap(0, Ordering::Relaxed) >> 20;
         eprintln!("{peak_mib} MiB of anonymous memory at most: {name}");
         assert!(peak_mib < LIMIT_BYTES as u64 >> 20, "{name}");
     }
 
     /// `is_thorough` decides for each method whether it gets enough requests to exceed the limit.
-    fn attack_everything(&self, is_thorough: fn(Method) -> bool) {
-        let token = &self.tenant_token();
+    fn attack_everything(&self, is_thorough: fn(Method) -> bool, proxy: Option<&Proxy>) {
+        let token = &self.token("shop");
         for (method, kind) in Method::ALL.iter().flat_map(|it| KINDS.map(|kind| (*it, kind))) {
             let body = protobuf(method, kind);
             let (connections, streams) = match (is_thorough(method), kind) {
@@ -208,7 +217,10 @@ impl Target {
                         .extend([(":path", method.path()), ("content-type", "application/grpc")]);
                     headers.extend(token.map(|token| ("token", token)));
                     headers.extend((number % 2 == 1).then_some(("grpc-encoding", "gzip")));
-                    flood::http2(self.address(), &headers, &body, ends, streams)
+                    headers.push((":authority", "a"));
+                    let proxy = if number == 3 { proxy } else { None };
+                    let address = proxy.map_or(self.address(), |proxy| &proxy.address);
+                    flood::http2(address, &headers, &body, ends, streams)
                 };
                 (0..connections).map(connection).collect()
             });
@@ -249,54 +261,95 @@ impl Target {
         });
     }
 
-    /// Logs in, writes and reads without retries until `is_done`. Returns the number of rounds.
-    async fn serve_ordinary_client(&self, is_done: &AtomicBool) -> usize {
-        let config = Config::new(vec![self.urls.client.parse().unwrap()]).with_attempts(1);
-        let config = config.with_password("root", "secret").with_timeout(Duration::from_secs(60));
-        let mut rounds = 0;
-        while !is_done.load(Ordering::Relaxed) {
-            let kv = Client::new(config.clone()).unwrap().kv();
-            let value = vec![7; if rounds % 10 == 0 { 1_000_000 } else { 100 }];
-            kv.put("own", value.clone()).await.unwrap();
-            assert!(kv.get("own").await.unwrap().unwrap().value == value);
+    /// Writes a value that does not compress to a user's key. Root writes it, because the user's own large
+    /// requests wait behind its slow receivers.
+    pub(super) fn put_large(&self, user: &str) {
+        let prefix = if user == "shop" { "/tenants/shop/" } else { "" };
+        let config =
+            Config::new(vec![self.urls.client.parse().unwrap()]).with_password("root", "secret");
+        // gzip compresses no message above 1 MiB.
+        let value = Vec::from_iter((0..1_000_000).map(|_| rand::random::<u8>()));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let kv = Client::new(config.with_timeout(Duration::from_secs(60))).unwrap().kv();
+            kv.put(format!("{prefix}{KEY}"), value).await.unwrap();
+        });
+    }
 
-            rounds += 1;
-            for _ in 0..10 {
-                self.sample();
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
+    /// Sends a large value to more receivers than there is memory for copies. Takes one combination in `stride`.
+    fn outlast_receivers(&self, stride: usize) {
+        let ways = ENCODINGS.into_iter().flat_map(|encoding| {
+            ASKS.into_iter().flat_map(move |asks| PACES.map(|pace| (encoding, asks, pace)))
+        });
+        // A tenant gets its own copy of each event, and a user does not.
+        let users = ["shop", "reader"].map(|user| (user, self.token(user)));
+        users.iter().for_each(|(user, _)| self.put_large(user));
+
+        for (how, (user, token)) in ways.step_by(stride).zip(users.iter().cycle()) {
+            let open = |_| Receiver::open(self.address(), token, how);
+            let mut receivers = Vec::from_iter((0..RECEIVERS).map(open));
+            std::thread::scope(|scope| {
+                let put = scope.spawn(|| self.put_large(user));
+                for _ in (0..).take_while(|tenths| *tenths < 15 || !put.is_finished()) {
+                    receivers.iter_mut().for_each(Receiver::read_some);
+                    std::thread::sleep(Duration::from_millis(100));
+                }
+            });
+            self.check_peak(&format!("{user} {how:?}"));
         }
-        rounds
     }
 }
 
-fn withstands(server: Command, is_thorough: fn(Method) -> bool) {
+/// Runs `attack` beside the ordinary client.
+pub(super) fn withstands(server: Command, attack: impl FnOnce(&Target, Option<&Proxy>) + Send) {
     drystone_cluster::process::raise_descriptors();
     let dir = tempfile::tempdir().unwrap();
     let mut target = Target::start(server, dir.path());
+    let proxy = Proxy::start(dir.path(), target.address());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
 
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let ordinary = scope.spawn(|| runtime.block_on(target.serve_ordinary_client(&is_done)));
-        let attacks = scope.spawn(|| target.attack_everything(is_thorough)).join();
+        let ordinary =
+            scope.spawn(|| runtime.block_on(ordinary::run(&target.urls.client, &is_done)));
+        let attacks = scope.spawn(|| attack(&target, proxy.as_ref()));
+        while !attacks.is_finished() && anonymous_bytes(target.member.pid()).is_some() {
+            target.sample();
+            std::thread::sleep(Duration::from_millis(20));
+        }
         is_done.store(true, Ordering::Relaxed);
-        assert!(ordinary.join().is_ok_and(|rounds| rounds > 0) && attacks.is_ok());
+        assert!(ordinary.join().is_ok_and(|rounds| rounds > 0) && attacks.join().is_ok());
     });
+    target.check_peak("the end");
     assert_eq!(target.member.ended(), None);
+}
+
+pub(super) fn sized_for_256_mib() -> Command {
+    let mut server = Command::new(DRYSTONE);
+    server.env_clear().env("DRYSTONE_MEMORY_BYTES", LIMIT_BYTES.to_string());
+    server
 }
 
 /// Unary methods share their code, so only one of each kind is flooded here.
 #[test]
 fn no_request_exhausts_a_member_or_disturbs_another_client() {
-    let mut server = Command::new(DRYSTONE);
-    server.env_clear().env("DRYSTONE_MEMORY_BYTES", LIMIT_BYTES.to_string());
-    withstands(server, |it| it.form() == Form::BidiStream || ["Txn", "Lock"].contains(&it.name()));
+    let is_thorough =
+        |it: Method| it.form() == Form::BidiStream || ["Txn", "Lock"].contains(&it.name());
+    withstands(sized_for_256_mib(), |target, proxy| target.attack_everything(is_thorough, proxy));
+}
+
+#[test]
+fn no_receiver_exhausts_a_member_or_disturbs_another_client() {
+    withstands(sized_for_256_mib(), |target, _| target.outlast_receivers(5));
 }
 
 #[test]
 #[ignore = "needs root and several minutes"]
 fn no_flood_of_any_method_gets_a_member_killed_in_256_mib() {
     let cgroup = Cgroup::create(LIMIT_BYTES);
-    withstands(cgroup.drystone(), |_| true);
+    withstands(cgroup.drystone(), |target, proxy| {
+        overload::upload_directly_and_through(target, proxy);
+        target.outlast_receivers(1);
+        target.attack_everything(|_| true, proxy);
+    });
 }

@@ -1,0 +1,88 @@
+//! Ordinary clients that together want more memory than the member has.
+
+use super::proxy::Proxy;
+use super::receivers::{Asks, Encoding, Pace, Receiver};
+use super::requests::{Target, sized_for_256_mib, withstands};
+use crate::DRYSTONE;
+use drystone_client::{Client, Config};
+use futures::future::try_join_all;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+const ENDED: &str = "ended stalled client streams";
+
+/// Sends so many puts of 1 MB at once, on a connection that also renews a lease.
+fn upload(url: &str, puts: usize, attempts: u32) {
+    let config = Config::new(vec![url.parse().unwrap()]).with_password("reader", "secret");
+    let config = config.with_attempts(attempts).with_timeout(Duration::from_secs(240));
+    let value = vec![7; 1_000_000];
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+
+    runtime.block_on(async {
+        let kv = Client::new(config).unwrap().kv();
+        let session = kv.session(Duration::from_secs(15)).await.unwrap();
+        let key = format!("uploads/{url}");
+        let put = |_| kv.put(&key, &value).prev_kv().into_future();
+        try_join_all((0..puts).map(put)).await.unwrap();
+
+        let version = kv.get(&key).await.unwrap().unwrap().version;
+        assert_eq!(version, i64::try_from(puts).unwrap(), "each put is applied once");
+        assert!(session.is_alive());
+    });
+}
+
+/// A direct client waits. One behind a proxy has to retry.
+pub(super) fn upload_directly_and_through(target: &Target, proxy: Option<&Proxy>) {
+    upload(&target.urls.client, 400, 1);
+    proxy.inspect(|proxy| upload(&format!("http://{}", proxy.address), 400, 100));
+}
+
+fn unlimited() -> Command {
+    let mut server = Command::new(DRYSTONE);
+    // It shrinks the caches, but must refuse nothing.
+    server.env_clear().env("GOMEMLIMIT", "128MiB");
+    server
+}
+
+#[test]
+fn uploads_beyond_the_limit_finish_directly_and_through_a_proxy() {
+    withstands(sized_for_256_mib(), upload_directly_and_through);
+}
+
+#[test]
+fn below_the_limit_nothing_is_refused_or_ended() {
+    let dir = tempfile::tempdir().unwrap();
+    drystone_cluster::process::raise_descriptors();
+    let target = Target::start(unlimited(), dir.path());
+    let token = target.token("reader");
+    let how = (Encoding::Grpc, Asks::Watch, Pace::Stalled);
+    let _stalled = Vec::from_iter((0..600).map(|_| Receiver::open(target.address(), &token, how)));
+    target.put_large("reader");
+
+    let stalled_at = Instant::now();
+    if let Some(proxy) = Proxy::start(dir.path(), target.address()) {
+        upload(&format!("http://{}", proxy.address), 100, 1);
+    }
+    std::thread::sleep(Duration::from_secs(7).saturating_sub(stalled_at.elapsed()));
+    upload(&target.urls.client, 1, 1);
+    assert!(!target.member.log().contains(ENDED));
+}
+
+#[test]
+fn stalled_receivers_are_ended_so_that_their_own_user_can_go_on() {
+    withstands(sized_for_256_mib(), |target, _| {
+        let token = target.token("reader");
+        target.put_large("reader");
+        let mut stalled = Vec::new();
+        for pace in [Pace::Stalled, Pace::Gone] {
+            let open =
+                |_| Receiver::open(target.address(), &token, (Encoding::Gzip, Asks::Range, pace));
+            stalled.extend((0..120).map(open));
+        }
+
+        upload(&target.urls.client, 3, 100);
+        let log = target.member.log();
+        let line = log.lines().find(|line| line.contains(ENDED)).expect("it is logged");
+        assert!(line.contains(r#""largest-holder":"reader""#), "{line}");
+    });
+}
