@@ -190,7 +190,7 @@ impl MemberChanges for PeerHandler {
             let request = MemberPromoteRequest { id: id.0 };
             let allowed = services.authorizer.authorize_change(&caller, request).await;
             let allowed = allowed.map_err(|error| PromoteRefused::Other(error.to_string()))?;
-            let authority = allowed.into_parts().1.forwarded_from(origin);
+            let authority = allowed.1.forwarded_from(origin);
             match services.reconfigurer.promote_here(&authority, id).await {
                 Ok(()) => Ok(services.cluster.members().into_iter().map(member_info).collect()),
                 Err(EtcdError::MemberNotFound) => Err(PromoteRefused::NotFound),

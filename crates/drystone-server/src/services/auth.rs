@@ -184,8 +184,7 @@ impl AuthService {
 macro_rules! change {
     ($self:ident, $request:ident, $variant:ident, $response:ident) => {{
         let (caller, request) = split($request);
-        let authorized = $self.authorizer.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = $self.authorizer.authorize_change(&caller, request).await?;
         let header = $self.change(&authority, AuthCommand::$variant(request)).await?;
         Ok(Response::new($response { header }))
     }};
@@ -251,8 +250,7 @@ impl Auth for AuthService {
         if !no_password {
             check_length(&request.password)?;
         }
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (mut request, authority) = authorized.into_parts();
+        let (mut request, authority) = self.authorizer.authorize_change(&caller, request).await?;
         let password = std::mem::take(&mut request.password);
         // A hash sent by the client is ignored, as in etcd.
         request.hashed_password = match no_password {
@@ -298,8 +296,7 @@ impl Auth for AuthService {
     ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
         let (caller, request) = split(request);
         check_length(&request.password)?;
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (mut request, authority) = authorized.into_parts();
+        let (mut request, authority) = self.authorizer.authorize_change(&caller, request).await?;
         let password = std::mem::take(&mut request.password);
         // Without a password, a hash sent by the client is used as it is, as in etcd.
         if !password.is_empty() {

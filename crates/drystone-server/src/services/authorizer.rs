@@ -153,7 +153,7 @@ impl Authorizer {
         &self,
         caller: &Caller,
         mut request: T,
-    ) -> Result<Authorized<T>, EtcdError> {
+    ) -> Result<(T, Authority), EtcdError> {
         let authority = match self.check(caller, &mut request) {
             Ok(authority) => authority,
             // etcd checks permissions when it applies a request. So the errors for a large request
@@ -173,7 +173,7 @@ impl Authorizer {
                 Box::pin(self.check_after_hold(caller, &mut request)).await?
             }
         };
-        Ok(Authorized::new(request, authority))
+        Ok((request, authority))
     }
 
     fn check(

@@ -59,8 +59,7 @@ impl cluster_server::Cluster for ClusterService {
     ) -> Result<Response<MemberAddResponse>, Status> {
         let (caller, request) = split(request);
         let urls = check_urls(&request.peer_ur_ls).map_err(|_| EtcdError::MemberBadURLs)?;
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = self.authorizer.authorize_change(&caller, request).await?;
         let member = self.reconfigurer.add_member(&authority, urls, request.is_learner).await?;
         Ok(Response::new(MemberAddResponse {
             header: self.cluster.header(0),
@@ -74,8 +73,7 @@ impl cluster_server::Cluster for ClusterService {
         request: Request<MemberRemoveRequest>,
     ) -> Result<Response<MemberRemoveResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = self.authorizer.authorize_change(&caller, request).await?;
         self.reconfigurer.remove_member(&authority, MemberId(request.id)).await?;
         let mut members = self.cluster.members();
         // If this member was removed itself, it may never apply that.
@@ -89,8 +87,7 @@ impl cluster_server::Cluster for ClusterService {
         request: Request<MemberUpdateRequest>,
     ) -> Result<Response<MemberUpdateResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = self.authorizer.authorize_change(&caller, request).await?;
         let id = MemberId(request.id);
         self.reconfigurer.update_member(&authority, id, request.peer_ur_ls).await?;
         let members = wire(self.cluster.members());
@@ -102,8 +99,7 @@ impl cluster_server::Cluster for ClusterService {
         request: Request<MemberPromoteRequest>,
     ) -> Result<Response<MemberPromoteResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = self.authorizer.authorize_change(&caller, request).await?;
         let id = MemberId(request.id);
         let members = self.reconfigurer.promote_member(&authority, id, &caller).await?;
         let members = wire(members);

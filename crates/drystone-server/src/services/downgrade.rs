@@ -3,7 +3,7 @@
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::membership::version::set_downgrade;
-use drystone_access::Authorized;
+use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     DowngradeRequest, DowngradeResponse, downgrade_request::DowngradeAction,
@@ -20,9 +20,8 @@ use drystone_peer::ApiVersion;
 /// etcd's five downgrade errors, and those of a linearizable read and a proposal.
 pub(crate) async fn serve(
     proposer: &Proposer,
-    request: Authorized<DowngradeRequest>,
+    (request, authority): (DowngradeRequest, Authority),
 ) -> Result<DowngradeResponse, EtcdError> {
-    let (request, authority) = request.into_parts();
     let action = DowngradeAction::try_from(request.action).map_err(|_| EtcdError::UnknownMethod)?;
     match action {
         DowngradeAction::Validate => {

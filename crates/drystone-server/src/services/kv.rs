@@ -164,8 +164,7 @@ impl KvService {
             let put = InternalRaftRequest { put: Some(request), ..Default::default() };
             return Err(self.invalid_write(&put, wrong));
         }
-        let authorized = self.authorizer.authorize_change(caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = self.authorizer.authorize_change(caller, request).await?;
         match self.proposer.propose(&authority, Command::Put(request)).await? {
             Answer::Put(mut response) => {
                 self.cluster.complete(&mut response.header);
@@ -181,8 +180,7 @@ impl KvService {
         request: DeleteRangeRequest,
     ) -> Result<KvReply<raw::DeleteRangeResponse>, Status> {
         validate::delete_range(&convert::delete_range(request.clone())).map_err(invalid)?;
-        let authorized = self.authorizer.authorize_change(caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = self.authorizer.authorize_change(caller, request).await?;
         match self.proposer.propose(&authority, Command::DeleteRange(request)).await? {
             Answer::DeleteRange(mut response) => {
                 self.cluster.complete(&mut response.header);
@@ -214,8 +212,7 @@ impl KvService {
         }
         let has_lists = has_lists(&txn);
         let for_etcd = if self.cluster.is_open_to_etcd() { Some(txn) } else { None };
-        let authorized = self.authorizer.authorize_change(caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = self.authorizer.authorize_change(caller, request).await?;
         if let Some(txn) = for_etcd {
             Box::pin(check_txn(&self.reader, &authority, txn)).await?;
         }
@@ -371,8 +368,7 @@ impl Kv for KvService {
         request: Request<CompactionRequest>,
     ) -> Result<Response<CompactionResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = self.authorizer.authorize_change(&caller, request).await?;
         check_compaction(&self.reader, &authority, request.revision).await?;
         // A tenant's records are removed later, together with those of others.
         let physical = request.physical && authority.tenant().is_none();

@@ -178,8 +178,8 @@ impl Lease for LeaseService {
         request: Request<LeaseGrantRequest>,
     ) -> Result<Response<LeaseGrantResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (mut request, mut authority) = authorized.into_parts();
+        let (mut request, mut authority) =
+            self.authorizer.authorize_change(&caller, request).await?;
         // A certificate's common name need not be a user. Such callers may grant leases, as in
         // etcd, but below feature level 3 the state machine accepts grants from users only.
         let auth = self.cluster.auth();
@@ -217,8 +217,7 @@ impl Lease for LeaseService {
         request: Request<LeaseRevokeRequest>,
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, authority) = self.authorizer.authorize_change(&caller, request).await?;
         // An entry cannot name a certificate without a common name. Below feature level 3 it gets the
         // answer for other names that are no users (`Machine::permit_entry`).
         if authority.who().is_some_and(|who| who.user.is_empty())

@@ -126,9 +126,8 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        let (caller, request) = split(request);
         let cluster = &self.cluster;
-        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let (_, authority) = self.authorizer.authorize_request(request).await?;
         let membership = cluster.membership();
         let is_learner = membership.member(cluster.member).is_some_and(|member| member.is_learner);
         let (allocated_bytes, in_use_bytes, quota_bytes) = self.sizes(&authority)?;
@@ -153,8 +152,7 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
-        let (caller, request) = split(request);
-        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let (_, authority) = self.authorizer.authorize_request(request).await?;
         let metrics = self.cluster.metrics.clone();
         let permit = self.reader.hashing.clone().acquire_owned().await;
         let permit = permit.map_err(|_| Status::from(EtcdError::Stopped))?;
@@ -172,9 +170,8 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<HashKvRequest>,
     ) -> Result<Response<HashKvResponse>, Status> {
-        let (caller, request) = split(request);
         let (HashKvRequest { revision }, authority) =
-            self.authorizer.authorize(&caller, request).await?.into_parts();
+            self.authorizer.authorize_request(request).await?;
         let snapshot = self.reader.snapshot(&authority)?;
         let header = self.cluster.header(snapshot.revision());
         let hash = crate::integrity::corrupt::hash(&self.reader, snapshot, revision).await?;
@@ -199,8 +196,7 @@ impl Maintenance for MaintenanceService {
                 request.action
             )));
         }
-        let authorized = self.authorizer.authorize_change(&caller, request).await?;
-        let (request, mut authority) = authorized.into_parts();
+        let (request, mut authority) = self.authorizer.authorize_change(&caller, request).await?;
         crate::member::etcd_checks::check_alarm(&self.cluster, &request)?;
         // A certificate without a common name may list alarms, but an entry cannot name it.
         let is_nameless = authority.who().is_some_and(|who| who.user.is_empty());
@@ -221,8 +217,7 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<DefragmentRequest>,
     ) -> Result<Response<DefragmentResponse>, Status> {
-        let (caller, request) = split(request);
-        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let (_, authority) = self.authorizer.authorize_request(request).await?;
         let warning = defragment::run(&self.proposer, &authority).await?;
 
         // etcd does not erase its WAL at all, so this is no error.
@@ -247,8 +242,7 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<MoveLeaderRequest>,
     ) -> Result<Response<MoveLeaderResponse>, Status> {
-        let (caller, request) = split(request);
-        let (request, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let (request, authority) = self.authorizer.authorize_request(request).await?;
         self.reconfigurer.move_leader(&authority, MemberId(request.target_id)).await?;
         Ok(Response::new(MoveLeaderResponse { header: None }))
     }
