@@ -7,17 +7,18 @@
 //!   the cap for anonymous callers, and the order of one holder's requests that are already waiting.
 //! * Above the limit, a holder that is refused holds at least as much as any that gets the same amount.
 //! * Granted memory exceeds the limit by no more than the reserves and one call, which has the overdraft.
-//! * The line moves whenever the overdraft is free, and the call that has the overdraft never waits. So calls
-//!   that hold memory while they wait for more cannot deadlock.
 
+mod lines;
 mod stalls;
 
+pub(super) use lines::Ticket;
 pub use stalls::Direction;
 
 use drystone_api::errors::EtcdError;
+use lines::{MAIN, Place, Waiter};
 use slab::Slab;
 use stalls::Progress;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -30,16 +31,15 @@ const PARTS: usize = 40;
 const LARGE_PARTS: usize = 4;
 const STATE_PARTS: usize = 6;
 const CONNECTION_PARTS: usize = 8;
-/// Separate reserves for small calls, state and renewals, so that a flood of one kind cannot stop the others.
-const RESERVE_PARTS: [usize; 3] = [6, 2, 1];
+/// Separate reserves for small requests, small responses, state and renewals, so that a flood of one kind cannot
+/// stop the others.
+const RESERVE_PARTS: [usize; 4] = [6, 2, 2, 1];
 /// The cap for all anonymous callers together: a sixteenth of the limit, and at most this.
 const ANONYMOUS_BYTES_MAX: usize = 32 << 20;
 /// What a connection may hold beyond that cap, so that a flood cannot prevent a login.
 const LOGIN_BYTES: usize = 32 << 10;
 
 pub(super) type Id = usize;
-/// A place in the line: what the holder will hold once it is served, and the order of arrival.
-pub(super) type Ticket = (usize, u64);
 
 /// Who pays for a call.
 #[derive(Clone, Debug, Default)]
@@ -55,13 +55,12 @@ pub enum Payer {
 /// What memory is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A request or a response, which is released when the call ends.
+    /// A call and its request, which are released when the call ends.
     Call,
     /// What an upload cannot wait for, such as data that was already sent. It counts as small, whatever its call holds.
     InFlight,
-    /// The response to a write, which can neither wait nor be retried. It may use the room of connections, and
-    /// then the reserve for small calls. It never takes the overdraft, which is how the line moves.
-    Applied,
+    /// A response, or a stream's own copy of events.
+    Response,
     /// Shared watch events. They count against each stream that pins them, but not toward the total.
     Pinned,
     /// Watchers and waiting locks, which last for as long as the client wants.
@@ -75,9 +74,10 @@ impl Kind {
     /// The index in [`RESERVE_PARTS`].
     fn reserve(self) -> Option<usize> {
         match self {
-            Self::Call | Self::InFlight | Self::Applied | Self::Pinned => Some(0),
-            Self::State => Some(1),
-            Self::Renewal => Some(2),
+            Self::Call | Self::InFlight | Self::Pinned => Some(0),
+            Self::Response => Some(1),
+            Self::State => Some(2),
+            Self::Renewal => Some(3),
             Self::Connection => None,
         }
     }
@@ -104,7 +104,7 @@ impl Usage {
 
     fn of(&mut self, kind: Kind) -> &mut usize {
         match kind {
-            Kind::Call | Kind::InFlight | Kind::Applied => &mut self.calls,
+            Kind::Call | Kind::InFlight | Kind::Response => &mut self.calls,
             Kind::Pinned => &mut self.pinned,
             Kind::State | Kind::Renewal | Kind::Connection => &mut self.lasting,
         }
@@ -127,10 +127,9 @@ struct Holder {
     entries: usize,
     usage: Usage,
     /// What it has taken from each reserve.
-    borrowed: [usize; 3],
-    /// The bytes that it is waiting for, and the rank of its last ticket.
-    waiting: usize,
-    last_rank: usize,
+    borrowed: [usize; 4],
+    /// Where it stands in each line.
+    places: [Option<Place>; 2],
 }
 
 #[derive(Debug, Default)]
@@ -144,13 +143,6 @@ struct Entry {
     progress: Progress,
 }
 
-#[derive(Debug)]
-struct Waiter {
-    entry: Id,
-    bytes: usize,
-    waker: Option<Waker>,
-}
-
 /// There is no room, and the caller cannot wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Refused;
@@ -160,13 +152,14 @@ pub(super) struct Refused;
 pub(super) struct Ledger {
     limit: usize,
     usage: Usage,
-    borrowed: [usize; 3],
+    borrowed: [usize; 4],
     entries: Slab<Entry>,
     holders: Slab<Holder>,
     users: BTreeMap<Arc<str>, usize>,
-    line: BTreeMap<Ticket, Waiter>,
+    waiters: BTreeMap<Ticket, Waiter>,
+    lines: [BTreeSet<Place>; 2],
     arrivals: u64,
-    /// The one call that may grow whatever the total is, until it is small again.
+    /// The one call that may grow whatever the total is, until it ends. A stream has it until it is small again.
     overdraft: Option<Id>,
     /// The largest refusal since the last sweep, and whether the anonymous callers' cap caused one.
     refused_bytes: usize,
@@ -213,31 +206,31 @@ impl Ledger {
         })
     }
 
-    /// Moves a call and all that it holds to a user.
+    /// Moves a call and all that it holds from its connection to a user. If it is waiting, it keeps its ticket.
     pub(super) fn identify(&mut self, id: Id, user: &Arc<str>) {
+        let Entry { holder: former, usage, .. } = self.entries[id];
+        assert!(!self.holders[former].is_user, "a caller is identified once");
         let holder = self.holder_of(user);
         self.holders[holder].entries += 1;
 
-        let Entry { holder: former, usage, waiting, .. } = self.entries[id];
-        self.holders[former].waiting -= waiting;
-        self.holders[holder].waiting += waiting;
         self.update(id, |entry| (entry.usage, entry.is_anonymous) = Default::default());
         self.leave(former);
         self.update(id, |entry| (entry.holder, entry.usage) = (holder, usage));
     }
 
-    /// Releases all that an entry still holds as `kind`, and as a call.
-    pub(super) fn close(&mut self, id: Id, kind: Kind) {
+    /// Releases all that an entry still holds as `kind`, as a call, and for its response.
+    pub(super) fn close(&mut self, id: Id, kind: Kind, response_bytes: usize) {
         let Entry { holder, usage, waiting, .. } = self.entries[id];
         assert_eq!((waiting, usage.pinned), (0, 0), "waits and pins keep their entry open");
         self.update(id, |entry| entry.usage = Usage::default());
-        self.repay(holder, Kind::Call, usage.calls);
+        self.repay(holder, Kind::Call, usage.calls - response_bytes);
+        self.repay(holder, Kind::Response, response_bytes);
         self.repay(holder, kind, usage.lasting);
 
         self.entries.remove(id);
         self.leave(holder);
         self.overdraft.take_if(|it| *it == id);
-        self.serve_line();
+        self.serve_lines();
     }
 
     fn leave(&mut self, holder: usize) {
@@ -252,54 +245,21 @@ impl Ledger {
     /// Grants memory to a caller that cannot wait.
     pub(super) fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
         self.check_anonymous(id, bytes)?;
+        let is_large = self.is_large(id, kind, bytes);
         // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
         // the overdraft, though, so it gets no more events while others wait.
-        let may_overdraw = kind == Kind::Pinned && self.line.is_empty();
-        if self.grant(id, kind, bytes) || may_overdraw && self.overdraw(id, kind, bytes) {
+        let is_unwanted = self.lines[MAIN].is_empty() && self.entries[id].waiting == 0;
+        let may_overdraw = kind == Kind::Pinned && is_large && is_unwanted;
+        // A response that exceeds its estimate may be that of a write, so it may use the room of either size.
+        if self.grant(id, kind, bytes, is_large)
+            || kind == Kind::Response && self.grant(id, kind, bytes, !is_large)
+            || may_overdraw && self.overdraw(id, kind, bytes)
+        {
             return Ok(());
         }
         self.refused_bytes = self.refused_bytes.max(bytes);
         self.is_short = true;
         Err(Refused)
-    }
-
-    /// Grants memory for a request or a response, or returns a ticket for [`Self::is_served`].
-    pub(super) fn add_or_wait(&mut self, id: Id, bytes: usize) -> Result<Option<Ticket>, Refused> {
-        self.check_anonymous(id, bytes)?;
-        let holder = &self.holders[self.entries[id].holder];
-        // A large request must not pass an earlier one of its holder, which could then wait forever.
-        let may_pass =
-            holder.waiting == 0 || !self.is_large(id, bytes) || self.overdraft == Some(id);
-        if may_pass && self.grant(id, Kind::Call, bytes) {
-            return Ok(None);
-        }
-
-        let holder = &mut self.holders[self.entries[id].holder];
-        let earlier = if holder.waiting > 0 { holder.last_rank } else { 0 };
-        holder.waiting += bytes;
-        holder.last_rank = earlier.max(holder.usage.large + holder.waiting);
-        self.arrivals += 1;
-        let ticket = (holder.last_rank, self.arrivals);
-        self.line.insert(ticket, Waiter { entry: id, bytes, waker: None });
-        self.update(id, |entry| entry.waiting += bytes);
-        self.is_short = true;
-
-        self.serve_line();
-        Ok(self.line.contains_key(&ticket).then_some(ticket))
-    }
-
-    /// Whether the ticket's memory was granted. If not, `waker` is woken when it is.
-    pub(super) fn is_served(&mut self, ticket: Ticket, waker: &Waker) -> bool {
-        self.line.get_mut(&ticket).map(|waiter| waiter.waker = Some(waker.clone())).is_none()
-    }
-
-    /// Leaves the line, or releases the memory if it was granted meanwhile.
-    pub(super) fn cancel(&mut self, id: Id, ticket: Ticket, bytes: usize) {
-        if self.line.remove(&ticket).is_none() {
-            return self.release(id, Kind::Call, bytes);
-        }
-        self.end_wait(id, bytes);
-        self.serve_line();
     }
 
     /// Counts memory that is already in use, and cannot be given up.
@@ -311,8 +271,9 @@ impl Ledger {
     pub(super) fn release(&mut self, id: Id, kind: Kind, bytes: usize) {
         self.update(id, |entry| *entry.usage.of(kind) -= bytes);
         self.repay(self.entries[id].holder, kind, bytes);
-        self.overdraft.take_if(|it| *it == id && self.entries[id].usage.large == 0);
-        self.serve_line();
+        let usage = &self.entries[id].usage;
+        self.overdraft.take_if(|it| *it == id && usage.lasting > 0 && usage.large == 0);
+        self.serve_lines();
     }
 
     fn update(&mut self, id: Id, change: impl FnOnce(&mut Entry)) {
@@ -324,13 +285,16 @@ impl Ledger {
         entry.usage.large = if weight > SMALL_BYTES_MAX { weight } else { 0 };
         entry.usage.anonymous =
             if entry.is_anonymous { entry.usage.bytes() + entry.waiting } else { 0 };
-        self.holders[entry.holder].usage.replace(&old, &entry.usage);
+        let holder = entry.holder;
+        self.holders[holder].usage.replace(&old, &entry.usage);
         self.usage.replace(&old, &entry.usage);
+        self.rank(holder);
     }
 
-    fn is_large(&self, id: Id, more: usize) -> bool {
+    fn is_large(&self, id: Id, kind: Kind, more: usize) -> bool {
         let usage = &self.entries[id].usage;
-        usage.calls + usage.pinned + more > SMALL_BYTES_MAX
+        matches!(kind, Kind::Call | Kind::Response | Kind::Pinned)
+            && usage.calls + usage.pinned + more > SMALL_BYTES_MAX
     }
 
     fn check_anonymous(&mut self, id: Id, bytes: usize) -> Result<(), Refused> {
@@ -342,11 +306,11 @@ impl Ledger {
         if is_refused { Err(Refused) } else { Ok(()) }
     }
 
-    fn grant(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
+    fn grant(&mut self, id: Id, kind: Kind, bytes: usize, is_large: bool) -> bool {
         let added = if kind == Kind::Pinned { 0 } else { bytes };
         let has_room = self.usage.bytes() + added <= self.limit
-            || self.overdraft == Some(id) && matches!(kind, Kind::Call | Kind::Applied)
-            || self.borrow(id, kind, bytes, added);
+            || self.overdraft == Some(id) && matches!(kind, Kind::Call | Kind::Response)
+            || self.borrow(id, kind, bytes, added, is_large);
         if has_room {
             self.add(id, kind, bytes);
         }
@@ -355,13 +319,12 @@ impl Ledger {
 
     /// A holder may go above the limit until it holds as much as is left there. So the largest holders are
     /// stopped first, and each leaves room for smaller ones. `added` is the part that is not in the total yet.
-    fn borrow(&mut self, id: Id, kind: Kind, bytes: usize, added: usize) -> bool {
-        let is_large = matches!(kind, Kind::Call | Kind::Pinned) && self.is_large(id, bytes);
+    fn borrow(&mut self, id: Id, kind: Kind, bytes: usize, added: usize, is_large: bool) -> bool {
         let overdrawn = self.overdraft.map_or(0, |it| self.entries[it].usage.calls);
         let covered = self.limit + overdrawn + self.borrowed.iter().sum::<usize>();
         let excess = self.usage.bytes().saturating_sub(covered);
-        // A large call leaves room for two more of its size, and a pin for none: its event is counted already.
-        let needed = if is_large { bytes + 2 * added } else { 2 * bytes };
+        // A call leaves room for two more of its size, and a pin for none: its event is counted already.
+        let needed = bytes + 2 * added;
         let fits = |held, used, parts| held + used + needed <= self.limit / PARTS * parts;
 
         // Lasting memory counts against a holder only if that alone has reached the limit.
@@ -370,16 +333,13 @@ impl Ledger {
         let lasting = if is_cause { holder.usage.lasting } else { 0 };
         let reserve = match kind.reserve() {
             None => return fits(0, excess, CONNECTION_PARTS),
-            Some(_) if kind == Kind::Applied && fits(0, excess, CONNECTION_PARTS) => return true,
             Some(_) if is_large => return fits(holder.usage.large, excess, LARGE_PARTS),
             Some(_) if kind == Kind::State && fits(lasting, excess, STATE_PARTS) => return true,
             Some(reserve) => reserve,
         };
 
         let held = holder.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
-        // Large responses to writes leave half of the reserve to small calls.
-        let divisor = if kind == Kind::Applied && bytes > SMALL_BYTES_MAX { 2 } else { 1 };
-        let has_room = fits(held, self.borrowed[reserve], RESERVE_PARTS[reserve] / divisor);
+        let has_room = fits(held, self.borrowed[reserve], RESERVE_PARTS[reserve]);
         if has_room {
             holder.borrowed[reserve] += bytes;
             self.borrowed[reserve] += bytes;
@@ -393,6 +353,7 @@ impl Ledger {
             let repaid = bytes.min(*debt);
             *debt -= repaid;
             self.borrowed[reserve] = self.borrowed[reserve].saturating_sub(repaid);
+            self.rank(holder);
         }
 
         // What has found room below the limit no longer occupies a reserve.
@@ -407,21 +368,6 @@ impl Ledger {
             self.add(id, kind, bytes);
         }
         is_free
-    }
-
-    fn serve_line(&mut self) {
-        while let Some((&ticket, &Waiter { entry, bytes, .. })) = self.line.first_key_value()
-            && (self.grant(entry, Kind::Call, bytes) || self.overdraw(entry, Kind::Call, bytes))
-        {
-            self.woken.extend(self.line.remove(&ticket).and_then(|waiter| waiter.waker));
-            self.end_wait(entry, bytes);
-        }
-    }
-
-    fn end_wait(&mut self, id: Id, bytes: usize) {
-        self.update(id, |entry| entry.waiting -= bytes);
-        self.entries[id].progress.restart();
-        self.holders[self.entries[id].holder].waiting -= bytes;
     }
 }
 

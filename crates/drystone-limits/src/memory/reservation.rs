@@ -29,7 +29,7 @@ pub struct Reservation {
     /// That of [`Payer::Anonymous`].
     refusal: Option<EtcdError>,
     is_identified: AtomicBool,
-    /// A single request. It only grows, until the response is ready.
+    /// A single request. It only grows.
     request: AtomicUsize,
     /// The sum of the buffers for a stream of requests.
     pub(super) buffered: AtomicUsize,
@@ -52,7 +52,8 @@ pub enum Upload {
     Idle,
 }
 
-/// A response is charged for what was expected, or for what is in memory if that is more.
+/// A response is charged for what was expected, or for what is in memory if that is more. The memory of its request
+/// counts toward that.
 #[derive(Debug, Default)]
 pub(super) struct Response {
     pub(super) expected: usize,
@@ -138,12 +139,15 @@ impl Reservation {
 
     /// Moves the call to a user that this member did not know when the call began.
     pub fn identify(&self, user: &str) {
-        self.memory.with(|ledger| ledger.identify(self.id, &user.into()));
-        self.is_identified.store(true, Ordering::Release);
+        if !self.is_identified.swap(true, Ordering::AcqRel) {
+            self.memory.with(|ledger| ledger.identify(self.id, &user.into()));
+        }
     }
 
     fn refusal(&self) -> EtcdError {
-        if self.is_identified() { EtcdError::Busy } else { self.refusal.unwrap_or(EtcdError::Busy) }
+        // Clients do not log in when a stream fails, but they open it again after this error.
+        let is_retried = self.is_identified() || self.demand.has_request_stream;
+        self.refusal.filter(|_| !is_retried).unwrap_or(EtcdError::Busy)
     }
 
     fn try_add(&self, kind: Kind, bytes: usize) -> Result<(), EtcdError> {
@@ -159,11 +163,11 @@ impl Reservation {
         }
     }
 
-    async fn wait_for(&self, bytes: usize) -> Result<(), EtcdError> {
-        let ticket = self.memory.with(|ledger| ledger.add_or_wait(self.id, bytes));
+    async fn wait_for(&self, kind: Kind, bytes: usize) -> Result<(), EtcdError> {
+        let ticket = self.memory.with(|ledger| ledger.add_or_wait(self.id, kind, bytes));
         let Some(ticket) = ticket.or(Err(self.refusal()))? else { return Ok(()) };
 
-        let waiting = Waiting { call: self, ticket, bytes };
+        let waiting = Waiting { call: self, ticket, kind, bytes };
         poll_fn(|cx| match self.memory.with(|ledger| ledger.is_served(ticket, cx.waker())) {
             true => Poll::Ready(()),
             false => Poll::Pending,
@@ -198,7 +202,7 @@ impl Reservation {
         if more > 0 {
             // A lock's request lasts as long as the lock is contended, so nobody may wait behind it.
             match self.demand.kind {
-                Kind::Call => self.wait_for(more).await?,
+                Kind::Call => self.wait_for(Kind::Call, more).await?,
                 kind => self.try_add(kind, more)?,
             }
             // More of it may have arrived during the wait.
@@ -212,8 +216,9 @@ impl Reservation {
         Ok(if is_long { Upload::Admitted } else { Upload::Open })
     }
 
-    fn uncovered(&self, request_bytes: usize) -> usize {
-        request_bytes.saturating_sub(PREPAID_BYTES + self.request.load(Ordering::Acquire))
+    /// The part of a request or a response that the call's fixed cost and its request do not pay for.
+    fn uncovered(&self, bytes: usize) -> usize {
+        bytes.saturating_sub(PREPAID_BYTES + self.request.load(Ordering::Acquire))
     }
 
     /// Makes sure that the request is charged at least this much. All layers hold the same bytes in turn.
@@ -237,7 +242,7 @@ impl Reservation {
     /// The charge for a response of this length, and what of it is not charged yet.
     fn missing(&self, length: usize) -> (usize, usize) {
         let bytes = self.demand.of_message(length);
-        (bytes, bytes.saturating_sub(PREPAID_BYTES + self.response.lock().charged))
+        (bytes, self.uncovered(bytes).saturating_sub(self.response.lock().charged))
     }
 
     /// Reserves memory for a response that is not made yet, if that needs no waiting.
@@ -250,7 +255,7 @@ impl Reservation {
         // An estimate may be far too high, and must not take all memory from other clients.
         let (bytes, more) = self.missing(length.min(self.memory.limit / 4));
         if more > 0 {
-            self.wait_for(more).await?;
+            self.wait_for(Kind::Response, more).await?;
         }
         self.update_response(more, |response| response.expected = bytes);
         Ok(())
@@ -261,21 +266,19 @@ impl Reservation {
         self.update_response(0, |response| response.expected = 0);
     }
 
-    /// Charges for a response that is made, in place of the request and of what was expected.
-    pub fn answer(&self, length: usize, kind: Kind) -> Result<(), EtcdError> {
+    /// Charges for a response that is made, in place of what was expected.
+    pub fn answer(&self, length: usize) -> Result<(), EtcdError> {
         if length <= PREPAID_BYTES {
             return Ok(());
         }
 
         let (bytes, more) = self.missing(length);
-        let is_exchange = self.demand.kind == Kind::Call;
-        let request = if is_exchange { self.request.swap(0, Ordering::AcqRel) } else { 0 };
         // Reading again would cost more than the error of a reasonable estimate.
-        let more = if more <= bytes / 2 { 0 } else { more.saturating_sub(request) };
+        let more = if more <= bytes / 2 { 0 } else { more };
         if more > 0 {
-            self.try_add(kind, more)?;
+            self.try_add(Kind::Response, more)?;
         }
-        self.update_response(request + more, |response| response.expected = bytes);
+        self.update_response(more, |response| response.expected = bytes);
         Ok(())
     }
 
@@ -283,16 +286,16 @@ impl Reservation {
     pub(super) fn update_response(&self, granted: usize, change: impl FnOnce(&mut Response)) {
         let mut response = self.response.lock();
         change(&mut response);
-        let bytes = response.expected.max(response.sending);
-        let bytes = bytes.saturating_sub(PREPAID_BYTES);
+        let bytes = self.uncovered(response.expected.max(response.sending));
         let old = std::mem::replace(&mut response.charged, bytes);
-        self.replace(Kind::Call, old + granted, bytes);
+        self.replace(Kind::Response, old + granted, bytes);
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.memory.with(|ledger| ledger.close(self.id, self.demand.kind));
+        let response_bytes = self.response.get_mut().charged;
+        self.memory.with(|ledger| ledger.close(self.id, self.demand.kind, response_bytes));
     }
 }
 
@@ -300,12 +303,14 @@ impl Drop for Reservation {
 struct Waiting<'a> {
     call: &'a Reservation,
     ticket: Ticket,
+    kind: Kind,
     bytes: usize,
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.call.memory.with(|ledger| ledger.cancel(self.call.id, self.ticket, self.bytes));
+        let Self { call, ticket, kind, bytes } = *self;
+        call.memory.with(|ledger| ledger.cancel(call.id, ticket, kind, bytes));
     }
 }
 

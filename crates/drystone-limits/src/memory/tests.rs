@@ -98,6 +98,17 @@ fn anonymous_callers_share_a_cap_that_stops_neither_users_nor_logins() {
 }
 
 #[test]
+fn a_stream_without_a_valid_token_is_told_to_retry_because_its_client_would_not_log_in() {
+    let memory = member();
+    let connection = memory.open("client");
+    let refusals = ["/etcdserverpb.Watch/Watch", "/v3/lease/keepalive", PUT].map(|path| {
+        let payer = Payer::Anonymous(EtcdError::UserEmpty);
+        connection.call(&payer, Demand::of(path, &HeaderMap::new())).begin(10 * MIB)
+    });
+    assert_eq!(refusals, [EtcdError::Busy, EtcdError::Busy, EtcdError::UserEmpty].map(Err));
+}
+
+#[test]
 fn large_reads_wait_in_order_for_unread_responses_and_small_ones_pass_them() {
     let memory = member();
     let mut unread = fill(&memory, "a");

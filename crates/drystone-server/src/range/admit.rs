@@ -1,10 +1,12 @@
-//! Admission of reads. The index tells their cost before any value is read. A read first waits for
-//! the memory of its response. Then a small one runs on the worker, and a large one in the pool.
+//! Admission of reads, and of writes that return pairs. The index tells their cost before any value is read. They
+//! first wait for the memory of their response. Then a small read runs on the worker, and a large one in the pool.
 
 use crate::member::reader::Reader;
 use drystone_access::{Authority, Caller};
+use drystone_api::errors::EtcdError;
 use drystone_limits::turn;
 use drystone_mvcc::{CompareTarget, Op, RangeQuery, Snapshot, Txn};
+use drystone_types::KeyRange;
 use std::sync::Arc;
 use std::time::Instant;
 use tonic::Status;
@@ -72,6 +74,33 @@ impl Cost {
     /// What the client is charged in the pool.
     fn work(self) -> usize {
         self.keys.saturating_mul(KEY_BYTES).saturating_add(self.bytes)
+    }
+}
+
+/// Waits until there is room for the pairs that a write returns. Once it is applied, it cannot be retried.
+pub(crate) async fn write(
+    reader: &Reader,
+    caller: &Caller,
+    authority: &Authority,
+    write: Op,
+) -> Result<(), EtcdError> {
+    // A member that cannot read at the moment may still write.
+    let bytes = reader.snapshot(authority).map_or(0, |snapshot| returned_bytes(&snapshot, &write));
+    let Some(memory) = caller.memory().filter(|_| bytes > 0) else { return Ok(()) };
+    memory.expect(bytes).await
+}
+
+fn returned_bytes(snapshot: &Snapshot, op: &Op) -> usize {
+    let of_keys = |range| snapshot.estimate(&RangeQuery::new(range)).bytes;
+    let sum = |ops: &[Op]| {
+        ops.iter().map(|op| returned_bytes(snapshot, op)).fold(0, usize::saturating_add)
+    };
+    match op {
+        Op::Range(query) => snapshot.estimate(query).bytes,
+        Op::Put(put) if put.prev_kv => of_keys(KeyRange::key(put.key.clone())),
+        Op::DeleteRange(delete) if delete.prev_kv => of_keys(delete.range.clone()),
+        Op::Txn(txn) => sum(&txn.success).max(sum(&txn.failure)),
+        _ => 0,
     }
 }
 

@@ -9,7 +9,6 @@ use crate::range::read_error;
 use crate::range::streamed::{ExpiringSnapshot, PAGE_BYTES, framed_bytes};
 use bytes::Bytes;
 use drystone_access::{Authority, Caller};
-use drystone_limits::memory::Kind;
 use drystone_machine::tenancy::pairs_to_tenant;
 use drystone_mvcc::deferred::{DeferredPairs, is_omitted, is_placeholder};
 use http_body::Frame;
@@ -40,7 +39,7 @@ impl<T: KvResponse> KvReply<T> {
     ) -> Result<Self, Status> {
         if is_whole(&response) {
             authority.translate(&mut response)?;
-            return charge(caller, &response, Kind::Applied).map(|_| Self::Whole(response));
+            return charge(caller, &response).map(|_| Self::Whole(response));
         }
         Box::pin(body(reader, caller, authority, response)).await.map(Self::Paged)
     }
@@ -107,13 +106,9 @@ pub(crate) async fn into_message<T: KvResponse>(mut response: Response<T>) -> Re
 
 /// Charges the caller for a whole response, and returns its size. Fails if it is far larger than was expected, and
 /// has no room.
-pub(crate) fn charge(
-    caller: &Caller,
-    response: &impl KvResponse,
-    kind: Kind,
-) -> Result<usize, Status> {
+pub(crate) fn charge(caller: &Caller, response: &impl KvResponse) -> Result<usize, Status> {
     let bytes = response.sum(<[u8]>::len);
-    caller.memory().map_or(Ok(()), |memory| memory.answer(bytes, kind))?;
+    caller.memory().map_or(Ok(()), |memory| memory.answer(bytes))?;
     Ok(bytes)
 }
 

@@ -25,7 +25,6 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::limits::{TXN_DEPTH_MAX, txn_depth};
 use drystone_api::raw::{self, kv_server::Kv};
-use drystone_limits::memory;
 use drystone_machine::command::Command;
 use drystone_machine::{Answer, convert};
 use drystone_mvcc::deferred::Budget;
@@ -110,12 +109,10 @@ impl KvService {
         self.note_read("Range", listed.is_ok(), began);
 
         Ok(match listed? {
-            RangeReply::Whole(response) => {
-                match paged::charge(caller, &response, memory::Kind::Call)? {
-                    ..=WHOLE_BYTES_MAX => KvReply::Whole(response),
-                    _ => KvReply::Paged(Pieces::of(response, false)?.into_body()),
-                }
-            }
+            RangeReply::Whole(response) => match paged::charge(caller, &response)? {
+                ..=WHOLE_BYTES_MAX => KvReply::Whole(response),
+                _ => KvReply::Paged(Pieces::of(response, false)?.into_body()),
+            },
             RangeReply::Streamed(range) => {
                 KvReply::Paged(Body::new(StreamBody::new(of_streamed(*range)?)))
             }
@@ -165,6 +162,10 @@ impl KvService {
             return Err(self.invalid_write(&put, wrong));
         }
         let (request, authority) = self.authorizer.authorize_change(caller, request).await?;
+        if request.prev_kv {
+            let put = Op::Put(convert::put(request.clone()));
+            Box::pin(admit::write(&self.reader, caller, &authority, put)).await?;
+        }
         match self.proposer.propose(&authority, Command::Put(request)).await? {
             Answer::Put(mut response) => {
                 self.cluster.complete(&mut response.header);
@@ -181,6 +182,8 @@ impl KvService {
     ) -> Result<KvReply<raw::DeleteRangeResponse>, Status> {
         validate::delete_range(&convert::delete_range(request.clone())).map_err(invalid)?;
         let (request, authority) = self.authorizer.authorize_change(caller, request).await?;
+        let delete = Op::DeleteRange(convert::delete_range(request.clone()));
+        admit::write(&self.reader, caller, &authority, delete).await?;
         match self.proposer.propose(&authority, Command::DeleteRange(request)).await? {
             Answer::DeleteRange(mut response) => {
                 self.cluster.complete(&mut response.header);
@@ -210,15 +213,15 @@ impl KvService {
             self.note_read("ReadonlyTxn", answer.is_ok(), began);
             return answer;
         }
-        let has_lists = has_lists(&txn);
-        let for_etcd = if self.cluster.is_open_to_etcd() { Some(txn) } else { None };
         let (request, authority) = self.authorizer.authorize_change(caller, request).await?;
-        if let Some(txn) = for_etcd {
-            Box::pin(check_txn(&self.reader, &authority, txn)).await?;
+        let txn = if authority.tenant().is_some() { convert::txn(request.clone()) } else { txn };
+        if self.cluster.is_open_to_etcd() {
+            Box::pin(check_txn(&self.reader, &authority, txn.clone())).await?;
         }
-        if has_lists || authority.tenant().is_some() {
-            Box::pin(self.admit_reads(caller, &authority, convert::txn(request.clone()))).await?;
+        if has_lists(&txn) || authority.tenant().is_some() {
+            Box::pin(self.admit_reads(caller, &authority, txn.clone())).await?;
         }
+        admit::write(&self.reader, caller, &authority, Op::Txn(txn)).await?;
         match self.proposer.propose(&authority, Command::Txn(request)).await? {
             Answer::Txn(mut response) => {
                 self.cluster.complete(&mut response.header);

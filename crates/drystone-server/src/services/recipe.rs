@@ -179,6 +179,8 @@ fn pairs(answer: &TxnResponse, op: usize) -> &[KeyValue] {
 
 impl Recipe {
     fn asks<T>(&self, message: T) -> Request<T> {
+        // The previous response is not sent to the client. Waiting while holding its memory could deadlock.
+        self.extensions.get::<Arc<Reservation>>().inspect(|memory| memory.expect_nothing());
         Request::from_parts(self.metadata.clone(), self.extensions.clone(), message)
     }
 
@@ -350,8 +352,6 @@ impl Recipe {
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = tokio_stream::once(Ok(create)).chain(tokio_stream::pending());
         let request = self.asks(Box::pin(requests));
-        // What was read before is not sent to the client, which may now wait for any time.
-        self.extensions.get::<Arc<Reservation>>().inspect(|memory| memory.expect_nothing());
         Ok(WatchedQueue { responses: self.services.watch.open(request).await? })
     }
 

@@ -44,16 +44,16 @@ impl Progress {
 
 /// What a sweep has ended.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::memory) struct Ended {
-    pub(in crate::memory) transfers: usize,
-    pub(in crate::memory) bytes: usize,
-    pub(in crate::memory) largest_holder: Arc<str>,
+pub(crate) struct Ended {
+    pub(crate) transfers: usize,
+    pub(crate) bytes: usize,
+    pub(crate) largest_holder: Arc<str>,
 }
 
 impl Ledger {
     /// Notes that a transfer is waiting for its client. Returns whether it must end. If not, `waker` is woken when
     /// it must.
-    pub(in crate::memory) fn block(
+    pub(crate) fn block(
         &mut self,
         id: Id,
         direction: Direction,
@@ -67,25 +67,25 @@ impl Ledger {
         progress.is_ended
     }
 
-    pub(in crate::memory) fn unblock(&mut self, id: Id, direction: Direction) {
+    pub(crate) fn unblock(&mut self, id: Id, direction: Direction) {
         let progress = &mut self.entries[id].progress;
         progress.blocked[direction as usize] = None;
         progress.is_ended = false;
     }
 
-    pub(in crate::memory) fn advance(&mut self, id: Id, now: Instant) {
+    pub(crate) fn advance(&mut self, id: Id, now: Instant) {
         for id in [id, self.entries[id].connection] {
             self.entries[id].progress.advanced_at = Some(now);
         }
     }
 
-    pub(in crate::memory) fn needs_sweep(&self) -> bool {
+    pub(crate) fn needs_sweep(&self) -> bool {
         self.is_short || self.has_refused_anonymous
     }
 
     /// Ends stalled transfers, the largest holder's first, until there is room for those who wait or were refused.
-    pub(in crate::memory) fn sweep(&mut self, now: Instant) -> Option<Ended> {
-        let waiting: usize = self.line.values().map(|waiter| waiter.bytes).sum();
+    pub(crate) fn sweep(&mut self, now: Instant) -> Option<Ended> {
+        let waiting: usize = self.waiters.values().map(|waiter| waiter.bytes).sum();
         let refused = std::mem::take(&mut self.refused_bytes);
         let shortfall = (self.usage.bytes() + waiting + refused).saturating_sub(self.limit);
         let ends_anonymous = std::mem::take(&mut self.has_refused_anonymous);

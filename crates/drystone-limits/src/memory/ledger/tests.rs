@@ -5,19 +5,22 @@ use super::*;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
+use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const MIB: usize = 1 << 20;
 const LIMIT: usize = 40 * MIB;
-const RESERVES: usize = LIMIT / PARTS * (CONNECTION_PARTS + 9);
+const RESERVES: usize = LIMIT / PARTS * (CONNECTION_PARTS + 11);
 const STEP: Duration = Duration::from_millis(250);
 
 /// What a call does next.
 #[derive(Clone, Copy, Debug)]
 enum Action {
     /// Waits for memory for its request or its response.
-    Take(usize),
+    Take(Kind, usize),
+    /// The response is a little shorter than its estimate.
+    Shrink,
     Try(Kind, usize),
     /// Transfers for so many steps. `None` is a client that has stopped.
     Transfer(Direction, Option<u32>),
@@ -30,7 +33,9 @@ struct Call {
     kind: Kind,
     /// In reverse order.
     actions: Vec<Action>,
-    ticket: Option<(Ticket, usize)>,
+    ticket: Option<(Ticket, Kind, usize)>,
+    /// Including what it waits for.
+    response_bytes: usize,
     /// Since when its client has not moved.
     stopped_at: Option<Instant>,
 }
@@ -41,13 +46,15 @@ struct World {
     now: Instant,
     connections: Vec<Id>,
     calls: Vec<Call>,
-    /// How often something waited, was refused, and was ended.
-    seen: [usize; 3],
+    /// The upper bounds from which a size is drawn.
+    sizes: &'static [usize],
+    /// How often something waited in each line, was refused, and was ended.
+    seen: [usize; 4],
 }
 
 impl World {
     fn size(&mut self) -> usize {
-        let most = *[2_000, 60_000, 2 * MIB, 2 * MIB, LIMIT / 4].choose(&mut self.random).unwrap();
+        let most = *self.sizes.choose(&mut self.random).unwrap();
         self.random.random_range(1..most)
     }
 
@@ -61,7 +68,7 @@ impl World {
             let id = self.ledger.open_connection("connection".into());
             match self.try_add(id, Kind::Connection, 24 << 10) {
                 true => self.connections.push(id),
-                false => return self.ledger.close(id, Kind::Connection),
+                false => return self.ledger.close(id, Kind::Connection, 0),
             }
         }
 
@@ -71,20 +78,32 @@ impl World {
             user @ 1..=3 => Payer::User(user.to_string().into()),
             _ => Payer::Connection,
         };
-        let upload = [Action::Take(self.size()), self.transfer(Direction::Upload)];
-        let download = [Action::Take(self.size()), self.transfer(Direction::Download)];
-        let (kind, rest) = match self.random.random_range(0..8) {
+        let upload = [Action::Take(Kind::Call, self.size()), self.transfer(Direction::Upload)];
+        let download = [
+            Action::Take(Kind::Response, self.size()),
+            Action::Shrink,
+            self.transfer(Direction::Download),
+        ];
+        let (kind, rest) = match self.random.random_range(0..12) {
             0 => (Kind::Renewal, vec![Action::Idle]),
             1 => (Kind::State, vec![Action::Try(Kind::State, self.size()), Action::Idle]),
             2 => (Kind::State, [&[Action::Try(Kind::Pinned, self.size())], &download[..]].concat()),
             3 => (Kind::Call, [&[Action::Try(Kind::InFlight, 1 << 14)], &upload[..]].concat()),
-            4 => (Kind::Call, vec![Action::Try(Kind::Applied, self.size()), download[1]]),
-            _ => (Kind::Call, [upload, download].concat()),
+            4 => (Kind::Call, vec![Action::Try(Kind::Response, self.size()), download[2]]),
+            5..9 => (Kind::Call, download.into()),
+            _ => (Kind::Call, [&upload[..], &download].concat()),
         };
 
         let actions = rest.into_iter().rev().chain([Action::Try(kind, 10_000)]).collect();
         let id = self.ledger.open_call(connection, &payer);
-        self.calls.push(Call { id, kind, actions, ticket: None, stopped_at: None });
+        self.calls.push(Call {
+            id,
+            kind,
+            actions,
+            ticket: None,
+            response_bytes: 0,
+            stopped_at: None,
+        });
     }
 
     fn must_be_granted(&self, id: Id, bytes: usize) -> bool {
@@ -95,19 +114,19 @@ impl World {
         let holder = &self.ledger.holders[self.ledger.entries[id].holder];
         let is_modest_renewal = kind == Kind::Renewal
             && !self.ledger.entries[id].is_anonymous
-            && holder.borrowed[2] + self.ledger.borrowed[2] < LIMIT / PARTS / 2;
+            && holder.borrowed[3] + self.ledger.borrowed[3] < LIMIT / PARTS / 2;
         let must_be_granted = self.must_be_granted(id, bytes) || is_modest_renewal;
 
         let is_granted = self.ledger.try_add(id, kind, bytes).is_ok();
         assert!(is_granted || !must_be_granted, "{kind:?} of {bytes} bytes");
-        self.seen[1] += usize::from(!is_granted);
+        self.seen[2] += usize::from(!is_granted);
         is_granted
     }
 
     /// Returns whether the call continues.
     fn step(&mut self, call: &mut Call) -> bool {
         let id = call.id;
-        if call.ticket.is_some_and(|(ticket, _)| !self.ledger.is_served(ticket, Waker::noop())) {
+        if call.ticket.is_some_and(|(ticket, ..)| !self.ledger.is_served(ticket, Waker::noop())) {
             return true;
         }
         call.ticket = None;
@@ -115,24 +134,35 @@ impl World {
         match call.actions.pop() {
             None => return false,
             Some(Action::Idle) => call.actions.push(Action::Idle),
-            Some(Action::Try(kind, bytes)) => return self.try_add(id, kind, bytes),
-            Some(Action::Take(bytes)) => {
-                let is_next = self.ledger.holders[self.ledger.entries[id].holder].waiting == 0;
+            Some(Action::Try(kind, bytes)) => {
+                if !self.try_add(id, kind, bytes) {
+                    return false;
+                }
+                call.response_bytes += if kind == Kind::Response { bytes } else { 0 };
+            }
+            Some(Action::Shrink) => {
+                call.response_bytes -= 1;
+                self.ledger.release(id, Kind::Response, 1);
+            }
+            Some(Action::Take(kind, bytes)) => {
+                let is_next =
+                    self.ledger.holders[self.ledger.entries[id].holder].places[0].is_none();
                 let must_be_granted = is_next && self.must_be_granted(id, bytes);
-                let Ok(ticket) = self.ledger.add_or_wait(id, bytes) else {
+                let Ok(ticket) = self.ledger.add_or_wait(id, kind, bytes) else {
                     assert!(self.ledger.entries[id].is_anonymous, "others wait");
                     return false;
                 };
                 assert!(ticket.is_none() || !must_be_granted);
-                self.seen[0] += usize::from(ticket.is_some());
-                call.ticket = ticket.map(|ticket| (ticket, bytes));
+                ticket.inspect(|(_, line, _)| self.seen[*line] += 1);
+                call.ticket = ticket.map(|ticket| (ticket, kind, bytes));
+                call.response_bytes += if kind == Kind::Response { bytes } else { 0 };
             }
             Some(Action::Transfer(direction, Some(0))) => self.ledger.unblock(id, direction),
             Some(Action::Transfer(direction, steps)) => {
                 if self.ledger.block(id, direction, Waker::noop(), self.now) {
                     let stopped_at = call.stopped_at.expect("a client that moves is never ended");
                     assert!(self.now - stopped_at >= STALL);
-                    self.seen[2] += 1;
+                    self.seen[3] += 1;
                     return false;
                 }
                 match steps {
@@ -146,18 +176,21 @@ impl World {
     }
 
     fn close(&mut self, call: &Call) {
-        if let Some((ticket, bytes)) = call.ticket {
-            self.ledger.cancel(call.id, ticket, bytes);
+        let mut response_bytes = call.response_bytes;
+        if let Some((ticket, kind, bytes)) = call.ticket {
+            self.ledger.cancel(call.id, ticket, kind, bytes);
+            response_bytes -= if kind == Kind::Response { bytes } else { 0 };
         }
         self.ledger.release(call.id, Kind::Pinned, self.ledger.entries[call.id].usage.pinned);
-        self.ledger.close(call.id, call.kind);
+        self.ledger.close(call.id, call.kind, response_bytes);
     }
 
-    /// With `has_churn`, calls also give up and change their user at any moment.
+    /// With `has_churn`, calls also give up and are identified at any moment.
     fn pass(&mut self, has_churn: bool) {
         self.now += STEP;
         for mut call in std::mem::take(&mut self.calls) {
-            if has_churn && self.random.random_bool(0.002) {
+            let is_user = self.ledger.holders[self.ledger.entries[call.id].holder].is_user;
+            if has_churn && !is_user && self.random.random_bool(0.002) {
                 self.ledger.identify(call.id, &"1".into());
             }
             let gives_up = has_churn && self.random.random_bool(0.005);
@@ -206,27 +239,37 @@ impl World {
         assert!(usage.bytes() - overdrawn <= LIMIT + RESERVES, "{usage:?}");
         assert!(usage.anonymous <= LIMIT / 16 + self.connections.len() * LOGIN_BYTES);
         assert!(overdraft.is_none_or(|id| entries[id].waiting == 0), "the overdraft never waits");
-        assert!(self.ledger.line.is_empty() || overdraft.is_some() && self.ledger.is_short);
+        assert!(self.ledger.lines[0].is_empty() || overdraft.is_some());
+        assert!(self.ledger.waiters.is_empty() || self.ledger.is_short);
     }
 
     fn check_sums(&self) {
         let mut total = Usage::default();
-        let mut by_holder = BTreeMap::<usize, (Usage, usize)>::new();
+        let mut by_holder = BTreeMap::<usize, Usage>::new();
         for (_, entry) in &self.ledger.entries {
-            let (usage, waiting) = by_holder.entry(entry.holder).or_default();
-            usage.replace(&Usage::default(), &entry.usage);
-            *waiting += entry.waiting;
+            by_holder.entry(entry.holder).or_default().replace(&Usage::default(), &entry.usage);
             total.replace(&Usage::default(), &entry.usage);
         }
-        let holders = self.ledger.holders.iter().map(|(id, it)| (id, (it.usage, it.waiting)));
+        let holders = self.ledger.holders.iter().map(|(id, it)| (id, it.usage));
         assert_eq!((self.ledger.usage, holders.collect()), (total, by_holder));
+
+        // Each holder that waits stands in line once, by what it holds now.
+        let waiting = BTreeSet::from_iter(self.ledger.waiters.keys().map(|(holder, line, _)| {
+            let Holder { usage, borrowed, .. } = &self.ledger.holders[*holder];
+            (*line, [usage.large, borrowed[1]][*line], *holder)
+        }));
+        let places = self.ledger.lines.iter().flatten();
+        let mut places =
+            Vec::from_iter(places.map(|(held, _, (holder, line, _))| (*line, *held, *holder)));
+        places.sort_unstable();
+        assert_eq!(places, Vec::from_iter(waiting));
     }
 }
 
 #[test]
 fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
     let seeds = std::env::var("PROPTEST_CASES").map_or(64, |cases| cases.parse().unwrap());
-    let mut seen = [0; 3];
+    let mut seen = [0; 4];
     for seed in 0..seeds {
         println!("seed {seed}");
         let mut world = World {
@@ -235,9 +278,17 @@ fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
             now: Instant::now(),
             connections: Vec::new(),
             calls: Vec::new(),
+            sizes: &[2_000, 60_000, 2 * MIB, 2 * MIB, LIMIT / 4],
             seen,
         };
-        let burst_max = world.random.random_range(2..16);
+        let mut burst_max = world.random.random_range(2..16);
+        // Small calls fill their reserves only if little else can end.
+        if seed % 4 == 0 {
+            world.sizes = &[60_000];
+            world.connections.push(world.ledger.open_connection("idle watchers".into()));
+            world.ledger.add(world.connections[0], Kind::Connection, LIMIT);
+            burst_max *= 5;
+        }
         for _ in 0..80 {
             (0..world.random.random_range(0..burst_max)).for_each(|_| world.arrive());
             world.pass(true);
@@ -246,16 +297,19 @@ fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
         // Stalled clients never come back, and idle ones never leave. Each request is served all the same.
         let mut served_at = world.now;
         while world.calls.iter().any(|call| call.ticket.is_some()) {
-            let first = world.ledger.line.keys().next().copied();
+            let last_arrival = world.ledger.arrivals;
+            let earlier =
+                |ledger: &Ledger| ledger.waiters.keys().filter(|it| it.2 <= last_arrival).count();
+            let before = earlier(&world.ledger);
             world.pass(false);
-            if first.is_none_or(|ticket| !world.ledger.line.contains_key(&ticket)) {
+            if earlier(&world.ledger) < before.max(1) {
                 served_at = world.now;
             }
             assert!(world.now - served_at < 10 * TURN_MAX, "the line stands still");
         }
 
         std::mem::take(&mut world.calls).iter().for_each(|call| world.close(call));
-        world.connections.iter().for_each(|id| world.ledger.close(*id, Kind::Connection));
+        world.connections.iter().for_each(|id| world.ledger.close(*id, Kind::Connection, 0));
         let Ledger { usage, holders, users, borrowed, .. } = &world.ledger;
         assert_eq!((*usage, holders.len(), users.len(), *borrowed), Default::default());
         seen = world.seen;
@@ -299,7 +353,7 @@ fn connections_are_refused_after_large_requests_and_before_small_ones() {
     assert!(is_granted(ledger, "0", Kind::Call, 9_000));
     assert!(is_granted(ledger, "0", Kind::Renewal, 20_000));
     for bytes in [30_000, 300_000] {
-        assert!(is_granted(ledger, "0", Kind::Applied, bytes), "{bytes}");
+        assert!(is_granted(ledger, "0", Kind::Response, bytes), "{bytes}");
     }
 }
 
@@ -308,28 +362,27 @@ fn what_large_calls_release_goes_to_watchers_however_long_their_line_is() {
     let ledger = &mut Ledger::new(LIMIT);
     let open = |_| {
         let id = ledger.open_connection("lister".into());
-        ledger.add_or_wait(id, MIB / 2).unwrap();
+        ledger.add_or_wait(id, Kind::Response, MIB / 2).unwrap();
         id
     };
     let lists = Vec::from_iter((0..500).map(open));
 
     let mut watchers = 0;
     for id in &lists[..40] {
-        ledger.close(*id, Kind::Call);
+        ledger.close(*id, Kind::Call, MIB / 2);
         watchers += flood(ledger, "api", Kind::State, 1_000);
     }
-    assert!(!ledger.line.is_empty() && watchers > 20_000, "{watchers}");
+    assert!(!ledger.waiters.is_empty() && watchers > 20_000, "{watchers}");
 }
 
 #[test]
-fn slow_readers_leave_room_for_a_smaller_request_and_for_the_responses_to_writes() {
+fn slow_readers_leave_room_for_a_smaller_request() {
     let ledger = &mut Ledger::new(LIMIT);
     for _ in 0..100 {
         let id = ledger.open_connection("reader".into());
-        ledger.add_or_wait(id, MIB).unwrap();
+        ledger.add_or_wait(id, Kind::Response, MIB).unwrap();
     }
     assert!(is_granted(ledger, "modest", Kind::Call, MIB * 6 / 10));
-    assert!(flood(ledger, "writer", Kind::Applied, 100_000) > 40);
 }
 
 #[test]
@@ -337,7 +390,7 @@ fn the_event_of_the_largest_put_that_has_room_beside_slow_readers_can_be_deliver
     let ledger = &mut Ledger::new(LIMIT);
     for _ in 0..100 {
         let id = ledger.open_connection("reader".into());
-        ledger.add_or_wait(id, MIB).unwrap();
+        ledger.add_or_wait(id, Kind::Response, MIB).unwrap();
     }
     let [put, events, stream] =
         ["writer", "events", "watcher"].map(|it| ledger.open_connection(it.into()));
@@ -346,19 +399,70 @@ fn the_event_of_the_largest_put_that_has_room_beside_slow_readers_can_be_deliver
 
     // The event includes a previous value of half the size.
     ledger.add(events, Kind::Call, bytes * 3 / 2);
-    ledger.close(put, Kind::Call);
+    ledger.close(put, Kind::Call, 0);
     assert_eq!(ledger.try_add(stream, Kind::Pinned, bytes * 3 / 2), Ok(()));
 }
 
-#[test]
-fn large_responses_to_writes_leave_room_for_small_calls_and_for_the_line() {
-    let ledger = &mut Ledger::new(LIMIT);
-    for writer in 0..2_000 {
-        is_granted(ledger, &writer.to_string(), Kind::Applied, 70_000);
-    }
-    assert!(!is_granted(ledger, "late", Kind::Applied, 70_000));
+/// Opens a call that asks for a response, and returns it with its ticket.
+fn ask(ledger: &mut Ledger, user: &str, bytes: usize) -> (Id, Option<Ticket>) {
+    let connection = ledger.open_connection("connection".into());
+    let id = ledger.open_call(connection, &Payer::User(user.into()));
+    (id, ledger.add_or_wait(id, Kind::Response, bytes).unwrap())
+}
 
-    assert!(flood(ledger, "modest", Kind::Call, 30_000) > 10);
-    let lister = ledger.open_connection("lister".into());
-    assert_eq!(ledger.add_or_wait(lister, MIB), Ok(None));
+fn is_served(ledger: &mut Ledger, ticket: Option<Ticket>) -> bool {
+    ticket.is_none_or(|ticket| ledger.is_served(ticket, Waker::noop()))
+}
+
+#[test]
+fn slow_receivers_of_any_size_leave_room_for_the_requests_and_responses_of_others() {
+    for size in [5_000, 60_000, 70_000, MIB] {
+        let ledger = &mut Ledger::new(LIMIT);
+        for call in 0..2 * LIMIT / size {
+            ask(ledger, &(call % 150).to_string(), size);
+        }
+        assert!(flood(ledger, "writer", Kind::Call, 30_000) > 50, "{size}");
+        assert_eq!(ask(ledger, "0", 1_500).1, None, "a short read passes its holder's long ones");
+
+        let unexpected = ledger.open_connection("rival".into());
+        assert_eq!(ledger.try_add(unexpected, Kind::Response, 100_000), Ok(()), "{size}");
+    }
+}
+
+#[test]
+fn a_client_that_takes_its_responses_at_once_does_not_wait_behind_slow_ones() {
+    for (slow, fast) in [(60_000, 30_000), (20_000, 60_000), (70_000, 100_000), (MIB, 100_000)] {
+        let ledger = &mut Ledger::new(LIMIT);
+        let slow_calls = (0..2 * LIMIT / slow).map(|call| (call % 20).to_string());
+        let mut slow_calls = Vec::from_iter(slow_calls.map(|user| ask(ledger, &user, slow)));
+        slow_calls.retain(|(_, ticket)| is_served(ledger, *ticket));
+        let fast_calls = Vec::from_iter((0..100).map(|_| ask(ledger, "fast", fast)));
+
+        let mut slow_finished = 0;
+        for (id, ticket) in fast_calls {
+            while !is_served(ledger, ticket) {
+                ledger.close(slow_calls.pop().unwrap().0, Kind::Call, slow);
+                slow_finished += 1;
+            }
+            ledger.close(id, Kind::Call, fast);
+        }
+        assert!(slow_finished < 10, "{slow} {fast}: {slow_finished}");
+    }
+}
+
+#[test]
+fn smaller_requests_that_keep_coming_do_not_starve_a_larger_one() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let mut calls = VecDeque::from_iter((0..200).map(|user| ask(ledger, &user.to_string(), MIB)));
+    let (_, list) = ask(ledger, "api", 2 * MIB);
+
+    for user in 200..2_000 {
+        if !is_served(ledger, list) {
+            let (id, ticket) = calls.pop_front().unwrap();
+            assert!(is_served(ledger, ticket));
+            ledger.close(id, Kind::Call, MIB);
+            calls.push_back(ask(ledger, &user.to_string(), MIB));
+        }
+    }
+    assert!(is_served(ledger, list));
 }

@@ -27,7 +27,7 @@ pub(super) async fn run(url: &str, is_done: &AtomicBool) -> usize {
         let key = format!("own/{}", rounds % WATCHERS);
         let mut fresh = kv.watch(&*key).await.unwrap();
         let value = vec![7; if rounds % 50 == 0 { 1_000_000 } else { 3_000 }];
-        kv.put(&key, &value).await.unwrap();
+        kv.put(&key, &value).prev_kv().await.unwrap();
         assert!(kv.get(&key).await.unwrap().unwrap().value == value);
         let listed = kv.range(Keys::prefix("own/")).await.unwrap().kvs;
         assert_eq!(listed.len(), WATCHERS.min(rounds + 1));

@@ -1,7 +1,7 @@
 //! Ordinary clients that together want more memory than the member has.
 
 use super::proxy::Proxy;
-use super::receivers::{Asks, Encoding, Pace, Receiver};
+use super::receivers::{Asks, Encoding, KEY, Pace, Receiver};
 use super::requests::{Target, sized_for_256_mib, withstands};
 use crate::DRYSTONE;
 use drystone_client::{Client, Config};
@@ -84,5 +84,30 @@ fn stalled_receivers_are_ended_so_that_their_own_user_can_go_on() {
         let log = target.member.log();
         let line = log.lines().find(|line| line.contains(ENDED)).expect("it is logged");
         assert!(line.contains(r#""largest-holder":"reader""#), "{line}");
+    });
+}
+
+#[test]
+fn writes_wait_until_their_responses_have_room() {
+    withstands(sized_for_256_mib(), |target, _| {
+        let token = target.token("reader");
+        target.put_large("reader");
+        let how = (Encoding::Grpc, Asks::Write, Pace::Stalled);
+        let open = |_| {
+            // A batch of its own for each, so that the store defers none of their values.
+            std::thread::sleep(Duration::from_millis(10));
+            Receiver::open(target.address(), &token, how)
+        };
+        let _stalled = Vec::from_iter((0..200).map(open));
+
+        let config = Config::new(vec![target.urls.client.parse().unwrap()]).with_attempts(1);
+        let config = config.with_password("reader", "secret").with_timeout(Duration::from_secs(60));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let kv = Client::new(config).unwrap().kv();
+            let deleted = kv.delete(KEY).prev_kv().await.unwrap();
+            assert_eq!(deleted.prev_kvs[0].value.len(), 1_000_000);
+            assert_eq!(kv.get("w").await.unwrap().unwrap().version, 200, "each was applied once");
+        });
     });
 }

@@ -1,8 +1,11 @@
 //! Clients that ask for a large value in every encoding, and are slow to take it, or never do.
 
 use super::flood;
+use drystone_api::etcdserverpb::request_op::Request as Op;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
-use drystone_api::etcdserverpb::{RangeRequest, WatchCreateRequest, WatchRequest};
+use drystone_api::etcdserverpb::{
+    PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest, WatchRequest,
+};
 use drystone_api::frames::framed;
 use drystone_api::v3electionpb::LeaderRequest;
 use prost::Message as _;
@@ -27,6 +30,8 @@ pub(super) enum Asks {
     Watch,
     Range,
     Observe,
+    /// A transaction that writes another key, so that it cannot be repeated.
+    Write,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +47,7 @@ pub(super) const ENCODINGS: [Encoding; 6] = {
     use Encoding::{Grpc, Gzip, Json, Web, WebSocket, WebText};
     [Grpc, Gzip, Web, WebText, Json, WebSocket]
 };
-pub(super) const ASKS: [Asks; 3] = [Asks::Watch, Asks::Range, Asks::Observe];
+pub(super) const ASKS: [Asks; 4] = [Asks::Watch, Asks::Range, Asks::Observe, Asks::Write];
 pub(super) const PACES: [Pace; 3] = [Pace::Slow, Pace::Stalled, Pace::Gone];
 
 impl Asks {
@@ -51,10 +56,16 @@ impl Asks {
         let watch = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let range = RangeRequest { key: KEY.into(), ..Default::default() };
         let observe = LeaderRequest { name: "e".into() };
+        let put = PutRequest { key: "w".into(), ..Default::default() };
+        let ops = [Op::RequestPut(put), Op::RequestRange(range.clone())];
+        let success = ops.map(|op| RequestOp { request: Some(op) }).into();
+        let write = TxnRequest { success, ..Default::default() };
+
         let (path, message) = match self {
             Self::Watch => ("/etcdserverpb.Watch/Watch", watch.encode_to_vec()),
             Self::Range => ("/etcdserverpb.KV/Range", range.encode_to_vec()),
             Self::Observe => ("/v3electionpb.Election/Observe", observe.encode_to_vec()),
+            Self::Write => ("/etcdserverpb.KV/Txn", write.encode_to_vec()),
         };
         (path, framed(&message).into())
     }
@@ -64,6 +75,10 @@ impl Asks {
             Self::Watch => ("/v3/watch", r#"{"create_request":{"key":"ZS9r"}}"#),
             Self::Range => ("/v3/kv/range", r#"{"key":"ZS9r"}"#),
             Self::Observe => ("/v3/election/observe", r#"{"name":"ZQ=="}"#),
+            Self::Write => (
+                "/v3/kv/txn",
+                r#"{"success":[{"request_put":{"key":"dw=="}},{"request_range":{"key":"ZS9r"}}]}"#,
+            ),
         }
     }
 }
