@@ -155,6 +155,7 @@ impl Reservation {
     }
 
     /// Records a change without asking.
+    #[inline]
     fn replace(&self, kind: Kind, old: usize, new: usize) {
         if new > old {
             self.memory.with(|ledger| ledger.add(self.id, kind, new - old));
@@ -325,6 +326,7 @@ pub struct Charge {
 
 impl Charge {
     /// Fails only if it grows, and is unchanged then.
+    #[inline]
     pub fn resize(&mut self, bytes: usize) -> Result<(), EtcdError> {
         if self.is_buffer && !self.call.demand.has_request_stream {
             return self.call.cover_request(bytes);

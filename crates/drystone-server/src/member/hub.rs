@@ -61,6 +61,7 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Piece {
     pub(crate) responses: Vec<Response>,
+    pub(crate) bytes: usize,
     /// Dropped with the piece.
     pub(crate) held: (PendingResponses, Option<[Charge; 2]>),
 }
@@ -460,12 +461,12 @@ impl WatchDriver for HubDriver {
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize) {
         let with_events = responses.iter().filter(|response| !response.events.is_empty()).count();
         self.responses += with_events;
-        let charges = outlet.memory.as_ref().map(|it| meters::of_piece(it, &responses, bytes));
+        let charges = outlet.memory.as_ref().and_then(|it| meters::of_piece(it, &responses, bytes));
         let held = (self.metrics.watches.held(with_events), charges);
         outlet.flags.is_full.store(false, Ordering::Release);
         // The channel has capacity, since only the hub sends to it. If the task has ended, the
         // responses are not needed.
-        let _ = outlet.pieces.try_send(Box::new(Piece { responses, held }));
+        let _ = outlet.pieces.try_send(Box::new(Piece { responses, bytes, held }));
     }
 
     fn login_ended(&mut self, outlet: &Self::Outlet) {

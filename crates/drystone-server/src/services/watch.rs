@@ -117,8 +117,8 @@ fn serve(
                         yield Err(EtcdError::Corrupt.into());
                         return;
                     }
-                    let Piece { responses, held } = piece;
-                    let copied = memory::copied_bytes(&caller, tenant.is_some(), &responses);
+                    let Piece { responses, bytes, held } = piece;
+                    let copied = memory::copied_bytes(&caller, tenant.is_some(), &responses, bytes);
                     if let Some((memory, bytes)) = copied
                         && let Err(error) = Box::pin(memory.expect(bytes)).await
                     {

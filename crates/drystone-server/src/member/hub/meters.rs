@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 /// What a stream's fixed cost covers of a piece.
 const UNCOUNTED_BYTES: usize = 1 << 10;
+const STEP_BYTES: usize = 32 << 10;
 
 /// The holder of all encoded events.
 #[derive(Debug)]
@@ -19,28 +20,32 @@ impl EventMeter for Events {
 }
 
 #[derive(Debug)]
-pub(super) struct Queue(Charge);
+pub(super) struct Queue(Charge, Arc<Reservation>);
 
 impl Queue {
     pub(super) fn of(stream: &Arc<Reservation>) -> Self {
-        Self(stream.charge(Kind::Pinned))
+        Self(stream.charge(Kind::Pinned), stream.clone())
     }
 }
 
 impl QueueMeter for Queue {
     fn resize(&mut self, bytes: usize) -> bool {
-        self.0.resize(bytes).is_ok()
+        // Below the limit, pins only rank their stream. So most events need not lock the ledger.
+        let rounding = if self.1.memory().is_short() { 0 } else { bytes % STEP_BYTES };
+        self.0.resize(bytes - rounding).is_ok()
     }
 }
 
 /// The charges for responses that have left the queue: for their events, and for the references to those.
+/// `None` for a short piece.
 pub(super) fn of_piece(
     stream: &Arc<Reservation>,
     responses: &[Response],
     bytes: usize,
-) -> [Charge; 2] {
+) -> Option<[Charge; 2]> {
     let references = responses.iter().map(|it| it.events.capacity() * size_of::<Bytes>());
     let own = size_of_val(responses) + references.sum::<usize>();
-    [(Kind::Pinned, bytes), (Kind::Call, own.saturating_sub(UNCOUNTED_BYTES))]
-        .map(|(kind, bytes)| stream.charge(kind).of(bytes))
+    let charges = [(Kind::Pinned, bytes), (Kind::Call, own.saturating_sub(UNCOUNTED_BYTES))];
+    let is_counted = own.max(bytes) > UNCOUNTED_BYTES;
+    is_counted.then(|| charges.map(|(kind, bytes)| stream.charge(kind).of(bytes)))
 }

@@ -38,17 +38,17 @@ pub(super) async fn charged(
     Some(Authorized::new(WatchCreateRequest { key, range_end, ..request }, authority))
 }
 
-/// The memory that a stream must wait for before it copies these responses, if any.
+/// The memory that a stream must wait for before it copies these responses of so many `bytes`, if any.
 pub(super) fn copied_bytes<'a>(
     caller: &'a Caller,
     is_tenant: bool,
     responses: &[Response],
+    bytes: usize,
 ) -> Option<(&'a Reservation, usize)> {
     let memory = caller.memory()?;
-    let sizes = responses.iter().map(Response::bytes);
-    let mut bytes = sizes.clone().sum::<usize>().min(COPIED_BYTES_MAX);
+    let mut bytes = bytes.min(COPIED_BYTES_MAX);
     if is_tenant || memory.demand().is_converted {
-        bytes = sizes.fold(bytes, usize::max);
+        bytes = responses.iter().map(Response::bytes).fold(bytes, usize::max);
     }
     (bytes > UNASKED_BYTES_MAX).then_some((memory, bytes))
 }
