@@ -10,8 +10,9 @@
 use crate::member::reader::Reader;
 use crate::range::admit::{self, Admitted, Cost};
 use crate::range::budget::response_budget;
-use crate::range::paged::{Pages, check_fits};
+use crate::range::paged::check_fits;
 use crate::range::read_error;
+use crate::range::streamed::Pages;
 use bytes::Bytes;
 use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;

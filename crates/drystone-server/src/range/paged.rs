@@ -6,7 +6,7 @@ use crate::range::budget::too_large;
 use crate::range::layout::{self, KvResponse, Measure, Part};
 use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, error_trailers, ok_trailers};
 use crate::range::read_error;
-use crate::range::streamed::{ExpiringSnapshot, PAGE_BYTES, framed_bytes};
+use crate::range::streamed::{PAGE_BYTES, Pages, framed_bytes};
 use bytes::Bytes;
 use drystone_access::{Authority, Caller};
 use drystone_machine::tenancy::pairs_to_tenant;
@@ -171,26 +171,16 @@ fn frames(
     }
 }
 
-/// Reads the deferred pairs of one response.
-#[derive(Debug)]
-pub(crate) struct Pages {
-    reader: Arc<Reader>,
-    authority: Authority,
-    held: ExpiringSnapshot,
-}
-
 impl Pages {
     /// The response must still exist, since it protects its pairs from compactions until now.
     pub(crate) fn new(reader: Arc<Reader>, authority: Authority) -> Result<Self, Status> {
-        let snapshot = reader.snapshot_for_rest(&authority)?.detach().map_err(read_error)?;
-        Ok(Self { reader, authority, held: ExpiringSnapshot::new(snapshot) })
+        let snapshot = reader.snapshot_for_rest(&authority)?;
+        Self::of(reader, authority, &snapshot)
     }
 
     /// The next pairs as they are stored. Blocks.
     pub(crate) fn stored(&self, rest: &mut DeferredPairs) -> Result<Vec<Bytes>, Status> {
-        let snapshot =
-            self.held.get().map_or_else(|| self.reader.snapshot_for_rest(&self.authority), Ok)?;
-        snapshot.read_deferred(rest, PAGE_BYTES).map_err(read_error)
+        self.snapshot()?.read_deferred(rest, PAGE_BYTES).map_err(read_error)
     }
 
     fn translated(&self, rest: &mut DeferredPairs) -> Result<Vec<Bytes>, Status> {

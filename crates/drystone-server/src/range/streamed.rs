@@ -71,10 +71,7 @@ pub(crate) struct StreamedRange {
 /// The pages of a large response that are not read yet.
 #[derive(Debug)]
 pub(crate) struct RemainingPages {
-    reader: Arc<Reader>,
-    /// The permission of the caller.
-    authority: Authority,
-    held: ExpiringSnapshot,
+    pages: Pages,
     /// The rest of the range, at the response's revision.
     query: RangeQuery,
     /// Remaining pairs of the request's limit.
@@ -183,13 +180,8 @@ fn first_page(read: Admitted<'_>, mut query: RangeQuery) -> Result<RangeReply, S
     }
     let first: usize = page.kvs.iter().map(|pair| framed_bytes(pair.len())).sum();
     let pairs_bytes = first.saturating_add(measure(&authority, &snapshot, &query, left)?);
-    let rest = RemainingPages {
-        held: ExpiringSnapshot::new(snapshot.detach().map_err(read_error)?),
-        reader: reader.clone(),
-        authority,
-        query,
-        left,
-    };
+    let pages = Pages::of(reader.clone(), authority, &snapshot)?;
+    let rest = RemainingPages { pages, query, left };
     let count = whole.count;
     let first = page.kvs;
     Ok(RangeReply::Streamed(Box::new(StreamedRange {
@@ -208,8 +200,8 @@ impl RemainingPages {
     /// # Errors
     /// The revision was compacted, or the store failed.
     pub(crate) async fn next(self) -> Result<(Option<Self>, Vec<Bytes>), Status> {
-        let reader = self.reader.clone();
-        let client = self.authority.client();
+        let reader = self.pages.reader.clone();
+        let client = self.pages.authority.client();
         reader.range_pool.run(client, PAGE_BYTES, move || self.read()).await?
     }
 
@@ -224,22 +216,16 @@ impl RemainingPages {
         mut copy: impl FnMut(&[u8]),
     ) -> Result<Option<Self>, Status> {
         // These responses do not have the pairs as they are stored.
-        if self.authority.tenant().is_some() || self.query.keys_only {
+        if self.pages.authority.tenant().is_some() || self.query.keys_only {
             return Ok(Some(self));
         }
-        let snapshot = self.snapshot()?;
+        let snapshot = self.pages.snapshot()?;
         let pairs_max = self.left.min(COPY_PAIRS_MAX);
         let next = snapshot.visit_cached(&self.query, pairs_max, bytes_max, &mut |pair| {
             self.left -= 1;
             copy(pair);
         });
         Ok(self.continue_at(next.map_err(read_error)?))
-    }
-
-    fn snapshot(&self) -> Result<Snapshot, Status> {
-        // All pages have the same revision, which the caller was allowed to read. So its
-        // permissions are not checked again.
-        Ok(self.held.get().map_or_else(|| self.reader.snapshot_for_rest(&self.authority), Ok)?)
     }
 
     fn continue_at(mut self, next: Option<Bytes>) -> Option<Self> {
@@ -251,37 +237,51 @@ impl RemainingPages {
     }
 
     fn read(mut self) -> Result<(Option<Self>, Vec<Bytes>), Status> {
-        let page =
-            page_for(&self.authority, &self.snapshot()?, &self.query, self.left, PAGE_BYTES)?;
+        let page = page_for(
+            &self.pages.authority,
+            &self.pages.snapshot()?,
+            &self.query,
+            self.left,
+            PAGE_BYTES,
+        )?;
         self.left -= page.kvs.len();
         Ok((self.continue_at(page.next), page.kvs))
     }
 }
 
-/// A snapshot that is released after a timeout, even if the client reads nothing.
+/// Reads the rest of one response. Its snapshot is released after a timeout, even if the client reads nothing.
 #[derive(Debug)]
-pub(crate) struct ExpiringSnapshot {
-    state: Arc<Mutex<Option<Snapshot>>>,
+pub(crate) struct Pages {
+    pub(super) reader: Arc<Reader>,
+    pub(super) authority: Authority,
+    held: Arc<Mutex<Option<Snapshot>>>,
     timer: AbortHandle,
 }
 
-impl ExpiringSnapshot {
-    pub(crate) fn new(snapshot: Snapshot) -> Self {
-        let state = Arc::new(Mutex::new(Some(snapshot)));
-        let held = state.clone();
+impl Pages {
+    pub(super) fn of(
+        reader: Arc<Reader>,
+        authority: Authority,
+        snapshot: &Snapshot,
+    ) -> Result<Self, Status> {
+        let held = Arc::new(Mutex::new(Some(snapshot.detach().map_err(read_error)?)));
+        let expiring = held.clone();
         let timer = tokio::spawn(async move {
             tokio::time::sleep(HOLD_MAX).await;
-            held.lock().take();
+            expiring.lock().take();
         });
-        Self { state, timer: timer.abort_handle() }
+        Ok(Self { reader, authority, held, timer: timer.abort_handle() })
     }
 
-    pub(crate) fn get(&self) -> Option<Snapshot> {
-        self.state.lock().clone()
+    /// All pages have the same revision, which the caller was allowed to read. So its permissions are not
+    /// checked again.
+    pub(super) fn snapshot(&self) -> Result<Snapshot, Status> {
+        let held = self.held.lock().clone();
+        Ok(held.map_or_else(|| self.reader.snapshot_for_rest(&self.authority), Ok)?)
     }
 }
 
-impl Drop for ExpiringSnapshot {
+impl Drop for Pages {
     fn drop(&mut self) {
         self.timer.abort();
     }
