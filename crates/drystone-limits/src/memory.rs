@@ -9,7 +9,7 @@ mod ledger;
 mod reservation;
 
 pub use bodies::{Backlog, Transfer, counted_request, counted_response};
-pub use demand::Demand;
+pub use demand::{Demand, is_json, is_lasting};
 pub use ledger::{Direction, Kind, Payer, Usage};
 pub use reservation::{Charge, Reservation, Upload};
 

@@ -16,6 +16,19 @@ const RENEWALS: [&str; 2] = ["/LeaseKeepAlive", "/lease/keepalive"];
 const LASTING: [&str; 7] =
     ["/Lock", "/Campaign", "/Observe", "/Health/Watch", "/lock/lock", "/campaign", "/observe"];
 
+/// Whether a call stays open until the client ends it or a lock is released.
+pub fn is_lasting(path: &str) -> bool {
+    [&WATCHES[..], &RENEWALS, &LASTING].iter().any(|ends| is_among(path, ends))
+}
+
+pub fn is_json(path: &str) -> bool {
+    path.starts_with("/v3/") || path.starts_with("/v3beta/")
+}
+
+fn is_among(path: &str, ends: &[&str]) -> bool {
+    ends.iter().any(|end| path.ends_with(end))
+}
+
 /// See the module.
 #[derive(Clone, Copy, Debug)]
 pub struct Demand {
@@ -33,18 +46,15 @@ pub struct Demand {
 
 impl Demand {
     pub fn of(path: &str, headers: &HeaderMap) -> Self {
-        let is_among = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
-        let is_watch = is_among(&WATCHES);
-        let is_lasting = is_among(&LASTING);
-        let kind = match is_among(&RENEWALS) {
+        let is_watch = is_among(path, &WATCHES);
+        let kind = match is_among(path, &RENEWALS) {
             true => Kind::Renewal,
-            false if is_watch || is_lasting => Kind::State,
+            false if is_lasting(path) => Kind::State,
             false => Kind::Call,
         };
 
         let content_type = headers.get(header::CONTENT_TYPE).map_or(&[][..], |it| it.as_bytes());
-        let is_json = path.starts_with("/v3/") || path.starts_with("/v3beta/");
-        let is_converted = is_json
+        let is_converted = is_json(path)
             || content_type.starts_with(b"application/grpc-web")
             || headers.get("grpc-encoding").is_some_and(|name| name != "identity")
             || path.ends_with("/Observe");
@@ -57,7 +67,7 @@ impl Demand {
             head_bytes: head_bytes + sizes.sum::<usize>(),
             has_request_stream: is_watch || kind == Kind::Renewal,
             is_converted,
-            is_framed: !is_json && !content_type.starts_with(b"application/grpc-web-text"),
+            is_framed: !is_json(path) && !content_type.starts_with(b"application/grpc-web-text"),
             is_watch,
         }
     }

@@ -8,7 +8,7 @@ use drystone_api::errors::EtcdError;
 use drystone_auth::Auth;
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::ConnectionInfo;
-use drystone_limits::memory::{Payer, Reservation};
+use drystone_limits::memory::{Payer, Reservation, is_json};
 use drystone_machine::tenancy::Tenancy as _;
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Uri};
@@ -97,7 +97,7 @@ impl ConnectionTenants {
         let auth = self.services.cluster.auth();
         let user = match token {
             Some(token) => self.user_of(token, &mut state),
-            None if is_json(uri) || is_login => None,
+            None if is_json(path) || is_login => None,
             None => self.info.peer.common_name.clone(),
         };
         let Some(user) = user.filter(|name| auth.user(name).is_some()) else {
@@ -187,13 +187,9 @@ impl ConnectionTenants {
     }
 }
 
-fn is_json(uri: &Uri) -> bool {
-    ["/v3/", "/v3beta/"].iter().any(|prefix| uri.path().starts_with(prefix))
-}
-
 /// A value that is not text is an invalid token.
 fn token<'a>(uri: &Uri, headers: &'a HeaderMap) -> Option<&'a str> {
-    let names = if is_json(uri) { JSON_TOKENS } else { GRPC_TOKENS };
+    let names = if is_json(uri.path()) { JSON_TOKENS } else { GRPC_TOKENS };
     let token = names.iter().find_map(|name| headers.get(*name))?.to_str().unwrap_or_default();
     Some(token.strip_prefix("Bearer ").unwrap_or(token))
 }

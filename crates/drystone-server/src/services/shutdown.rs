@@ -7,6 +7,7 @@
 use crate::range::pieces::error_trailers;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
+use drystone_limits::memory::is_lasting;
 use futures::future::{BoxFuture, FutureExt as _};
 use http::Response;
 use http_body::Frame;
@@ -16,19 +17,9 @@ use tokio::sync::watch;
 use tonic::Status;
 use tonic::body::Body;
 
-/// Calls that last until the client ends them or a lock is released.
-const LONG_CALLS: [&str; 6] = [
-    "/etcdserverpb.Watch/Watch",
-    "/etcdserverpb.Lease/LeaseKeepAlive",
-    "/v3lockpb.Lock/Lock",
-    "/v3electionpb.Election/Campaign",
-    "/v3electionpb.Election/Observe",
-    "/grpc.health.v1.Health/Watch",
-];
-
 /// Completes when shutdown begins, if the call at this path must end then.
 pub(super) fn closing(path: &str, closing: &watch::Sender<bool>) -> Option<BoxFuture<'static, ()>> {
-    let mut closing = LONG_CALLS.contains(&path).then(|| closing.subscribe())?;
+    let mut closing = is_lasting(path).then(|| closing.subscribe())?;
     // The sender lives as long as the member's `Cluster`.
     Some(Box::pin(async move { _ = closing.wait_for(|closing| *closing).await }))
 }
