@@ -98,7 +98,7 @@ impl Store {
         };
         let mut change = Change::new(self, out);
         let responses =
-            execute(&mut change, path.branch(txn), &path.nested).inspect_err(|error| {
+            execute(txn, &path, &mut |op| apply(&mut change, op)).inspect_err(|error| {
                 assert!(
                     matches!(error, OpError::Store(_)) || change.is_empty(),
                     "a transaction is refused only before its first change: {error}"
@@ -156,56 +156,49 @@ pub(crate) fn read_only(
 ) -> Result<TxnOutcome, OpError> {
     refuse_deep(txn)?;
     let path = decide(view, txn, None, NEVER_COMPACTED)?;
-    let responses = read(range, path.branch(txn), &path.nested)?;
+    let responses = execute(txn, &path, &mut |op| match op {
+        Op::Range(query) => range(query).map(OpOutcome::Range),
+        _ => Err(OpError::NotReadOnly),
+    })?;
     let Path { succeeded, .. } = path;
     let revision = view.revision;
     Ok(TxnOutcome { revision, succeeded, responses, lease_changes: Vec::new() })
 }
 
-fn read(range: &mut ReadRange<'_>, ops: &[Op], nested: &[Path]) -> Result<Vec<OpOutcome>, OpError> {
-    let mut nested = nested.iter();
+/// Runs the operations of the branches that were chosen. `run` gets all but the nested transactions.
+fn execute(
+    txn: &Txn,
+    path: &Path,
+    run: &mut impl FnMut(&Op) -> Result<OpOutcome, OpError>,
+) -> Result<Vec<OpOutcome>, OpError> {
+    let ops = path.branch(txn);
+    let mut nested = path.nested.iter();
     let mut responses = Vec::with_capacity(ops.len());
     for op in ops {
         responses.push(match op {
-            Op::Range(query) => OpOutcome::Range(range(query)?),
             Op::Txn(txn) => {
                 let path = nested.next().expect("one path for each nested transaction");
-                let responses = read(range, path.branch(txn), &path.nested)?;
-                OpOutcome::Txn { succeeded: path.succeeded, responses }
+                OpOutcome::Txn { succeeded: path.succeeded, responses: execute(txn, path, run)? }
             }
-            Op::Put(_) | Op::DeleteRange(_) | Op::Empty => return Err(OpError::NotReadOnly),
+            op => run(op)?,
         });
     }
     Ok(responses)
 }
 
-fn execute(
-    change: &mut Change<'_>,
-    ops: &[Op],
-    nested: &[Path],
-) -> Result<Vec<OpOutcome>, OpError> {
-    let mut nested = nested.iter();
-    let mut responses = Vec::with_capacity(ops.len());
-    for op in ops {
-        responses.push(match op {
-            Op::Range(query) => OpOutcome::Range(change.range(query)?),
-            Op::Put(put) => {
-                let prev = change.put(put)?;
-                OpOutcome::Put { revision: change.revision(), prev }
-            }
-            Op::DeleteRange(delete) => {
-                let (deleted, prevs) = change.delete_range(delete)?;
-                OpOutcome::DeleteRange { revision: change.revision(), deleted, prevs }
-            }
-            Op::Txn(txn) => {
-                let path = nested.next().expect("one path for each nested transaction");
-                let responses = execute(change, path.branch(txn), &path.nested)?;
-                OpOutcome::Txn { succeeded: path.succeeded, responses }
-            }
-            Op::Empty => unreachable!("checked before"),
-        });
-    }
-    Ok(responses)
+fn apply(change: &mut Change<'_>, op: &Op) -> Result<OpOutcome, OpError> {
+    Ok(match op {
+        Op::Range(query) => OpOutcome::Range(change.range(query)?),
+        Op::Put(put) => {
+            let prev = change.put(put)?;
+            OpOutcome::Put { revision: change.revision(), prev }
+        }
+        Op::DeleteRange(delete) => {
+            let (deleted, prevs) = change.delete_range(delete)?;
+            OpOutcome::DeleteRange { revision: change.revision(), deleted, prevs }
+        }
+        Op::Txn(_) | Op::Empty => unreachable!("checked before"),
+    })
 }
 
 fn refuse_deep(txn: &Txn) -> Result<(), OpError> {
