@@ -17,6 +17,28 @@ use rustls::{
 use std::iter;
 use std::sync::Arc;
 
+/// The methods that rustls asks of both verifiers.
+macro_rules! signature_methods {
+    () => {
+        signature_methods!(verify_tls12_signature, Version::Tls12);
+        signature_methods!(verify_tls13_signature, Version::Tls13);
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            signature::schemes()
+        }
+    };
+    ($name:ident, $version:expr) => {
+        fn $name(
+            &self,
+            message: &[u8],
+            cert: &CertificateDer<'_>,
+            signed: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            verify_handshake($version, message, cert, signed)
+        }
+    };
+}
+
 /// Verifies client certificates.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
@@ -50,27 +72,7 @@ impl ClientCertVerifier for ClientVerifier {
         Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(Version::Tls12, message, cert, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(Version::Tls13, message, cert, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        signature::schemes()
-    }
+    signature_methods!();
 }
 
 /// Verifies server certificates.
@@ -105,27 +107,7 @@ impl ServerCertVerifier for ServerVerifier {
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(Version::Tls12, message, cert, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(Version::Tls13, message, cert, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        signature::schemes()
-    }
+    signature_methods!();
 }
 
 /// Checks that the other side has the key of its certificate.
