@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::downgrade_request::DowngradeAction;
+use drystone_api::etcdserverpb::response_op::Response;
 use prost::Message as _;
 
 use crate::exit::Failure;
@@ -75,6 +76,18 @@ pub(crate) enum Answer<'a> {
     EndpointStatus(&'a [(String, pb::StatusResponse)]),
     EndpointHashKv(&'a [(String, pb::HashKvResponse)]),
     EndpointHealth(&'a [Health]),
+}
+
+impl<'a> Answer<'a> {
+    /// The response to one operation of a transaction.
+    fn of_op(op: &'a pb::ResponseOp) -> Option<Self> {
+        Some(match op.response.as_ref()? {
+            Response::ResponsePut(put) => Self::Put(put),
+            Response::ResponseRange(range) => Self::Get(range, GetStyle::default()),
+            Response::ResponseDeleteRange(del) => Self::Del(del),
+            Response::ResponseTxn(txn) => Self::Txn(txn),
+        })
+    }
 }
 
 /// A completed change of the membership.

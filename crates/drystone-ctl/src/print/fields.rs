@@ -3,7 +3,6 @@
 use std::fmt::Display;
 
 use drystone_api::etcdserverpb as pb;
-use drystone_api::etcdserverpb::response_op::Response;
 use drystone_api::mvccpb::KeyValue;
 
 use super::{Answer, Health, alarm_name, downgrade, lease_hex};
@@ -164,15 +163,7 @@ impl Fields {
         self.header(&txn.header);
         self.field("Succeeded", txn.succeeded);
         for response in &txn.responses {
-            match &response.response {
-                Some(Response::ResponsePut(put)) => self.answer(Answer::Put(put)),
-                Some(Response::ResponseRange(range)) => {
-                    self.answer(Answer::Get(range, super::GetStyle::default()));
-                }
-                Some(Response::ResponseDeleteRange(del)) => self.answer(Answer::Del(del)),
-                Some(Response::ResponseTxn(txn)) => self.txn(txn),
-                None => {}
-            }
+            Answer::of_op(response).into_iter().for_each(|answer| self.answer(answer));
         }
     }
 

@@ -2,7 +2,6 @@
 
 use drystone_api::authpb::{Permission, permission};
 use drystone_api::etcdserverpb as pb;
-use drystone_api::etcdserverpb::response_op::Response;
 use drystone_api::mvccpb::{Event, KeyValue};
 use drystone_types::text::hex;
 
@@ -188,15 +187,7 @@ impl Simple {
         self.line(if txn.succeeded { "SUCCESS" } else { "FAILURE" });
         for response in &txn.responses {
             self.line("");
-            match &response.response {
-                Some(Response::ResponsePut(put)) => self.answer(Answer::Put(put)),
-                Some(Response::ResponseRange(range)) => {
-                    self.answer(Answer::Get(range, GetStyle::default()));
-                }
-                Some(Response::ResponseDeleteRange(del)) => self.answer(Answer::Del(del)),
-                Some(Response::ResponseTxn(txn)) => self.txn(txn),
-                None => {}
-            }
+            Answer::of_op(response).into_iter().for_each(|answer| self.answer(answer));
         }
     }
 
