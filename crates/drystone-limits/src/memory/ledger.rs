@@ -111,11 +111,13 @@ impl Usage {
     }
 
     fn replace(&mut self, old: &Self, new: &Self) {
-        self.calls = self.calls + new.calls - old.calls;
-        self.lasting = self.lasting + new.lasting - old.lasting;
-        self.pinned = self.pinned + new.pinned - old.pinned;
-        self.large = self.large + new.large - old.large;
-        self.anonymous = self.anonymous + new.anonymous - old.anonymous;
+        // A sum includes its old part, so it needs no check for overflow.
+        let sum = |sum: usize, old, new| sum.wrapping_sub(old).wrapping_add(new);
+        self.calls = sum(self.calls, old.calls, new.calls);
+        self.lasting = sum(self.lasting, old.lasting, new.lasting);
+        self.pinned = sum(self.pinned, old.pinned, new.pinned);
+        self.large = sum(self.large, old.large, new.large);
+        self.anonymous = sum(self.anonymous, old.anonymous, new.anonymous);
     }
 }
 
@@ -288,7 +290,9 @@ impl Ledger {
         let holder = entry.holder;
         self.holders[holder].usage.replace(&old, &entry.usage);
         self.usage.replace(&old, &entry.usage);
-        self.rank(holder);
+        if self.is_short {
+            self.rank(holder);
+        }
     }
 
     fn is_large(&self, id: Id, kind: Kind, more: usize) -> bool {
@@ -348,8 +352,9 @@ impl Ledger {
     }
 
     fn repay(&mut self, holder: usize, kind: Kind, bytes: usize) {
-        if let Some(reserve) = kind.reserve() {
-            let debt = &mut self.holders[holder].borrowed[reserve];
+        if let Some(reserve) = kind.reserve()
+            && let debt @ 1.. = &mut self.holders[holder].borrowed[reserve]
+        {
             let repaid = bytes.min(*debt);
             *debt -= repaid;
             self.borrowed[reserve] = self.borrowed[reserve].saturating_sub(repaid);

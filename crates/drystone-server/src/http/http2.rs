@@ -26,11 +26,11 @@ use drystone_limits::connection::{CLOSE_MAX, close};
 use drystone_limits::frames::FrameLimit;
 use drystone_limits::memory::{Backlog, Upload};
 use drystone_limits::turn;
-use futures::FutureExt as _;
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use held_ping::HeldPing;
 use keepalive::{Keepalive, SlowUpload};
 use route::Route;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::ops::ControlFlow;
@@ -92,7 +92,8 @@ pub(super) fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = ()>>(
     stopped: F,
 ) -> impl Future<Output = Result<(), Error>> + use<S, F> {
     let mut driver = Driver::new(socket, router, config);
-    let mut stopped = Box::pin(stopped.fuse());
+    // This polls it only when it was woken, not in each turn.
+    let mut stopped = FuturesUnordered::from_iter([stopped]);
     async move {
         let outcome = loop {
             let turn = poll_fn(|cx| {
@@ -100,7 +101,7 @@ pub(super) fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = ()>>(
                     driver.short_turn(cx)?;
                     return Poll::Pending;
                 }
-                if stopped.as_mut().poll(cx).is_ready() {
+                if stopped.poll_next_unpin(cx) == Poll::Ready(Some(())) {
                     driver.protocol.shut_down();
                 }
                 driver.turn(cx)
@@ -129,7 +130,7 @@ struct Driver<S> {
     ready: ReadyCalls,
     backlog: Backlog,
     /// Calls that wait for the end of their request, and when they start without it.
-    collecting: BTreeSet<StreamId>,
+    collecting: Vec<StreamId>,
     collect_timer: Option<Pin<Box<Sleep>>>,
     keepalive: Option<Keepalive>,
     slow_upload: SlowUpload,
@@ -159,7 +160,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             input: Vec::new(),
             calls: BTreeMap::new(),
             ready: ReadyCalls::default(),
-            collecting: BTreeSet::new(),
+            collecting: Vec::new(),
             collect_timer: None,
             keepalive: Keepalive::new(config),
             slow_upload: SlowUpload::default(),
@@ -187,7 +188,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         self.backpressure.adjust(&mut self.protocol);
         self.limit_collecting(cx);
         crate::wakeups::batch(|| self.poll_calls(cx))?;
-        self.limit_uploads(cx);
+        if let Some(refused) = self.backpressure.take_refused(cx) {
+            refused.iter().for_each(|stream| self.calls[stream].refuse());
+        }
+        self.backpressure.adjust(&mut self.protocol);
 
         let is_written = self.poll_write(cx)?.is_ready();
         if is_written && self.protocol.is_finished() {
@@ -200,13 +204,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         buffers::give_back([&mut self.input, self.protocol.output_buffer()]);
         self.count_backlog(cx, is_written)?;
         Poll::Pending
-    }
-
-    fn limit_uploads(&mut self, cx: &mut Context<'_>) {
-        for stream in self.backpressure.take_refused(cx) {
-            self.calls[&stream].refuse();
-        }
-        self.backpressure.adjust(&mut self.protocol);
     }
 
     /// Counts the buffers that the connection keeps between turns. Fails if it has stalled and must be closed.
@@ -286,7 +283,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
                 let identity = self.router.tenants().identify(&head.head.uri, &head.head.headers);
                 let mut call = Box::new(Call::new(stream, head, identity, timeout, &self.ready));
                 if is_collected {
-                    self.collecting.insert(stream);
+                    self.collecting.push(stream);
                 } else {
                     call.start(end, &mut self.router, &mut self.protocol);
                     self.ready.push(stream);
@@ -300,15 +297,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
                 }
                 self.backpressure.received(stream, data.len());
                 call.receive(data, end);
-                if end && self.collecting.remove(&stream) {
+                if end && self.collecting.extract_if(.., |it| *it == stream).next().is_some() {
                     call.start(true, &mut self.router, &mut self.protocol);
                     self.ready.push(stream);
                 }
             }
-            Event::Reset(stream) => {
-                self.remove(stream);
-                self.collecting.remove(&stream);
-            }
+            Event::Reset(stream) => self.cancel(stream),
             Event::Pong | Event::Handled => {}
         }
     }
@@ -333,8 +327,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         }
         for stream in canceled {
             self.protocol.reset(stream, RESUMABLE);
-            self.remove(stream);
-            self.collecting.remove(&stream);
+            self.cancel(stream);
         }
         Poll::Pending
     }
@@ -403,6 +396,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         }
         self.remove(stream);
         steps
+    }
+
+    fn cancel(&mut self, stream: StreamId) {
+        self.remove(stream);
+        self.collecting.retain(|it| *it != stream);
     }
 
     fn remove(&mut self, stream: StreamId) {

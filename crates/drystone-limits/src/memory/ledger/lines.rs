@@ -89,11 +89,8 @@ impl Ledger {
         Some(waiter)
     }
 
-    /// Moves a holder to its places. Nobody has one unless memory is short.
+    /// Moves a holder to its places.
     pub(super) fn rank(&mut self, holder: usize) {
-        if !self.is_short {
-            return;
-        }
         let Holder { usage, borrowed: [_, responses, ..], places, .. } = &mut self.holders[holder];
         for (line, held) in [(MAIN, usage.large), (SMALL_RESPONSES, *responses)] {
             let oldest = self.waiters.range((holder, line, 0)..(holder, line + 1, 0)).next();

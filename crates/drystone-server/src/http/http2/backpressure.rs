@@ -85,19 +85,19 @@ impl Backpressure {
     }
 
     /// Returns the waiting uploads if they must be refused.
-    pub(super) fn take_refused(&mut self, cx: &mut Context<'_>) -> BTreeSet<StreamId> {
+    pub(super) fn take_refused(&mut self, cx: &mut Context<'_>) -> Option<BTreeSet<StreamId>> {
         if self.waiting.is_empty() {
-            return BTreeSet::new();
+            return None;
         }
 
         let patience = if self.admitted.is_empty() { WAITING_PATIENCE } else { ADMITTED_PATIENCE };
         let timer = self.standstill.get_or_insert_with(|| Box::pin(sleep(patience)));
         if !self.is_proxy && timer.as_mut().poll(cx).is_pending() {
-            return BTreeSet::new();
+            return None;
         }
         self.is_proxy |= !self.admitted.is_empty();
         self.standstill = None;
-        std::mem::take(&mut self.waiting)
+        Some(std::mem::take(&mut self.waiting))
     }
 
     /// Sets the windows for the memory that is free now.

@@ -49,7 +49,9 @@ impl ReadyCalls {
     pub(super) fn resume(&mut self) {
         let mut woken = self.woken.lock();
         woken.task = None;
-        self.next.extend(woken.streams.drain(..));
+        if !woken.streams.is_empty() {
+            self.next.extend(woken.streams.drain(..));
+        }
     }
 
     /// Makes the next woken call wake `task`. False if a call is ready already.
