@@ -195,3 +195,9 @@ fn exact_args<const N: usize>(context: &Context<'_>, needs: &str) -> Result<[Str
         context.args().iter().map(|arg| String::from_utf8_lossy(arg).into_owned()).collect();
     args.try_into().map_err(|_| Failure::arguments(needs))
 }
+
+/// The only argument of a command about a user or a role.
+fn name_arg(context: &Context<'_>, noun: &str, verb: &str) -> Result<String, Failure> {
+    let needs = format!("{noun} {verb} command requires {noun} name as its argument");
+    exact_args(context, &needs).map(|[name]| name)
+}

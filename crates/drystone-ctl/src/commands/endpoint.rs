@@ -14,40 +14,39 @@ use crate::go::format_duration;
 use crate::print::{ANY, Answer, ENDPOINTS, Format, Health, alarm_name, health_line};
 
 pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let (settings, endpoints) = endpoints(context, ENDPOINTS).await?;
-    let mut answers = Vec::new();
-    let mut failed = false;
-    for endpoint in endpoints {
-        let call = |client: Client| async move { client.status(pb::StatusRequest {}).await };
-        match ask(&settings, &endpoint, call).await {
-            Ok(status) => answers.push((endpoint, status)),
-            Err(reason) => {
-                failed = true;
-                context.err(format!("Failed to get the status of endpoint {endpoint} ({reason})"));
-            }
-        }
-    }
-    context.out(settings.printer.render(Answer::EndpointStatus(&answers)))?;
-    Ok(if failed { Exit::ERROR } else { Exit::SUCCESS })
+    let call = |client: Client| async move { client.status(pb::StatusRequest {}).await };
+    let failure = print_each(context, "status", call, |it| Answer::EndpointStatus(it)).await?;
+    Ok(if failure.is_some() { Exit::ERROR } else { Exit::SUCCESS })
 }
 
 pub(crate) async fn hash_kv(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let request = pb::HashKvRequest { revision: context.flags.int("rev") };
+    let call = |client: Client| async move { client.hash_kv(request).await };
+    let failure = print_each(context, "hash", call, |it| Answer::EndpointHashKv(it)).await?;
+    failure.map_or(Ok(Exit::SUCCESS), |reason| Err(Failure::new(Exit::ERROR, reason)))
+}
+
+/// Asks each endpoint and prints the responses. Returns the reason for the last failure.
+async fn print_each<T, F: Future<Output = Result<T, Error>>>(
+    context: &mut Context<'_>,
+    what: &str,
+    call: impl Fn(Client) -> F,
+    answer: fn(&[(String, T)]) -> Answer<'_>,
+) -> Result<Option<String>, Failure> {
     let (settings, endpoints) = endpoints(context, ENDPOINTS).await?;
     let mut answers = Vec::new();
     let mut failure = None;
     for endpoint in endpoints {
-        let call = |client: Client| async move { client.hash_kv(request).await };
-        match ask(&settings, &endpoint, call).await {
-            Ok(hash) => answers.push((endpoint, hash)),
+        match ask(&settings, &endpoint, &call).await {
+            Ok(response) => answers.push((endpoint, response)),
             Err(reason) => {
-                context.err(format!("Failed to get the hash of endpoint {endpoint} ({reason})"));
-                failure = Some(Failure::new(Exit::ERROR, reason));
+                context.err(format!("Failed to get the {what} of endpoint {endpoint} ({reason})"));
+                failure = Some(reason);
             }
         }
     }
-    context.out(settings.printer.render(Answer::EndpointHashKv(&answers)))?;
-    failure.map_or(Ok(Exit::SUCCESS), Err)
+    context.out(settings.printer.render(answer(&answers)))?;
+    Ok(failure)
 }
 
 pub(crate) async fn health(context: &mut Context<'_>) -> Result<Exit, Failure> {

@@ -5,14 +5,14 @@ use bytes::Bytes;
 use drystone_api::authpb::{Permission, permission};
 use drystone_api::etcdserverpb as pb;
 
-use super::exact_args;
 use super::range::bounds;
+use super::{exact_args, name_arg};
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::print::{Answer, RPC};
 
 pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let name = one(context, "add")?;
+    let name = name_arg(context, "role", "add")?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthRoleAddRequest { name: name.clone() };
     let response = session.client.role_add(request).await?;
@@ -21,7 +21,7 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn delete(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let role = one(context, "delete")?;
+    let role = name_arg(context, "role", "delete")?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthRoleDeleteRequest { role: role.clone() };
     let response = session.client.role_delete(request).await?;
@@ -30,7 +30,7 @@ pub(crate) async fn delete(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let role = one(context, "get")?;
+    let role = name_arg(context, "role", "get")?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthRoleGetRequest { role: role.clone() };
     let response = session.client.role_get(request).await?;
@@ -111,13 +111,6 @@ pub(crate) async fn revoke_permission(context: &mut Context<'_>) -> Result<Exit,
     let request = pb::AuthRoleRevokePermissionRequest { role, key, range_end };
     let response = session.client.role_revoke_permission(request).await?;
     context.finish(&session, Answer::Changed(&response.header, &message))
-}
-
-/// The only argument of a command about a role.
-fn one(context: &Context<'_>, name: &str) -> Result<String, Failure> {
-    let needs = format!("role {name} command requires role name as its argument");
-    let [role] = exact_args(context, &needs)?;
-    Ok(role)
 }
 
 fn kind_named(arg: &str) -> Result<permission::Type, Failure> {

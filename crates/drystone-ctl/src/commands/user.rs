@@ -4,7 +4,7 @@
 use drystone_api::authpb::UserAddOptions;
 use drystone_api::etcdserverpb as pb;
 
-use super::exact_args;
+use super::{exact_args, name_arg};
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::io::read_password;
@@ -12,7 +12,7 @@ use crate::print::{Answer, NAMES, RPC};
 
 /// Adds a user. The password comes from a flag, from the name, or from standard input.
 pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let arg = one(context, "user add")?;
+    let arg = name_arg(context, "user", "add")?;
     let no_password = context.flags.bool("no-password");
     let given = context.flags.text("new-user-password").to_owned();
     let interactive = context.flags.bool("interactive");
@@ -41,7 +41,7 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn delete(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let name = one(context, "user delete")?;
+    let name = name_arg(context, "user", "delete")?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthUserDeleteRequest { name: name.clone() };
     let response = session.client.user_delete(request).await?;
@@ -51,7 +51,7 @@ pub(crate) async fn delete(context: &mut Context<'_>) -> Result<Exit, Failure> {
 
 /// Prints the user's roles; with `--detail` also their permissions.
 pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let name = one(context, "user get")?;
+    let name = name_arg(context, "user", "get")?;
     let detail = context.flags.bool("detail");
     let session = context.session(if detail { RPC } else { NAMES }, Limit::None).await?;
     let request = pb::AuthUserGetRequest { name: name.clone() };
@@ -78,7 +78,7 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
 
 /// Changes a user's password, which is always read from standard input.
 pub(crate) async fn passwd(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let name = one(context, "user passwd")?;
+    let name = name_arg(context, "user", "passwd")?;
     let interactive = context.flags.bool("interactive");
     let session = context.session(RPC, Limit::None).await?;
     let password = new_password(context, &name, interactive)?;
@@ -105,13 +105,6 @@ pub(crate) async fn revoke_role(context: &mut Context<'_>) -> Result<Exit, Failu
     let response = session.client.user_revoke_role(request).await?;
     let message = format!("Role {role} is revoked from user {name}");
     context.finish(&session, Answer::Changed(&response.header, &message))
-}
-
-/// The only argument of a command about a user.
-fn one(context: &Context<'_>, command: &str) -> Result<String, Failure> {
-    let [name] =
-        exact_args(context, &format!("{command} command requires user name as its argument"))?;
-    Ok(name)
 }
 
 /// A password for `user` from standard input: entered twice, or one line. etcdctl cuts that line at
