@@ -5,16 +5,14 @@ mod tenants;
 
 use crate::periodic::sleep_unless_stopped;
 use crate::services::Services;
+use crate::services::gzip::gzip;
 use drystone_limits::connection::ConnectionInfo;
 use drystone_metrics::metric;
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{HeaderMap, Response, StatusCode};
 use http_body_util::Full;
 use sample::sample;
-use std::io::Write as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -98,15 +96,9 @@ fn render(services: &Services, compressed: bool, with_prefixes: bool) -> Vec<u8>
         tenants::sample(services, &registry);
         text += &registry.render();
     }
-    let body = if compressed { gzip(&text) } else { text.into_bytes() };
+    let body = if compressed { gzip(text.as_bytes()) } else { text.into_bytes() };
     services.cluster.metrics.scrapes.seconds.increment(began.elapsed().as_secs_f64());
     body
-}
-
-fn gzip(text: &str) -> Vec<u8> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    let written = encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish());
-    written.expect("a vector takes all that is written to it")
 }
 
 /// Whether the client accepts gzip: `Accept-Encoding` has it with a weight above 0.
@@ -139,7 +131,7 @@ mod tests {
     #[test]
     fn what_was_compressed_is_the_same_again() {
         let mut text = String::new();
-        flate2::read::GzDecoder::new(&gzip("abc\n")[..]).read_to_string(&mut text).unwrap();
+        flate2::read::GzDecoder::new(&gzip(b"abc\n")[..]).read_to_string(&mut text).unwrap();
         assert_eq!(text, "abc\n");
     }
 }

@@ -3,14 +3,14 @@
 //! The decompressed size counts against the memory limit and the maximum request size.
 
 use crate::range::pieces::FRAME_HEADER_BYTES;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use drystone_api::frames::length;
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use http::{HeaderMap, HeaderValue, Response};
 use http_body::{Body as HttpBody, Frame};
-use std::io::{self, Read, Write};
+use std::io::{Read, Write};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tonic::Status;
@@ -74,44 +74,39 @@ struct CompressedBody {
 
 impl CompressedBody {
     /// The next bytes that can be sent.
-    fn next(&mut self) -> io::Result<Option<Bytes>> {
-        if self.passing > 0 && !self.held.is_empty() {
+    fn next(&mut self) -> Option<Bytes> {
+        if self.passing > 0 {
             let bytes = self.passing.min(self.held.len());
             self.passing -= bytes;
-            return Ok(Some(self.held.split_to(bytes).freeze()));
+            return (bytes > 0).then(|| self.held.split_to(bytes).freeze());
         }
-        if self.passing > 0 {
-            return Ok(None);
-        }
-        let Some(length) = length(&self.held) else {
-            return Ok(None);
-        };
+        let length = length(&self.held)?;
         if length > ANSWER_BYTES_MAX {
             self.passing = FRAME_HEADER_BYTES + length;
             return self.next();
         }
         if self.held.len() < FRAME_HEADER_BYTES + length {
-            return Ok(None);
+            return None;
         }
         let message = self.held.split_to(FRAME_HEADER_BYTES + length);
         if length == 0 {
-            return Ok(Some(message.freeze()));
+            return Some(message.freeze());
         }
-        compress(&message[FRAME_HEADER_BYTES..]).map(Some)
+        Some(compress(&message[FRAME_HEADER_BYTES..]))
     }
 }
 
 /// Compresses a message and adds gRPC's header.
-fn compress(message: &[u8]) -> io::Result<Bytes> {
-    let mut framed = BytesMut::with_capacity(FRAME_HEADER_BYTES + message.len() / 2);
-    framed.put_u8(1);
-    framed.put_u32(0);
-    let mut encoder = GzEncoder::new(framed.writer(), Compression::fast());
-    encoder.write_all(message)?;
-    let mut framed = encoder.finish()?.into_inner();
-    let length = u32::try_from(framed.len() - FRAME_HEADER_BYTES).map_err(io::Error::other)?;
-    framed[1..FRAME_HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
-    Ok(framed.freeze())
+fn compress(message: &[u8]) -> Bytes {
+    let compressed = gzip(message);
+    let length = u32::try_from(compressed.len()).expect("only short messages are compressed");
+    [&[1][..], &length.to_be_bytes(), &compressed].concat().into()
+}
+
+pub(crate) fn gzip(data: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    let written = encoder.write_all(data).and_then(|()| encoder.finish());
+    written.expect("a vector takes all that is written to it")
 }
 
 impl HttpBody for CompressedBody {
@@ -123,8 +118,7 @@ impl HttpBody for CompressedBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         loop {
-            let next = self.next().map_err(|error| Status::internal(error.to_string()))?;
-            if let Some(data) = next {
+            if let Some(data) = self.next() {
                 // An idle stream must not keep the buffer of its largest response.
                 if self.held.is_empty() {
                     self.held = BytesMut::new();

@@ -50,19 +50,19 @@ async fn what_is_zipped_here_is_what_is_read_here_however_it_is_cut() {
 #[tokio::test]
 async fn a_small_request_does_not_expand_beyond_the_limit() {
     let read = |bytes: Vec<u8>| collected(decompressed(cut(&bytes, 100), 10_000));
-    let fits = compress(&[0; 10_000]).unwrap().to_vec();
+    let fits = compress(&[0; 10_000]).to_vec();
     assert!(fits.len() < 200);
     assert_eq!(read(fits).await.unwrap().len(), 10_005);
-    let bomb = compress(&vec![0; 100 << 20]).unwrap().to_vec();
+    let bomb = compress(&vec![0; 100 << 20]).to_vec();
     let text = "grpc: received message larger than max";
     assert!(read(bomb).await.unwrap_err().message().starts_with(text));
-    let smaller = compress(&vec![0; 5 << 20]).unwrap().to_vec();
+    let smaller = compress(&vec![0; 5 << 20]).to_vec();
     assert!(smaller.len() < 30_000);
     let refused = collected(decompressed(cut(&smaller, 100), 30_000));
     let refused = refused.await.unwrap_err();
     assert_eq!(refused.code(), Code::ResourceExhausted);
     assert!(refused.message().contains("after decompression larger than max 30000"), "{refused}");
-    let mut damaged = compress(b"abc").unwrap().to_vec();
+    let mut damaged = compress(b"abc").to_vec();
     damaged[8] ^= 0xff;
     assert_eq!(read(damaged).await.unwrap_err().code(), Code::Internal);
     // An incomplete message is passed on, so that the reader reports the error.
