@@ -34,7 +34,7 @@ pub struct Acceptor {
 }
 
 struct Shared {
-    materials: TlsFiles,
+    materials: Arc<TlsFiles>,
     names: Arc<Matcher>,
     /// Held while files are checked, so that many concurrent handshakes occupy only one thread.
     built: Mutex<Option<(LoadedFiles, Configs)>>,
@@ -88,7 +88,7 @@ impl Acceptor {
         if settings.pair.is_none() {
             return Err(Error::NoPair);
         }
-        let materials = TlsFiles::open(settings, Side::Accepts)?;
+        let materials = Arc::new(TlsFiles::open(settings, Side::Accepts)?);
         // Build everything except the revocation list now, to detect errors early.
         let pair = materials.load_without_revoked(settings.wants_client_certs())?;
         configs(&materials, &pair)?;
@@ -181,16 +181,12 @@ impl Acceptor {
     /// The configurations for the current files.
     async fn configs(&self) -> Result<Configs, Error> {
         let mut built = self.shared.built.lock().await;
-        let shared = self.shared.clone();
-        let looked = tokio::task::spawn_blocking(move || {
-            shared.materials.load(shared.materials.settings.wants_client_certs())
-        });
-        let found =
-            looked.await.map_err(|error| Error::Refused { reason: error.to_string() })??;
+        let materials = &self.shared.materials;
+        let found = materials.clone().reload(materials.settings.wants_client_certs()).await?;
         if let Some((_, configs)) = built.as_ref().filter(|(files, _)| files.same(&found)) {
             return Ok(configs.clone());
         }
-        let configs = configs(&self.shared.materials, &found)?;
+        let configs = configs(materials, &found)?;
         *built = Some((found, configs.clone()));
         Ok(configs)
     }

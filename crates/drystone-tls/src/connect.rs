@@ -33,7 +33,7 @@ pub struct Connector {
 type OwnCheck = dyn Fn(&[u8]) -> Result<(), String> + Send + Sync;
 
 struct Shared {
-    materials: TlsFiles,
+    materials: Arc<TlsFiles>,
     protocols: Vec<Vec<u8>>,
     built: Mutex<Option<(LoadedFiles, Arc<ClientConfig>)>>,
 }
@@ -45,7 +45,7 @@ impl Connector {
     /// # Errors
     /// When a setting or a file is invalid.
     pub fn new(settings: &Settings, protocols: &[&str]) -> Result<Self, Error> {
-        let materials = TlsFiles::open(settings, Side::Dials)?;
+        let materials = Arc::new(TlsFiles::open(settings, Side::Dials)?);
         let protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
         let shared = Arc::new(Shared { materials, protocols, built: Mutex::new(None) });
         Ok(Self { shared, own_check: None, fixed: None })
@@ -132,7 +132,7 @@ impl Connector {
         stream: S,
         host: &str,
     ) -> io::Result<Revocable<TlsStream<S>>> {
-        let TlsFiles { settings, revoked, .. } = &self.shared.materials;
+        let TlsFiles { settings, revoked, .. } = &*self.shared.materials;
         // A handshake that does not verify the server ignores the list too.
         let list = if settings.skip_verify { None } else { revoked.as_ref() };
         Revocable::new(self.connect(stream, host).await?, list, |it| {
@@ -165,12 +165,8 @@ impl Connector {
             return Ok(fixed.clone());
         }
         let mut built = self.shared.built.lock().await;
-        let shared = self.shared.clone();
-        let looked = tokio::task::spawn_blocking(move || {
-            shared.materials.load(!shared.materials.settings.skip_verify)
-        });
-        let found =
-            looked.await.map_err(|error| Error::Refused { reason: error.to_string() })??;
+        let materials = &self.shared.materials;
+        let found = materials.clone().reload(!materials.settings.skip_verify).await?;
         self.check_own(&found)?;
         if let Some((_, config)) = built.as_ref().filter(|(of, _)| of.same(&found)) {
             return Ok(config.clone());
