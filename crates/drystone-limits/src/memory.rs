@@ -52,7 +52,7 @@ impl Memory {
     }
 
     pub fn usage(&self) -> Usage {
-        self.ledger.lock().usage()
+        self.ledger.lock().usage
     }
 
     pub fn usage_of(&self, user: &str) -> Usage {

@@ -5,7 +5,7 @@
 //! # Invariants
 //! * A request for memory that fits below the limit is granted at once. Only two things come before that rule:
 //!   the cap for anonymous callers, and the order of one holder's requests that are already waiting.
-//! * Above the limit, a holder that is refused holds at least as much as any that gets the same amount.
+//! * Above the limit, the holders that have the most are stopped first. Nobody waits forever: see [`lines`].
 //! * Granted memory exceeds the limit by no more than the reserves and one call, which has the overdraft.
 
 mod lines;
@@ -15,7 +15,7 @@ pub(super) use lines::Ticket;
 pub use stalls::Direction;
 
 use drystone_api::errors::EtcdError;
-use lines::{MAIN, Place, Waiter};
+use lines::{Place, Waiter};
 use slab::Slab;
 use stalls::Progress;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ const STATE_PARTS: usize = 6;
 const CONNECTION_PARTS: usize = 8;
 /// Separate reserves for small requests, small responses, state and renewals, so that a flood of one kind cannot
 /// stop the others.
-const RESERVE_PARTS: [usize; 4] = [6, 2, 2, 1];
+const RESERVE_PARTS: [usize; 4] = [6, 4, 2, 1];
 /// The cap for all anonymous callers together: a sixteenth of the limit, and at most this.
 const ANONYMOUS_BYTES_MAX: usize = 32 << 20;
 /// What a connection may hold beyond that cap, so that a flood cannot prevent a login.
@@ -61,6 +61,8 @@ pub enum Kind {
     InFlight,
     /// A response, or a stream's own copy of events.
     Response,
+    /// What a write's response needs beyond its estimate. It cannot wait, so it may use the room of connections.
+    Applied,
     /// Shared watch events. They count against each stream that pins them, but not toward the total.
     Pinned,
     /// Watchers and waiting locks, which last for as long as the client wants.
@@ -75,7 +77,7 @@ impl Kind {
     fn reserve(self) -> Option<usize> {
         match self {
             Self::Call | Self::InFlight | Self::Pinned => Some(0),
-            Self::Response => Some(1),
+            Self::Response | Self::Applied => Some(1),
             Self::State => Some(2),
             Self::Renewal => Some(3),
             Self::Connection => None,
@@ -91,9 +93,10 @@ pub struct Usage {
     /// Connections, watchers, waiting locks and open streams.
     pub lasting: usize,
     pinned: usize,
-    /// The parts of the above that belong to large calls, and to anonymous ones with what they wait for.
-    large: usize,
+    /// The part of the above that belongs to anonymous calls, with what they wait for.
     anonymous: usize,
+    /// What small and large calls have, unless they are waiting. A call that waits cannot release anything.
+    busy: [usize; 2],
 }
 
 impl Usage {
@@ -104,7 +107,7 @@ impl Usage {
 
     fn of(&mut self, kind: Kind) -> &mut usize {
         match kind {
-            Kind::Call | Kind::InFlight | Kind::Response => &mut self.calls,
+            Kind::Call | Kind::InFlight | Kind::Response | Kind::Applied => &mut self.calls,
             Kind::Pinned => &mut self.pinned,
             Kind::State | Kind::Renewal | Kind::Connection => &mut self.lasting,
         }
@@ -116,8 +119,8 @@ impl Usage {
         self.calls = sum(self.calls, old.calls, new.calls);
         self.lasting = sum(self.lasting, old.lasting, new.lasting);
         self.pinned = sum(self.pinned, old.pinned, new.pinned);
-        self.large = sum(self.large, old.large, new.large);
         self.anonymous = sum(self.anonymous, old.anonymous, new.anonymous);
+        self.busy = [0, 1].map(|line| sum(self.busy[line], old.busy[line], new.busy[line]));
     }
 }
 
@@ -153,15 +156,17 @@ pub(super) struct Refused;
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     limit: usize,
-    usage: Usage,
+    pub(super) usage: Usage,
     borrowed: [usize; 4],
     entries: Slab<Entry>,
     holders: Slab<Holder>,
     users: BTreeMap<Arc<str>, usize>,
     waiters: BTreeMap<Ticket, Waiter>,
     lines: [BTreeSet<Place>; 2],
-    arrivals: u64,
-    /// The one call that may grow whatever the total is, until it ends. A stream has it until it is small again.
+    arrivals: usize,
+    /// How many each line has served, which is its clock.
+    served: [usize; 2],
+    /// The one call that may grow whatever the total is, usually until it ends.
     overdraft: Option<Id>,
     /// The largest refusal since the last sweep, and whether the anonymous callers' cap caused one.
     refused_bytes: usize,
@@ -175,10 +180,6 @@ pub(super) struct Ledger {
 impl Ledger {
     pub(super) fn new(limit: usize) -> Self {
         Self { limit, ..Self::default() }
-    }
-
-    pub(super) fn usage(&self) -> Usage {
-        self.usage
     }
 
     pub(super) fn usage_of(&self, user: &str) -> Usage {
@@ -247,16 +248,10 @@ impl Ledger {
     /// Grants memory to a caller that cannot wait.
     pub(super) fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
         self.check_anonymous(id, bytes)?;
-        let is_large = self.is_large(id, kind, bytes);
         // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
         // the overdraft, though, so it gets no more events while others wait.
-        let is_unwanted = self.lines[MAIN].is_empty() && self.entries[id].waiting == 0;
-        let may_overdraw = kind == Kind::Pinned && is_large && is_unwanted;
-        // A response that exceeds its estimate may be that of a write, so it may use the room of either size.
-        if self.grant(id, kind, bytes, is_large)
-            || kind == Kind::Response && self.grant(id, kind, bytes, !is_large)
-            || may_overdraw && self.overdraw(id, kind, bytes)
-        {
+        let may_overdraw = kind == Kind::Pinned && self.waiters.is_empty();
+        if self.grant(id, kind, bytes) || may_overdraw && self.overdraw(id, kind, bytes) {
             return Ok(());
         }
         self.refused_bytes = self.refused_bytes.max(bytes);
@@ -273,8 +268,11 @@ impl Ledger {
     pub(super) fn release(&mut self, id: Id, kind: Kind, bytes: usize) {
         self.update(id, |entry| *entry.usage.of(kind) -= bytes);
         self.repay(self.entries[id].holder, kind, bytes);
-        let usage = &self.entries[id].usage;
-        self.overdraft.take_if(|it| *it == id && usage.lasting > 0 && usage.large == 0);
+
+        // A stream keeps the overdraft until it is small again, and has sent the copy that it may have made with it.
+        let Usage { lasting, calls, busy: [_, large], .. } = self.entries[id].usage;
+        let is_done = lasting > 0 && large == 0 && (kind != Kind::Pinned || calls == 0);
+        self.overdraft.take_if(|it| *it == id && is_done);
         self.serve_lines();
     }
 
@@ -284,7 +282,8 @@ impl Ledger {
         change(entry);
 
         let weight = entry.usage.calls + entry.usage.pinned;
-        entry.usage.large = if weight > SMALL_BYTES_MAX { weight } else { 0 };
+        let busy = if weight > SMALL_BYTES_MAX { [0, weight] } else { [weight, 0] };
+        entry.usage.busy = if entry.waiting == 0 { busy } else { [0; 2] };
         entry.usage.anonymous =
             if entry.is_anonymous { entry.usage.bytes() + entry.waiting } else { 0 };
         let holder = entry.holder;
@@ -310,11 +309,12 @@ impl Ledger {
         if is_refused { Err(Refused) } else { Ok(()) }
     }
 
-    fn grant(&mut self, id: Id, kind: Kind, bytes: usize, is_large: bool) -> bool {
+    fn grant(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
         let added = if kind == Kind::Pinned { 0 } else { bytes };
         let has_room = self.usage.bytes() + added <= self.limit
-            || self.overdraft == Some(id) && matches!(kind, Kind::Call | Kind::Response)
-            || self.borrow(id, kind, bytes, added, is_large);
+            || self.overdraft == Some(id)
+                && matches!(kind, Kind::Call | Kind::Response | Kind::Applied)
+            || self.borrow(id, kind, bytes, added);
         if has_room {
             self.add(id, kind, bytes);
         }
@@ -323,7 +323,8 @@ impl Ledger {
 
     /// A holder may go above the limit until it holds as much as is left there. So the largest holders are
     /// stopped first, and each leaves room for smaller ones. `added` is the part that is not in the total yet.
-    fn borrow(&mut self, id: Id, kind: Kind, bytes: usize, added: usize, is_large: bool) -> bool {
+    fn borrow(&mut self, id: Id, kind: Kind, bytes: usize, added: usize) -> bool {
+        let is_large = self.is_large(id, kind, bytes);
         let overdrawn = self.overdraft.map_or(0, |it| self.entries[it].usage.calls);
         let covered = self.limit + overdrawn + self.borrowed.iter().sum::<usize>();
         let excess = self.usage.bytes().saturating_sub(covered);
@@ -337,13 +338,17 @@ impl Ledger {
         let lasting = if is_cause { holder.usage.lasting } else { 0 };
         let reserve = match kind.reserve() {
             None => return fits(0, excess, CONNECTION_PARTS),
-            Some(_) if is_large => return fits(holder.usage.large, excess, LARGE_PARTS),
+            Some(_) if kind == Kind::Applied && fits(0, excess, CONNECTION_PARTS) => return true,
+            Some(_) if is_large => return fits(holder.usage.busy[1], excess, LARGE_PARTS),
             Some(_) if kind == Kind::State && fits(lasting, excess, STATE_PARTS) => return true,
             Some(reserve) => reserve,
         };
 
         let held = holder.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
-        let has_room = fits(held, self.borrowed[reserve], RESERVE_PARTS[reserve]);
+        // Slow receivers collect responses. They leave half of that reserve to holders that have hardly any.
+        let is_busy = kind == Kind::Response && holder.usage.busy[0] > SMALL_BYTES_MAX / 2;
+        let parts = RESERVE_PARTS[reserve] / if is_busy { 2 } else { 1 };
+        let has_room = fits(held, self.borrowed[reserve], parts);
         if has_room {
             holder.borrowed[reserve] += bytes;
             self.borrowed[reserve] += bytes;
@@ -352,13 +357,11 @@ impl Ledger {
     }
 
     fn repay(&mut self, holder: usize, kind: Kind, bytes: usize) {
-        if let Some(reserve) = kind.reserve()
-            && let debt @ 1.. = &mut self.holders[holder].borrowed[reserve]
-        {
+        if let Some(reserve) = kind.reserve() {
+            let debt = &mut self.holders[holder].borrowed[reserve];
             let repaid = bytes.min(*debt);
             *debt -= repaid;
             self.borrowed[reserve] = self.borrowed[reserve].saturating_sub(repaid);
-            self.rank(holder);
         }
 
         // What has found room below the limit no longer occupies a reserve.

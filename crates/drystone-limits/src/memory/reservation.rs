@@ -268,7 +268,7 @@ impl Reservation {
     }
 
     /// Charges for a response that is made, in place of what was expected.
-    pub fn answer(&self, length: usize) -> Result<(), EtcdError> {
+    pub fn answer(&self, length: usize, kind: Kind) -> Result<(), EtcdError> {
         if length <= PREPAID_BYTES {
             return Ok(());
         }
@@ -277,7 +277,7 @@ impl Reservation {
         // Reading again would cost more than the error of a reasonable estimate.
         let more = if more <= bytes / 2 { 0 } else { more };
         if more > 0 {
-            self.try_add(Kind::Response, more)?;
+            self.try_add(kind, more)?;
         }
         self.update_response(more, |response| response.expected = bytes);
         Ok(())

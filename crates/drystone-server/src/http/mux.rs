@@ -12,7 +12,7 @@ use crate::services::Services;
 use drystone_access::Caller;
 use drystone_api::errors::EtcdError;
 use drystone_auth::Need;
-use drystone_limits::memory::Reservation;
+use drystone_limits::memory::{Kind, Reservation};
 use drystone_machine::tenancy::Tenancy as _;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
@@ -86,7 +86,9 @@ pub(crate) async fn for_probes(services: Arc<Services>, request: Request<Body>) 
 fn counted(head: &Parts, page: Response<Body>) -> Response<Body> {
     let memory = head.extensions.get::<Arc<Reservation>>();
     let bytes = usize::try_from(page.body().size_hint().lower()).unwrap_or(usize::MAX);
-    if head.version == Version::HTTP_2 && memory.is_some_and(|it| it.answer(bytes).is_err()) {
+    if head.version == Version::HTTP_2
+        && memory.is_some_and(|it| it.answer(bytes, Kind::Response).is_err())
+    {
         return answers::refusal(EtcdError::Busy, &head.headers);
     }
     page

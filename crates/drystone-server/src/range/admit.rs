@@ -84,24 +84,37 @@ pub(crate) async fn write(
     authority: &Authority,
     write: Op,
 ) -> Result<(), EtcdError> {
+    let Some(memory) = caller.memory() else { return Ok(()) };
+    let estimate = |snapshot| returned_bytes(&snapshot, &write, memory.memory().is_short());
     // A member that cannot read at the moment may still write.
-    let bytes = reader.snapshot(authority).map_or(0, |snapshot| returned_bytes(&snapshot, &write));
-    let Some(memory) = caller.memory().filter(|_| bytes > 0) else { return Ok(()) };
-    memory.expect(bytes).await
+    memory.expect(reader.snapshot(authority).map_or(0, estimate)).await
 }
 
-fn returned_bytes(snapshot: &Snapshot, op: &Op) -> usize {
+/// Counts the larger branch of a transaction. With `compares`, which costs more, it counts the likely one.
+fn returned_bytes(snapshot: &Snapshot, op: &Op, compares: bool) -> usize {
     let of_keys = |range| snapshot.estimate(&RangeQuery::new(range)).bytes;
-    let sum = |ops: &[Op]| {
-        ops.iter().map(|op| returned_bytes(snapshot, op)).fold(0, usize::saturating_add)
-    };
+    let of_op = |op| returned_bytes(snapshot, op, compares);
     match op {
         Op::Range(query) => snapshot.estimate(query).bytes,
         Op::Put(put) if put.prev_kv => of_keys(KeyRange::key(put.key.clone())),
         Op::DeleteRange(delete) if delete.prev_kv => of_keys(delete.range.clone()),
-        Op::Txn(txn) => sum(&txn.success).max(sum(&txn.failure)),
+        Op::Txn(txn) => {
+            let of_branch = |is_success: bool| {
+                let ops = if is_success { &txn.success } else { &txn.failure };
+                ops.iter().map(of_op).fold(0, usize::saturating_add)
+            };
+            let likely = compares.then(|| succeeds(snapshot, txn)).flatten();
+            likely.map_or_else(|| of_branch(true).max(of_branch(false)), of_branch)
+        }
         _ => 0,
     }
+}
+
+/// Whether a transaction's conditions hold now. `None` if finding that out would take long.
+fn succeeds(snapshot: &Snapshot, txn: &Txn) -> Option<bool> {
+    let conditions = Txn { compare: txn.compare.clone(), ..Txn::default() };
+    let is_quick = Cost::of_txn(snapshot, &conditions).may_run_here();
+    Some(is_quick.then(|| snapshot.txn_read_only(&conditions))?.ok()?.succeeded)
 }
 
 /// A read that may run now.

@@ -9,6 +9,7 @@ use crate::range::read_error;
 use crate::range::streamed::{PAGE_BYTES, Pages, framed_bytes};
 use bytes::Bytes;
 use drystone_access::{Authority, Caller};
+use drystone_limits::memory::Kind;
 use drystone_machine::tenancy::pairs_to_tenant;
 use drystone_mvcc::deferred::{DeferredPairs, is_omitted, is_placeholder};
 use http_body::Frame;
@@ -39,7 +40,7 @@ impl<T: KvResponse> KvReply<T> {
     ) -> Result<Self, Status> {
         if is_whole(&response) {
             authority.translate(&mut response)?;
-            return charge(caller, &response).map(|_| Self::Whole(response));
+            return charge(caller, &response, Kind::Applied).map(|_| Self::Whole(response));
         }
         Box::pin(body(reader, caller, authority, response)).await.map(Self::Paged)
     }
@@ -106,9 +107,13 @@ pub(crate) async fn into_message<T: KvResponse>(mut response: Response<T>) -> Re
 
 /// Charges the caller for a whole response, and returns its size. Fails if it is far larger than was expected, and
 /// has no room.
-pub(crate) fn charge(caller: &Caller, response: &impl KvResponse) -> Result<usize, Status> {
+pub(crate) fn charge(
+    caller: &Caller,
+    response: &impl KvResponse,
+    kind: Kind,
+) -> Result<usize, Status> {
     let bytes = response.sum(<[u8]>::len);
-    caller.memory().map_or(Ok(()), |memory| memory.answer(bytes))?;
+    caller.memory().map_or(Ok(()), |memory| memory.answer(bytes, kind))?;
     Ok(bytes)
 }
 
@@ -130,7 +135,8 @@ pub(crate) async fn body(
 ) -> Result<Body, Status> {
     check_fits(&response)?;
     if let Some(memory) = caller.memory() {
-        memory.expect(response.sum(<[u8]>::len) + 2 * PAGE_BYTES).await?;
+        let page_bytes = response.sum(deferred_bytes).min(2 * PAGE_BYTES);
+        memory.expect(response.sum(<[u8]>::len) + page_bytes).await?;
     }
 
     let client = authority.client();
@@ -141,6 +147,12 @@ pub(crate) async fn body(
         Ok(Body::new(StreamBody::new(frames(Arc::new(pages), parts))))
     };
     reader.range_pool.run(client, PAGE_BYTES, prepare).await?
+}
+
+/// The size of the pairs that an element stands for.
+fn deferred_bytes(element: &[u8]) -> usize {
+    let pairs = DeferredPairs::of(element).unwrap_or_default();
+    pairs.lengths().map(|length| length.unwrap_or(2 * PAGE_BYTES)).sum()
 }
 
 fn frames(

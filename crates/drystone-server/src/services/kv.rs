@@ -25,6 +25,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::limits::{TXN_DEPTH_MAX, txn_depth};
 use drystone_api::raw::{self, kv_server::Kv};
+use drystone_limits::memory;
 use drystone_machine::command::Command;
 use drystone_machine::{Answer, convert};
 use drystone_mvcc::deferred::Budget;
@@ -109,10 +110,12 @@ impl KvService {
         self.note_read("Range", listed.is_ok(), began);
 
         Ok(match listed? {
-            RangeReply::Whole(response) => match paged::charge(caller, &response)? {
-                ..=WHOLE_BYTES_MAX => KvReply::Whole(response),
-                _ => KvReply::Paged(Pieces::of(response, false)?.into_body()),
-            },
+            RangeReply::Whole(response) => {
+                match paged::charge(caller, &response, memory::Kind::Response)? {
+                    ..=WHOLE_BYTES_MAX => KvReply::Whole(response),
+                    _ => KvReply::Paged(Pieces::of(response, false)?.into_body()),
+                }
+            }
             RangeReply::Streamed(range) => {
                 KvReply::Paged(Body::new(StreamBody::new(of_streamed(*range)?)))
             }

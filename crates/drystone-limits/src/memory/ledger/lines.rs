@@ -1,21 +1,20 @@
-//! The requests and responses that wait for memory. The holder that has the least at that moment is served first.
+//! The requests and responses that wait for memory. The holder that is using the least is served first.
 //!
-//! There are two lines, and neither can deadlock:
-//! * The main line moves whenever the overdraft is free, and the call that has the overdraft never waits.
-//! * Small responses wait only for their own reserve. Those who have it are sending, or wait in the main line.
+//! Small and large calls have different rooms, and so a line each. A line moves whenever the overdraft is free, and
+//! the call that has the overdraft never waits. So calls that hold memory while they wait for more cannot deadlock.
 
 use super::{Holder, Id, Kind, Ledger, Refused};
 use std::task::Waker;
 
-pub(super) const MAIN: usize = 0;
-const SMALL_RESPONSES: usize = 1;
-/// A smaller request goes first, but passes only as many arrivals as it is smaller by this amount. So none starves.
-const TURN_BYTES: u64 = 1 << 10;
+/// A request lets one later request pass for each so many bytes of its size. So small ones go first, and none starves.
+const TURN_BYTES: usize = 1 << 10;
+/// The memory that it is using counts so many times, so that an idle holder's largest put goes before a busy holder.
+const BUSY_WEIGHT: usize = 32;
 
-/// A holder, a line, and the order of arrival.
-pub(crate) type Ticket = (usize, usize, u64);
-/// What a holder has of the line's memory, and the turn and ticket of its oldest request.
-pub(super) type Place = (usize, u64, Ticket);
+/// A holder, a line (1 for large calls), and the order of arrival.
+pub(crate) type Ticket = (usize, usize, usize);
+/// The turn of a holder's oldest request, its ticket, and how many the line had served when it became the oldest.
+pub(super) type Place = (usize, Ticket, usize);
 
 #[derive(Debug)]
 pub(super) struct Waiter {
@@ -35,17 +34,16 @@ impl Ledger {
     ) -> Result<Option<Ticket>, Refused> {
         self.check_anonymous(id, bytes)?;
         let holder = self.entries[id].holder;
-        let is_large = self.is_large(id, kind, bytes);
-        // A large request must not pass an earlier one of its holder, which could then wait forever.
-        let may_pass =
-            !is_large || self.holders[holder].places[MAIN].is_none() || self.overdraft == Some(id);
-        if may_pass && self.grant(id, kind, bytes, is_large) {
+        let line = usize::from(self.is_large(id, kind, bytes));
+        // A holder's later requests would take all room that becomes free. So only a much smaller one may pass.
+        let oldest = self.holders[holder].places[line].map(|place| self.waiters[&place.1].bytes);
+        let may_pass = oldest.is_none_or(|it| bytes <= it / 4) || self.overdraft == Some(id);
+        if may_pass && self.grant(id, kind, bytes) {
             return Ok(None);
         }
 
         self.is_short = true;
         self.arrivals += 1;
-        let line = if kind == Kind::Response && !is_large { SMALL_RESPONSES } else { MAIN };
         let ticket = (holder, line, self.arrivals);
         self.waiters.insert(ticket, Waiter { entry: id, kind, bytes, waker: None });
         self.update(id, |entry| entry.waiting += bytes);
@@ -66,14 +64,14 @@ impl Ledger {
     }
 
     pub(super) fn serve_lines(&mut self) {
-        for line in [MAIN, SMALL_RESPONSES] {
-            while let Some(&(.., ticket)) = self.lines[line].first() {
-                let Waiter { entry, kind, bytes, .. } = self.waiters[&ticket];
-                let is_large = line == MAIN && self.is_large(entry, kind, bytes);
-                let is_granted = self.grant(entry, kind, bytes, is_large);
-                if !(is_granted || line == MAIN && self.overdraw(entry, kind, bytes)) {
-                    break;
-                }
+        // Each line in turn gets the first chance at the overdraft.
+        let first = self.served.iter().sum::<usize>() % 2;
+        for line in [first, 1 - first] {
+            while let Some(&(_, ticket, _)) = self.lines[line].first()
+                && let Waiter { entry, kind, bytes, .. } = self.waiters[&ticket]
+                && (self.grant(entry, kind, bytes) || self.overdraw(entry, kind, bytes))
+            {
+                self.served[line] += 1;
                 let waker = self.end_wait(ticket).and_then(|waiter| waiter.waker);
                 self.woken.extend(waker);
             }
@@ -83,7 +81,8 @@ impl Ledger {
     fn end_wait(&mut self, ticket: Ticket) -> Option<Waiter> {
         let waiter = self.waiters.remove(&ticket)?;
         self.update(waiter.entry, |entry| entry.waiting -= waiter.bytes);
-        self.entries[waiter.entry].progress.restart();
+        // The time spent waiting for memory is not the client's fault.
+        self.entries[waiter.entry].progress.advanced_at = None;
         // The call may have been identified since it got its ticket.
         self.rank(ticket.0);
         Some(waiter)
@@ -91,12 +90,15 @@ impl Ledger {
 
     /// Moves a holder to its places.
     pub(super) fn rank(&mut self, holder: usize) {
-        let Holder { usage, borrowed: [_, responses, ..], places, .. } = &mut self.holders[holder];
-        for (line, held) in [(MAIN, usage.large), (SMALL_RESPONSES, *responses)] {
+        let Holder { usage, places, .. } = &mut self.holders[holder];
+        for (line, place) in places.iter_mut().enumerate() {
+            let old = place.take().inspect(|old| _ = self.lines[line].remove(old));
             let oldest = self.waiters.range((holder, line, 0)..(holder, line + 1, 0)).next();
-            let place = oldest.map(|(&at, it)| (held, at.2 + it.bytes as u64 / TURN_BYTES, at));
-            std::mem::replace(&mut places[line], place).map(|old| self.lines[line].remove(&old));
-            self.lines[line].extend(place);
+            let Some((&ticket, waiter)) = oldest else { continue };
+
+            let since = old.filter(|old| old.1 == ticket).map_or(self.served[line], |old| old.2);
+            let turn = since + (BUSY_WEIGHT * usage.busy[line] + waiter.bytes) / TURN_BYTES;
+            self.lines[line].insert(*place.insert((turn, ticket, since)));
         }
     }
 }

@@ -27,16 +27,11 @@ pub(super) struct Progress {
     /// By [`Direction`]: the task that is blocked on the client.
     blocked: [Option<Waker>; 2],
     /// When it last advanced or became blocked. `None` restarts the clock at the next sweep.
-    advanced_at: Option<Instant>,
+    pub(super) advanced_at: Option<Instant>,
     is_ended: bool,
 }
 
 impl Progress {
-    /// The time spent waiting for memory is not the client's fault.
-    pub(super) fn restart(&mut self) {
-        self.advanced_at = None;
-    }
-
     fn age(&self, now: Instant) -> Duration {
         self.advanced_at.map_or(Duration::ZERO, |at| now.saturating_duration_since(at))
     }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 const MIB: usize = 1 << 20;
 const LIMIT: usize = 40 * MIB;
-const RESERVES: usize = LIMIT / PARTS * (CONNECTION_PARTS + 11);
+const RESERVES: usize = LIMIT / PARTS * (CONNECTION_PARTS + 13);
 const STEP: Duration = Duration::from_millis(250);
 
 /// What a call does next.
@@ -89,7 +89,7 @@ impl World {
             1 => (Kind::State, vec![Action::Try(Kind::State, self.size()), Action::Idle]),
             2 => (Kind::State, [&[Action::Try(Kind::Pinned, self.size())], &download[..]].concat()),
             3 => (Kind::Call, [&[Action::Try(Kind::InFlight, 1 << 14)], &upload[..]].concat()),
-            4 => (Kind::Call, vec![Action::Try(Kind::Response, self.size()), download[2]]),
+            4 => (Kind::Call, vec![Action::Try(Kind::Applied, self.size()), download[2]]),
             5..9 => (Kind::Call, download.into()),
             _ => (Kind::Call, [&upload[..], &download].concat()),
         };
@@ -138,7 +138,7 @@ impl World {
                 if !self.try_add(id, kind, bytes) {
                     return false;
                 }
-                call.response_bytes += if kind == Kind::Response { bytes } else { 0 };
+                call.response_bytes += if kind == Kind::Applied { bytes } else { 0 };
             }
             Some(Action::Shrink) => {
                 call.response_bytes -= 1;
@@ -146,7 +146,7 @@ impl World {
             }
             Some(Action::Take(kind, bytes)) => {
                 let is_next =
-                    self.ledger.holders[self.ledger.entries[id].holder].places[0].is_none();
+                    self.ledger.holders[self.ledger.entries[id].holder].places == [None; 2];
                 let must_be_granted = is_next && self.must_be_granted(id, bytes);
                 let Ok(ticket) = self.ledger.add_or_wait(id, kind, bytes) else {
                     assert!(self.ledger.entries[id].is_anonymous, "others wait");
@@ -239,8 +239,7 @@ impl World {
         assert!(usage.bytes() - overdrawn <= LIMIT + RESERVES, "{usage:?}");
         assert!(usage.anonymous <= LIMIT / 16 + self.connections.len() * LOGIN_BYTES);
         assert!(overdraft.is_none_or(|id| entries[id].waiting == 0), "the overdraft never waits");
-        assert!(self.ledger.lines[0].is_empty() || overdraft.is_some());
-        assert!(self.ledger.waiters.is_empty() || self.ledger.is_short);
+        assert!(self.ledger.waiters.is_empty() || overdraft.is_some() && self.ledger.is_short);
     }
 
     fn check_sums(&self) {
@@ -253,16 +252,11 @@ impl World {
         let holders = self.ledger.holders.iter().map(|(id, it)| (id, it.usage));
         assert_eq!((self.ledger.usage, holders.collect()), (total, by_holder));
 
-        // Each holder that waits stands in line once, by what it holds now.
-        let waiting = BTreeSet::from_iter(self.ledger.waiters.keys().map(|(holder, line, _)| {
-            let Holder { usage, borrowed, .. } = &self.ledger.holders[*holder];
-            (*line, [usage.large, borrowed[1]][*line], *holder)
-        }));
-        let places = self.ledger.lines.iter().flatten();
-        let mut places =
-            Vec::from_iter(places.map(|(held, _, (holder, line, _))| (*line, *held, *holder)));
+        let waiting = BTreeSet::from_iter(self.ledger.waiters.keys().map(|it| (it.0, it.1)));
+        let places = self.ledger.lines.iter().flatten().map(|(_, it, _)| (it.0, it.1));
+        let mut places = Vec::from_iter(places);
         places.sort_unstable();
-        assert_eq!(places, Vec::from_iter(waiting));
+        assert_eq!(places, Vec::from_iter(waiting), "each holder that waits stands in line once");
     }
 }
 
@@ -353,7 +347,7 @@ fn connections_are_refused_after_large_requests_and_before_small_ones() {
     assert!(is_granted(ledger, "0", Kind::Call, 9_000));
     assert!(is_granted(ledger, "0", Kind::Renewal, 20_000));
     for bytes in [30_000, 300_000] {
-        assert!(is_granted(ledger, "0", Kind::Response, bytes), "{bytes}");
+        assert!(is_granted(ledger, "0", Kind::Applied, bytes), "{bytes}");
     }
 }
 
@@ -422,10 +416,11 @@ fn slow_receivers_of_any_size_leave_room_for_the_requests_and_responses_of_other
             ask(ledger, &(call % 150).to_string(), size);
         }
         assert!(flood(ledger, "writer", Kind::Call, 30_000) > 50, "{size}");
-        assert_eq!(ask(ledger, "0", 1_500).1, None, "a short read passes its holder's long ones");
+        assert_eq!(ask(ledger, "0", 1_200).1, None, "a short read passes its holder's long ones");
+        assert_eq!(ask(ledger, "idle", 60_000).1, None, "{size}");
 
         let unexpected = ledger.open_connection("rival".into());
-        assert_eq!(ledger.try_add(unexpected, Kind::Response, 100_000), Ok(()), "{size}");
+        assert_eq!(ledger.try_add(unexpected, Kind::Applied, 100_000), Ok(()), "{size}");
     }
 }
 
@@ -450,19 +445,65 @@ fn a_client_that_takes_its_responses_at_once_does_not_wait_behind_slow_ones() {
     }
 }
 
-#[test]
-fn smaller_requests_that_keep_coming_do_not_starve_a_larger_one() {
-    let ledger = &mut Ledger::new(LIMIT);
-    let mut calls = VecDeque::from_iter((0..200).map(|user| ask(ledger, &user.to_string(), MIB)));
-    let (_, list) = ask(ledger, "api", 2 * MIB);
+/// So many fit at once. One of them has the overdraft.
+const CALLS_OF_1_MIB: usize = LIMIT / MIB + LARGE_PARTS;
 
-    for user in 200..2_000 {
-        if !is_served(ledger, list) {
-            let (id, ticket) = calls.pop_front().unwrap();
-            assert!(is_served(ledger, ticket));
-            ledger.close(id, Kind::Call, MIB);
-            calls.push_back(ask(ledger, &user.to_string(), MIB));
+/// How many responses a flood gets before `join`'s ticket is served. Each of its holders keeps `pending` calls open.
+fn served_before(
+    (holders, pending, bytes): (usize, usize, usize),
+    join: impl FnOnce(&mut Ledger) -> Option<Ticket>,
+) -> usize {
+    let ledger = &mut Ledger::new(LIMIT);
+    let users = (0..holders * pending).map(|call| (call % holders).to_string());
+    let mut calls = VecDeque::from_iter(users.map(|user| (ask(ledger, &user, bytes), user)));
+    let mut turn_over = |ledger: &mut Ledger| {
+        let oldest = calls.iter().position(|((_, ticket), _)| is_served(ledger, *ticket));
+        let ((id, _), user) = calls.remove(oldest.unwrap()).unwrap();
+        ledger.close(id, Kind::Call, bytes);
+        calls.push_back((ask(ledger, &user, bytes), user));
+    };
+    (0..2_000).for_each(|_| turn_over(ledger));
+
+    let ticket = join(ledger);
+    let is_over = |_: &usize| {
+        turn_over(ledger);
+        is_served(ledger, ticket)
+    };
+    (0..40_000).find(is_over).expect("it is starved")
+}
+
+#[test]
+fn an_idle_holder_waits_less_than_one_round_of_the_busy_ones() {
+    for flood in [(80, 13, 60_000), (150, 11, 70_000), (150, 30, 20_000), (20, 10, MIB)] {
+        for bytes in [5_000, 60_000, 70_000, MIB] {
+            let served = served_before(flood, |ledger| ask(ledger, "idle", bytes).1);
+            assert!(served < flood.0.max(CALLS_OF_1_MIB), "{flood:?} {bytes}: {served}");
         }
     }
-    assert!(is_served(ledger, list));
+}
+
+#[test]
+fn a_call_is_not_ranked_by_the_request_that_it_holds_while_it_waits() {
+    let served = served_before((200, 1, MIB), |ledger| {
+        let mut write = |_| {
+            let (id, _) = ask(ledger, "writer", 0);
+            ledger.add(id, Kind::Call, 100_000);
+            ledger.add_or_wait(id, Kind::Response, 800_000).unwrap()
+        };
+        (0..30).map(&mut write).collect::<Vec<_>>().into_iter().flatten().next()
+    });
+    assert!(served < CALLS_OF_1_MIB, "{served}");
+}
+
+#[test]
+fn requests_that_keep_coming_starve_neither_a_larger_one_nor_a_busy_holder() {
+    for flood in [(200, 1, MIB), (3_000, 1, 20_000)] {
+        for (busy_bytes, bytes) in [(0, 60_000), (0, 2 * MIB), (MIB, MIB)] {
+            served_before(flood, |ledger| {
+                let (list, _) = ask(ledger, "api", 0);
+                ledger.add(list, Kind::Call, busy_bytes);
+                ask(ledger, "api", bytes).1
+            });
+        }
+    }
 }
