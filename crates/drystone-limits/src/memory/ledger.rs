@@ -6,7 +6,7 @@
 //! * A request for memory that fits below the limit is granted at once. Only two things come before that rule:
 //!   the cap for anonymous callers, and the order of one holder's requests that are already waiting.
 //! * Above the limit, the holders that have the most are stopped first. Nobody waits forever: see [`lines`].
-//! * Granted memory exceeds the limit by no more than the reserves and one call, which has the overdraft.
+//! * Granted memory exceeds the limit by no more than the reserves and the two calls that have the overdrafts.
 
 mod lines;
 mod stalls;
@@ -18,6 +18,7 @@ use drystone_api::errors::EtcdError;
 use lines::{Place, Waiter};
 use slab::Slab;
 use stalls::Progress;
+use std::array::from_fn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Waker;
@@ -97,6 +98,9 @@ pub struct Usage {
     anonymous: usize,
     /// What small and large calls have, unless they are waiting. A call that waits cannot release anything.
     busy: [usize; 2],
+    /// What was taken from each reserve. Only the entry that took it repays it, or a holder could keep its small
+    /// calls and borrow again whenever a large one ends.
+    borrowed: [usize; 4],
 }
 
 impl Usage {
@@ -120,7 +124,8 @@ impl Usage {
         self.lasting = sum(self.lasting, old.lasting, new.lasting);
         self.pinned = sum(self.pinned, old.pinned, new.pinned);
         self.anonymous = sum(self.anonymous, old.anonymous, new.anonymous);
-        self.busy = [0, 1].map(|line| sum(self.busy[line], old.busy[line], new.busy[line]));
+        self.busy = from_fn(|line| sum(self.busy[line], old.busy[line], new.busy[line]));
+        self.borrowed = from_fn(|it| sum(self.borrowed[it], old.borrowed[it], new.borrowed[it]));
     }
 }
 
@@ -131,8 +136,6 @@ struct Holder {
     is_user: bool,
     entries: usize,
     usage: Usage,
-    /// What it has taken from each reserve.
-    borrowed: [usize; 4],
     /// Where it stands in each line.
     places: [Option<Place>; 2],
 }
@@ -157,6 +160,7 @@ pub(super) struct Refused;
 pub(super) struct Ledger {
     limit: usize,
     pub(super) usage: Usage,
+    /// What occupies each reserve.
     borrowed: [usize; 4],
     entries: Slab<Entry>,
     holders: Slab<Holder>,
@@ -166,8 +170,8 @@ pub(super) struct Ledger {
     arrivals: usize,
     /// How many each line has served, which is its clock.
     served: [usize; 2],
-    /// The one call that may grow whatever the total is, usually until it ends.
-    overdraft: Option<Id>,
+    /// One small and one large call that may grow whatever the total is, usually until they end.
+    overdrafts: [Option<Id>; 2],
     /// The largest refusal since the last sweep, and whether the anonymous callers' cap caused one.
     refused_bytes: usize,
     has_refused_anonymous: bool,
@@ -221,18 +225,16 @@ impl Ledger {
         self.update(id, |entry| (entry.holder, entry.usage) = (holder, usage));
     }
 
-    /// Releases all that an entry still holds as `kind`, as a call, and for its response.
-    pub(super) fn close(&mut self, id: Id, kind: Kind, response_bytes: usize) {
+    /// Releases all that an entry still holds.
+    pub(super) fn close(&mut self, id: Id) {
         let Entry { holder, usage, waiting, .. } = self.entries[id];
         assert_eq!((waiting, usage.pinned), (0, 0), "waits and pins keep their entry open");
         self.update(id, |entry| entry.usage = Usage::default());
-        self.repay(holder, Kind::Call, usage.calls - response_bytes);
-        self.repay(holder, Kind::Response, response_bytes);
-        self.repay(holder, kind, usage.lasting);
+        self.repay(usage.borrowed);
 
         self.entries.remove(id);
         self.leave(holder);
-        self.overdraft.take_if(|it| *it == id);
+        self.overdrafts = self.overdrafts.map(|it| it.filter(|it| *it != id));
         self.serve_lines();
     }
 
@@ -251,7 +253,7 @@ impl Ledger {
         // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
         // the overdraft, though, so it gets no more events while others wait.
         let may_overdraw = kind == Kind::Pinned && self.waiters.is_empty();
-        if self.grant(id, kind, bytes) || may_overdraw && self.overdraw(id, kind, bytes) {
+        if self.grant(id, kind, bytes) || may_overdraw && self.overdraw(id, kind, bytes, 1) {
             return Ok(());
         }
         self.refused_bytes = self.refused_bytes.max(bytes);
@@ -266,13 +268,19 @@ impl Ledger {
     }
 
     pub(super) fn release(&mut self, id: Id, kind: Kind, bytes: usize) {
-        self.update(id, |entry| *entry.usage.of(kind) -= bytes);
-        self.repay(self.entries[id].holder, kind, bytes);
+        let debts = self.entries[id].usage.borrowed;
+        let repaid =
+            from_fn(|it| if kind.reserve() == Some(it) { bytes.min(debts[it]) } else { 0 });
+        self.update(id, |entry| {
+            *entry.usage.of(kind) -= bytes;
+            entry.usage.borrowed = from_fn(|it| debts[it] - repaid[it]);
+        });
+        self.repay(repaid);
 
         // A stream keeps the overdraft until it is small again, and has sent the copy that it may have made with it.
         let Usage { lasting, calls, busy: [_, large], .. } = self.entries[id].usage;
         let is_done = lasting > 0 && large == 0 && (kind != Kind::Pinned || calls == 0);
-        self.overdraft.take_if(|it| *it == id && is_done);
+        self.overdrafts = self.overdrafts.map(|it| it.filter(|it| *it != id || !is_done));
         self.serve_lines();
     }
 
@@ -294,6 +302,7 @@ impl Ledger {
         }
     }
 
+    /// Whether a request counts as large, which is also the index of its line and its overdraft.
     fn is_large(&self, id: Id, kind: Kind, more: usize) -> bool {
         let usage = &self.entries[id].usage;
         matches!(kind, Kind::Call | Kind::Response | Kind::Pinned)
@@ -312,8 +321,7 @@ impl Ledger {
     fn grant(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
         let added = if kind == Kind::Pinned { 0 } else { bytes };
         let has_room = self.usage.bytes() + added <= self.limit
-            || self.overdraft == Some(id)
-                && matches!(kind, Kind::Call | Kind::Response | Kind::Applied)
+            || self.has_overdraft(id, kind, bytes)
             || self.borrow(id, kind, bytes, added);
         if has_room {
             self.add(id, kind, bytes);
@@ -321,11 +329,16 @@ impl Ledger {
         has_room
     }
 
+    fn has_overdraft(&self, id: Id, kind: Kind, bytes: usize) -> bool {
+        matches!(kind, Kind::Call | Kind::Response | Kind::Applied)
+            && self.overdrafts[self.is_large(id, kind, bytes).into()..].contains(&Some(id))
+    }
+
     /// A holder may go above the limit until it holds as much as is left there. So the largest holders are
     /// stopped first, and each leaves room for smaller ones. `added` is the part that is not in the total yet.
     fn borrow(&mut self, id: Id, kind: Kind, bytes: usize, added: usize) -> bool {
         let is_large = self.is_large(id, kind, bytes);
-        let overdrawn = self.overdraft.map_or(0, |it| self.entries[it].usage.calls);
+        let overdrawn = self.overdrafts[1].map_or(0, |it| self.entries[it].usage.calls);
         let covered = self.limit + overdrawn + self.borrowed.iter().sum::<usize>();
         let excess = self.usage.bytes().saturating_sub(covered);
         // A call leaves room for two more of its size, and a pin for none: its event is counted already.
@@ -333,7 +346,7 @@ impl Ledger {
         let fits = |held, used, parts| held + used + needed <= self.limit / PARTS * parts;
 
         // Lasting memory counts against a holder only if that alone has reached the limit.
-        let holder = &mut self.holders[self.entries[id].holder];
+        let holder = &self.holders[self.entries[id].holder];
         let is_cause = kind == Kind::State && self.usage.lasting > self.limit;
         let lasting = if is_cause { holder.usage.lasting } else { 0 };
         let reserve = match kind.reserve() {
@@ -344,35 +357,27 @@ impl Ledger {
             Some(reserve) => reserve,
         };
 
-        let held = holder.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
+        let held = holder.usage.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
         // Slow receivers collect responses. They leave half of that reserve to holders that have hardly any.
         let is_busy = kind == Kind::Response && holder.usage.busy[0] > SMALL_BYTES_MAX / 2;
         let parts = RESERVE_PARTS[reserve] / if is_busy { 2 } else { 1 };
         let has_room = fits(held, self.borrowed[reserve], parts);
         if has_room {
-            holder.borrowed[reserve] += bytes;
+            self.update(id, |entry| entry.usage.borrowed[reserve] += bytes);
             self.borrowed[reserve] += bytes;
         }
         has_room
     }
 
-    fn repay(&mut self, holder: usize, kind: Kind, bytes: usize) {
-        if let Some(reserve) = kind.reserve() {
-            let debt = &mut self.holders[holder].borrowed[reserve];
-            let repaid = bytes.min(*debt);
-            *debt -= repaid;
-            self.borrowed[reserve] = self.borrowed[reserve].saturating_sub(repaid);
-        }
-
+    fn repay(&mut self, repaid: [usize; 4]) {
         // What has found room below the limit no longer occupies a reserve.
         let excess = self.usage.bytes().saturating_sub(self.limit);
-        self.borrowed = self.borrowed.map(|debt| debt.min(excess));
+        self.borrowed = from_fn(|it| self.borrowed[it].saturating_sub(repaid[it]).min(excess));
     }
 
-    fn overdraw(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
-        let is_free = self.overdraft.is_none_or(|it| it == id);
+    fn overdraw(&mut self, id: Id, kind: Kind, bytes: usize, line: usize) -> bool {
+        let is_free = *self.overdrafts[line].get_or_insert(id) == id;
         if is_free {
-            self.overdraft = Some(id);
             self.add(id, kind, bytes);
         }
         is_free

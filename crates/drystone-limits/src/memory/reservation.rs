@@ -72,7 +72,7 @@ impl Memory {
     /// An empty reservation that is its own holder.
     pub fn open(self: &Arc<Self>, name: &str) -> Arc<Reservation> {
         let id = self.with(|ledger| ledger.open_connection(name.into()));
-        let demand = Demand { kind: Kind::Connection, ..Demand::of("", &Default::default()) };
+        let demand = Demand::of("", &Default::default());
         Reservation::new(self.clone(), id, demand, &Payer::Connection, None)
     }
 }
@@ -295,8 +295,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let response_bytes = self.response.get_mut().charged;
-        self.memory.with(|ledger| ledger.close(self.id, self.demand.kind, response_bytes));
+        self.memory.with(|ledger| ledger.close(self.id));
     }
 }
 

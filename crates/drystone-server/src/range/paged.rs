@@ -38,7 +38,8 @@ impl<T: KvResponse> KvReply<T> {
         authority: Authority,
         mut response: T,
     ) -> Result<Self, Status> {
-        if is_whole(&response) {
+        let placeholders = response.sum(|element| is_placeholder(element).into());
+        if placeholders == 0 {
             authority.translate(&mut response)?;
             return charge(caller, &response, Kind::Applied).map(|_| Self::Whole(response));
         }
@@ -115,10 +116,6 @@ pub(crate) fn charge(
     let bytes = response.sum(<[u8]>::len);
     caller.memory().map_or(Ok(()), |memory| memory.answer(bytes, kind))?;
     Ok(bytes)
-}
-
-fn is_whole(response: &impl KvResponse) -> bool {
-    response.sum(|element| is_placeholder(element).into()) == 0
 }
 
 /// Refuses a response whose pairs the store could not even defer.

@@ -1,7 +1,8 @@
 //! The requests and responses that wait for memory. The holder that is using the least is served first.
 //!
-//! Small and large calls have different rooms, and so a line each. A line moves whenever the overdraft is free, and
-//! the call that has the overdraft never waits. So calls that hold memory while they wait for more cannot deadlock.
+//! Small and large calls have different rooms, and so a line and an overdraft each. A line moves whenever its
+//! overdraft is free. The call that has the large overdraft never waits, and the one that has the small overdraft waits
+//! only in the large line. So calls that hold memory while they wait for more cannot deadlock.
 
 use super::{Holder, Id, Kind, Ledger, Refused};
 use std::task::Waker;
@@ -37,7 +38,8 @@ impl Ledger {
         let line = usize::from(self.is_large(id, kind, bytes));
         // A holder's later requests would take all room that becomes free. So only a much smaller one may pass.
         let oldest = self.holders[holder].places[line].map(|place| self.waiters[&place.1].bytes);
-        let may_pass = oldest.is_none_or(|it| bytes <= it / 4) || self.overdraft == Some(id);
+        let may_pass =
+            oldest.is_none_or(|it| bytes <= it / 4) || self.has_overdraft(id, kind, bytes);
         if may_pass && self.grant(id, kind, bytes) {
             return Ok(None);
         }
@@ -64,12 +66,10 @@ impl Ledger {
     }
 
     pub(super) fn serve_lines(&mut self) {
-        // Each line in turn gets the first chance at the overdraft.
-        let first = self.served.iter().sum::<usize>() % 2;
-        for line in [first, 1 - first] {
+        for line in 0..2 {
             while let Some(&(_, ticket, _)) = self.lines[line].first()
                 && let Waiter { entry, kind, bytes, .. } = self.waiters[&ticket]
-                && (self.grant(entry, kind, bytes) || self.overdraw(entry, kind, bytes))
+                && (self.grant(entry, kind, bytes) || self.overdraw(entry, kind, bytes, line))
             {
                 self.served[line] += 1;
                 let waker = self.end_wait(ticket).and_then(|waiter| waiter.waker);

@@ -30,12 +30,9 @@ enum Action {
 
 struct Call {
     id: Id,
-    kind: Kind,
     /// In reverse order.
     actions: Vec<Action>,
     ticket: Option<(Ticket, Kind, usize)>,
-    /// Including what it waits for.
-    response_bytes: usize,
     /// Since when its client has not moved.
     stopped_at: Option<Instant>,
 }
@@ -68,7 +65,7 @@ impl World {
             let id = self.ledger.open_connection("connection".into());
             match self.try_add(id, Kind::Connection, 24 << 10) {
                 true => self.connections.push(id),
-                false => return self.ledger.close(id, Kind::Connection, 0),
+                false => return self.ledger.close(id),
             }
         }
 
@@ -96,14 +93,7 @@ impl World {
 
         let actions = rest.into_iter().rev().chain([Action::Try(kind, 10_000)]).collect();
         let id = self.ledger.open_call(connection, &payer);
-        self.calls.push(Call {
-            id,
-            kind,
-            actions,
-            ticket: None,
-            response_bytes: 0,
-            stopped_at: None,
-        });
+        self.calls.push(Call { id, actions, ticket: None, stopped_at: None });
     }
 
     fn must_be_granted(&self, id: Id, bytes: usize) -> bool {
@@ -114,7 +104,7 @@ impl World {
         let holder = &self.ledger.holders[self.ledger.entries[id].holder];
         let is_modest_renewal = kind == Kind::Renewal
             && !self.ledger.entries[id].is_anonymous
-            && holder.borrowed[3] + self.ledger.borrowed[3] < LIMIT / PARTS / 2;
+            && holder.usage.borrowed[3] + self.ledger.borrowed[3] < LIMIT / PARTS / 2;
         let must_be_granted = self.must_be_granted(id, bytes) || is_modest_renewal;
 
         let is_granted = self.ledger.try_add(id, kind, bytes).is_ok();
@@ -134,14 +124,8 @@ impl World {
         match call.actions.pop() {
             None => return false,
             Some(Action::Idle) => call.actions.push(Action::Idle),
-            Some(Action::Try(kind, bytes)) => {
-                if !self.try_add(id, kind, bytes) {
-                    return false;
-                }
-                call.response_bytes += if kind == Kind::Applied { bytes } else { 0 };
-            }
+            Some(Action::Try(kind, bytes)) => return self.try_add(id, kind, bytes),
             Some(Action::Shrink) => {
-                call.response_bytes -= 1;
                 self.ledger.release(id, Kind::Response, 1);
             }
             Some(Action::Take(kind, bytes)) => {
@@ -155,7 +139,6 @@ impl World {
                 assert!(ticket.is_none() || !must_be_granted);
                 ticket.inspect(|(_, line, _)| self.seen[*line] += 1);
                 call.ticket = ticket.map(|ticket| (ticket, kind, bytes));
-                call.response_bytes += if kind == Kind::Response { bytes } else { 0 };
             }
             Some(Action::Transfer(direction, Some(0))) => self.ledger.unblock(id, direction),
             Some(Action::Transfer(direction, steps)) => {
@@ -176,13 +159,11 @@ impl World {
     }
 
     fn close(&mut self, call: &Call) {
-        let mut response_bytes = call.response_bytes;
         if let Some((ticket, kind, bytes)) = call.ticket {
             self.ledger.cancel(call.id, ticket, kind, bytes);
-            response_bytes -= if kind == Kind::Response { bytes } else { 0 };
         }
         self.ledger.release(call.id, Kind::Pinned, self.ledger.entries[call.id].usage.pinned);
-        self.ledger.close(call.id, call.kind, response_bytes);
+        self.ledger.close(call.id);
     }
 
     /// With `has_churn`, calls also give up and are identified at any moment.
@@ -234,12 +215,14 @@ impl World {
     }
 
     fn check_bound(&self) {
-        let Ledger { usage, overdraft, entries, .. } = &self.ledger;
-        let overdrawn = overdraft.map_or(0, |id| entries[id].usage.calls);
-        assert!(usage.bytes() - overdrawn <= LIMIT + RESERVES, "{usage:?}");
+        let Ledger { usage, overdrafts, entries, .. } = &self.ledger;
+        let overdrawn = overdrafts[1].map_or(0, |id| entries[id].usage.calls);
+        assert!(usage.bytes() - overdrawn <= LIMIT + RESERVES + SMALL_BYTES_MAX, "{usage:?}");
         assert!(usage.anonymous <= LIMIT / 16 + self.connections.len() * LOGIN_BYTES);
-        assert!(overdraft.is_none_or(|id| entries[id].waiting == 0), "the overdraft never waits");
-        assert!(self.ledger.waiters.is_empty() || overdraft.is_some() && self.ledger.is_short);
+        assert!(overdrafts[1].is_none_or(|id| entries[id].waiting == 0), "it never waits");
+        for (line, overdraft) in self.ledger.lines.iter().zip(overdrafts) {
+            assert!(line.is_empty() || overdraft.is_some() && self.ledger.is_short);
+        }
     }
 
     fn check_sums(&self) {
@@ -303,7 +286,7 @@ fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
         }
 
         std::mem::take(&mut world.calls).iter().for_each(|call| world.close(call));
-        world.connections.iter().for_each(|id| world.ledger.close(*id, Kind::Connection, 0));
+        world.connections.iter().for_each(|id| world.ledger.close(*id));
         let Ledger { usage, holders, users, borrowed, .. } = &world.ledger;
         assert_eq!((*usage, holders.len(), users.len(), *borrowed), Default::default());
         seen = world.seen;
@@ -363,7 +346,7 @@ fn what_large_calls_release_goes_to_watchers_however_long_their_line_is() {
 
     let mut watchers = 0;
     for id in &lists[..40] {
-        ledger.close(*id, Kind::Call, MIB / 2);
+        ledger.close(*id);
         watchers += flood(ledger, "api", Kind::State, 1_000);
     }
     assert!(!ledger.waiters.is_empty() && watchers > 20_000, "{watchers}");
@@ -393,7 +376,7 @@ fn the_event_of_the_largest_put_that_has_room_beside_slow_readers_can_be_deliver
 
     // The event includes a previous value of half the size.
     ledger.add(events, Kind::Call, bytes * 3 / 2);
-    ledger.close(put, Kind::Call, 0);
+    ledger.close(put);
     assert_eq!(ledger.try_add(stream, Kind::Pinned, bytes * 3 / 2), Ok(()));
 }
 
@@ -436,10 +419,10 @@ fn a_client_that_takes_its_responses_at_once_does_not_wait_behind_slow_ones() {
         let mut slow_finished = 0;
         for (id, ticket) in fast_calls {
             while !is_served(ledger, ticket) {
-                ledger.close(slow_calls.pop().unwrap().0, Kind::Call, slow);
+                ledger.close(slow_calls.pop().unwrap().0);
                 slow_finished += 1;
             }
-            ledger.close(id, Kind::Call, fast);
+            ledger.close(id);
         }
         assert!(slow_finished < 10, "{slow} {fast}: {slow_finished}");
     }
@@ -459,7 +442,7 @@ fn served_before(
     let mut turn_over = |ledger: &mut Ledger| {
         let oldest = calls.iter().position(|((_, ticket), _)| is_served(ledger, *ticket));
         let ((id, _), user) = calls.remove(oldest.unwrap()).unwrap();
-        ledger.close(id, Kind::Call, bytes);
+        ledger.close(id);
         calls.push_back((ask(ledger, &user, bytes), user));
     };
     (0..2_000).for_each(|_| turn_over(ledger));
@@ -505,5 +488,22 @@ fn requests_that_keep_coming_starve_neither_a_larger_one_nor_a_busy_holder() {
                 ask(ledger, "api", bytes).1
             });
         }
+    }
+}
+
+#[test]
+fn a_holder_that_mixes_sizes_gains_no_room_when_its_calls_end() {
+    for (backlog, passing) in [(30_000, 300_000), (60_000, 3 * MIB), (300_000, 30_000)] {
+        let ledger = &mut Ledger::new(LIMIT);
+        (0..2 * LIMIT / backlog).for_each(|_| _ = ask(ledger, "mixed", backlog));
+        let before = ledger.usage;
+
+        for _ in 0..200 {
+            let (id, ticket) = ask(ledger, "mixed", passing);
+            assert!(is_served(ledger, ticket), "{backlog} {passing}");
+            ledger.close(id);
+        }
+        assert_eq!(ledger.usage, before);
+        assert_eq!(ask(ledger, "idle", 100_000).1, None);
     }
 }
