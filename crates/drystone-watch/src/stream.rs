@@ -290,7 +290,6 @@ impl Queue {
         }
         self.bytes -= bytes;
         *total -= bytes;
-        self.report(0);
         if self.is_empty() {
             // Free the memory of a burst, so that an idle stream does not keep it.
             self.waiting.shrink_to(IDLE_RESPONSES_MAX);

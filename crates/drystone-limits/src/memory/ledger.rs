@@ -32,7 +32,7 @@ const PARTS: usize = 40;
 const LARGE_PARTS: usize = 4;
 const STATE_PARTS: usize = 6;
 const CONNECTION_PARTS: usize = 8;
-/// Separate reserves for small requests, small responses, state and renewals, so that a flood of one kind cannot
+/// Separate reserves for small requests, small responses and events, state and renewals, so that a flood of one kind cannot
 /// stop the others.
 const RESERVE_PARTS: [usize; 4] = [6, 4, 2, 1];
 /// The cap for all anonymous callers together: a sixteenth of the limit, and at most this.
@@ -77,8 +77,8 @@ impl Kind {
     /// The index in [`RESERVE_PARTS`].
     fn reserve(self) -> Option<usize> {
         match self {
-            Self::Call | Self::InFlight | Self::Pinned => Some(0),
-            Self::Response | Self::Applied => Some(1),
+            Self::Call | Self::InFlight => Some(0),
+            Self::Response | Self::Applied | Self::Pinned => Some(1),
             Self::State => Some(2),
             Self::Renewal => Some(3),
             Self::Connection => None,
@@ -252,7 +252,8 @@ impl Ledger {
         self.check_anonymous(id, bytes)?;
         // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
         // the overdraft, though, so it gets no more events while others wait.
-        let may_overdraw = kind == Kind::Pinned && self.waiters.is_empty();
+        let may_overdraw =
+            kind == Kind::Pinned && self.is_large(id, kind, bytes) && self.waiters.is_empty();
         if self.grant(id, kind, bytes) || may_overdraw && self.overdraw(id, kind, bytes, 1) {
             return Ok(());
         }
@@ -269,17 +270,20 @@ impl Ledger {
 
     pub(super) fn release(&mut self, id: Id, kind: Kind, bytes: usize) {
         let debts = self.entries[id].usage.borrowed;
-        let repaid =
-            from_fn(|it| if kind.reserve() == Some(it) { bytes.min(debts[it]) } else { 0 });
-        self.update(id, |entry| {
-            *entry.usage.of(kind) -= bytes;
-            entry.usage.borrowed = from_fn(|it| debts[it] - repaid[it]);
+        self.update(id, |Entry { usage, .. }| {
+            *usage.of(kind) -= bytes;
+            // Calls and events repay last, because they change their form and their size while they are sent.
+            usage.borrowed = from_fn(|reserve| match reserve {
+                0 | 1 => debts[reserve].min(usage.calls + usage.pinned),
+                _ if kind.reserve() == Some(reserve) => debts[reserve].saturating_sub(bytes),
+                _ => debts[reserve],
+            });
         });
-        self.repay(repaid);
+        let Usage { lasting, calls, busy: [_, large], borrowed, .. } = self.entries[id].usage;
+        self.repay(from_fn(|reserve| debts[reserve] - borrowed[reserve]));
 
-        // A stream keeps the overdraft until it is small again, and has sent the copy that it may have made with it.
-        let Usage { lasting, calls, busy: [_, large], .. } = self.entries[id].usage;
-        let is_done = lasting > 0 && large == 0 && (kind != Kind::Pinned || calls == 0);
+        // A stream keeps its overdraft until it is small again, and has sent the response that it made with it.
+        let is_done = lasting > 0 && large == 0 && (kind == Kind::Response || calls == 0);
         self.overdrafts = self.overdrafts.map(|it| it.filter(|it| *it != id || !is_done));
         self.serve_lines();
     }
@@ -358,8 +362,9 @@ impl Ledger {
         };
 
         let held = holder.usage.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
-        // Slow receivers collect responses. They leave half of that reserve to holders that have hardly any.
-        let is_busy = kind == Kind::Response && holder.usage.busy[0] > SMALL_BYTES_MAX / 2;
+        // Slow receivers collect responses and events. They leave half of that reserve to holders that have hardly any.
+        let is_busy =
+            kind != Kind::Applied && reserve == 1 && holder.usage.busy[0] > SMALL_BYTES_MAX / 2;
         let parts = RESERVE_PARTS[reserve] / if is_busy { 2 } else { 1 };
         let has_room = fits(held, self.borrowed[reserve], parts);
         if has_room {

@@ -279,7 +279,9 @@ impl Reservation {
         if more > 0 {
             self.try_add(kind, more)?;
         }
-        self.update_response(more, |response| response.expected = bytes);
+        // A call that continues would return its overdraft with the first byte that it releases.
+        let kept = if self.demand.kind == Kind::Call { 0 } else { self.response.lock().expected };
+        self.update_response(more, |response| response.expected = bytes.max(kept));
         Ok(())
     }
 

@@ -380,6 +380,7 @@ impl<O> WatchLoop<O> {
                     let responses = self.hub.drain(stream, bytes_max);
                     let bytes = before.saturating_sub(self.hub.stats().queued_bytes);
                     driver.deliver(outlet, responses, bytes);
+                    self.hub.report_queue(stream);
                 }
                 Room::Full => return,
                 Room::Closed => return self.close(stream),

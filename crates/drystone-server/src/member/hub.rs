@@ -25,7 +25,7 @@ use drystone_observability::calls::{Record, short_key};
 use drystone_observability::metrics::{Metrics, PendingResponses};
 use drystone_types::RevisionEvents;
 use drystone_watch::{History, Hub, Lag, Response, Stats, StreamId, WatchId};
-use meters::{Events, Queue};
+use meters::Events;
 use parking_lot::{Mutex, RwLock};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -351,10 +351,10 @@ impl HubThread {
         match command {
             Command::Open(responses, reply) => {
                 driver.handle.has_streams.store(true, Ordering::Release);
-                let meter = responses.memory.as_ref().map(Queue::of);
+                let meter = responses.memory.as_ref().map(meters::of_queue);
                 let stream = watches.open(responses, self.origin.elapsed());
                 if let Some(meter) = meter {
-                    watches.hub_mut().meter_queue(stream, Box::new(meter));
+                    watches.hub_mut().meter_queue(stream, meter);
                 }
                 if reply.send(stream).is_err() {
                     watches.close(stream);

@@ -138,7 +138,11 @@ fn serve(
                     }
                     // The stream continues here when the transport requests the next response.
                     cluster.metrics.watches.sent(sent, began);
-                    copied.inspect(|(memory, _)| memory.expect_nothing());
+                    if let Some((memory, _)) = copied {
+                        // The body holds its last copy back until this stream is pending. Only then is it counted.
+                        tokio::task::yield_now().await;
+                        memory.expect_nothing();
+                    }
                     drop(held);
                 }
                 Some(checked) = OptionFuture::from(checking.as_mut()) => {

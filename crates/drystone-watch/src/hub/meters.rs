@@ -19,6 +19,11 @@ impl Hub {
         }
     }
 
+    /// Reports a drained queue. The caller first counts what it took, so that the events are never uncounted.
+    pub fn report_queue(&mut self, stream: StreamId) {
+        self.stream_slots.get(&stream).map(|slot| self.streams[*slot].queue.report(0));
+    }
+
     /// Each stream that resumes reads history, and may be refused again. So only a few resume at a time.
     pub(super) fn resume_starved(&mut self) {
         if self.starved.is_empty() || self.now < self.retry_at {

@@ -507,3 +507,23 @@ fn a_holder_that_mixes_sizes_gains_no_room_when_its_calls_end() {
         assert_eq!(ask(ledger, "idle", 100_000).1, None);
     }
 }
+
+#[test]
+fn events_that_move_from_a_queue_to_its_stream_stay_in_their_reserve() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let events = ledger.open_connection("events".into());
+    ledger.add(events, Kind::Call, LIMIT);
+
+    for _ in 0..2_000 {
+        let stream = ledger.open_connection("watcher".into());
+        ledger.add(stream, Kind::State, 10);
+        if ledger.try_add(stream, Kind::Pinned, 40_000).is_ok() {
+            ledger.add(events, Kind::Call, 40_000);
+            ledger.add(stream, Kind::Pinned, 40_000);
+            ledger.release(stream, Kind::Pinned, 40_000);
+        }
+    }
+    let reserve = LIMIT / PARTS * RESERVE_PARTS[1];
+    assert!(ledger.usage.bytes() < LIMIT + reserve + 2 * SMALL_BYTES_MAX, "{:?}", ledger.usage);
+    assert!(flood(ledger, "writer", Kind::Call, 30_000) > 50);
+}

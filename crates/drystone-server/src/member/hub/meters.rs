@@ -20,12 +20,10 @@ impl EventMeter for Events {
 }
 
 #[derive(Debug)]
-pub(super) struct Queue(Charge, Arc<Reservation>);
+struct Queue(Charge, Arc<Reservation>);
 
-impl Queue {
-    pub(super) fn of(stream: &Arc<Reservation>) -> Self {
-        Self(stream.charge(Kind::Pinned), stream.clone())
-    }
+pub(super) fn of_queue(stream: &Arc<Reservation>) -> Box<dyn QueueMeter> {
+    Box::new(Queue(stream.charge(Kind::Pinned), stream.clone()))
 }
 
 impl QueueMeter for Queue {
