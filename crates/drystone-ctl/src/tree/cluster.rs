@@ -56,12 +56,7 @@ that cluster.",
             ),
             Flag::text("to-revision", "", "Restore to this revision in the backup"),
             Flag::text("to-index", "", "Restore up to and including this log index in the backup"),
-            Flag::new(
-                "backup-key-file",
-                Kind::List,
-                "",
-                "Backup encryption key files: the servers' --backup-key-file and any earlier keys",
-            ),
+            super::inspect::BACKUP_KEY_FILE,
             Flag::text(
                 "backup-cluster",
                 "",

@@ -39,18 +39,19 @@ pub(super) const SNAPSHOT: Flag = Flag::text(
      backup:10m, to read from the continuous backup",
 );
 
+pub(super) const BACKUP_KEY_FILE: Flag = Flag::new(
+    "backup-key-file",
+    Kind::List,
+    "",
+    "Backup encryption key files: the servers' --backup-key-file and any earlier keys",
+);
 pub(crate) const BACKUP: [Flag; 4] = [
     Flag::text(
         "backup",
         "",
         "URL of the continuous backup (the servers' --backup-url), for reading compacted history",
     ),
-    Flag::new(
-        "backup-key-file",
-        Kind::List,
-        "",
-        "Backup encryption key files: the servers' --backup-key-file and any earlier keys",
-    ),
+    BACKUP_KEY_FILE,
     Flag::text(
         "backup-cluster",
         "",
