@@ -32,9 +32,9 @@ const PARTS: usize = 40;
 const LARGE_PARTS: usize = 4;
 const STATE_PARTS: usize = 6;
 const CONNECTION_PARTS: usize = 8;
-/// Separate reserves for small requests, small responses and events, state and renewals, so that a flood of one kind cannot
-/// stop the others.
-const RESERVE_PARTS: [usize; 4] = [6, 4, 2, 1];
+/// Separate reserves for small requests, small responses, small events, state and renewals, so that a flood of one
+/// kind cannot stop the others.
+const RESERVE_PARTS: [usize; 5] = [6, 4, 2, 2, 1];
 /// The cap for all anonymous callers together: a sixteenth of the limit, and at most this.
 const ANONYMOUS_BYTES_MAX: usize = 32 << 20;
 /// What a connection may hold beyond that cap, so that a flood cannot prevent a login.
@@ -78,9 +78,10 @@ impl Kind {
     fn reserve(self) -> Option<usize> {
         match self {
             Self::Call | Self::InFlight => Some(0),
-            Self::Response | Self::Applied | Self::Pinned => Some(1),
-            Self::State => Some(2),
-            Self::Renewal => Some(3),
+            Self::Response | Self::Applied => Some(1),
+            Self::Pinned => Some(2),
+            Self::State => Some(3),
+            Self::Renewal => Some(4),
             Self::Connection => None,
         }
     }
@@ -100,7 +101,7 @@ pub struct Usage {
     busy: [usize; 2],
     /// What was taken from each reserve. Only the entry that took it repays it, or a holder could keep its small
     /// calls and borrow again whenever a large one ends.
-    borrowed: [usize; 4],
+    borrowed: [usize; 5],
 }
 
 impl Usage {
@@ -161,7 +162,7 @@ pub(super) struct Ledger {
     limit: usize,
     pub(super) usage: Usage,
     /// What occupies each reserve.
-    borrowed: [usize; 4],
+    borrowed: [usize; 5],
     entries: Slab<Entry>,
     holders: Slab<Holder>,
     users: BTreeMap<Arc<str>, usize>,
@@ -274,7 +275,7 @@ impl Ledger {
             *usage.of(kind) -= bytes;
             // Calls and events repay last, because they change their form and their size while they are sent.
             usage.borrowed = from_fn(|reserve| match reserve {
-                0 | 1 => debts[reserve].min(usage.calls + usage.pinned),
+                ..=2 => debts[reserve].min(usage.calls + usage.pinned),
                 _ if kind.reserve() == Some(reserve) => debts[reserve].saturating_sub(bytes),
                 _ => debts[reserve],
             });
@@ -362,9 +363,9 @@ impl Ledger {
         };
 
         let held = holder.usage.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
-        // Slow receivers collect responses and events. They leave half of that reserve to holders that have hardly any.
-        let is_busy =
-            kind != Kind::Applied && reserve == 1 && holder.usage.busy[0] > SMALL_BYTES_MAX / 2;
+        // Slow receivers collect responses and events. They leave half of those reserves to holders that have hardly any.
+        let is_busy = matches!(kind, Kind::Response | Kind::Pinned)
+            && holder.usage.busy[0] > SMALL_BYTES_MAX / 2;
         let parts = RESERVE_PARTS[reserve] / if is_busy { 2 } else { 1 };
         let has_room = fits(held, self.borrowed[reserve], parts);
         if has_room {
@@ -374,7 +375,7 @@ impl Ledger {
         has_room
     }
 
-    fn repay(&mut self, repaid: [usize; 4]) {
+    fn repay(&mut self, repaid: [usize; 5]) {
         // What has found room below the limit no longer occupies a reserve.
         let excess = self.usage.bytes().saturating_sub(self.limit);
         self.borrowed = from_fn(|it| self.borrowed[it].saturating_sub(repaid[it]).min(excess));

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 const MIB: usize = 1 << 20;
 const LIMIT: usize = 40 * MIB;
-const RESERVES: usize = LIMIT / PARTS * (CONNECTION_PARTS + 13);
+const RESERVES: usize = LIMIT / PARTS * (CONNECTION_PARTS + 15);
 const STEP: Duration = Duration::from_millis(250);
 
 /// What a call does next.
@@ -104,7 +104,7 @@ impl World {
         let holder = &self.ledger.holders[self.ledger.entries[id].holder];
         let is_modest_renewal = kind == Kind::Renewal
             && !self.ledger.entries[id].is_anonymous
-            && holder.usage.borrowed[3] + self.ledger.borrowed[3] < LIMIT / PARTS / 2;
+            && holder.usage.borrowed[4] + self.ledger.borrowed[4] < LIMIT / PARTS / 2;
         let must_be_granted = self.must_be_granted(id, bytes) || is_modest_renewal;
 
         let is_granted = self.ledger.try_add(id, kind, bytes).is_ok();
@@ -400,6 +400,7 @@ fn slow_receivers_of_any_size_leave_room_for_the_requests_and_responses_of_other
         }
         assert!(flood(ledger, "writer", Kind::Call, 30_000) > 50, "{size}");
         assert_eq!(ask(ledger, "0", 1_200).1, None, "a short read passes its holder's long ones");
+        assert!(is_granted(ledger, "0", Kind::Pinned, 60_000), "its watchers get their events");
         assert_eq!(ask(ledger, "idle", 60_000).1, None, "{size}");
 
         let unexpected = ledger.open_connection("rival".into());
@@ -523,7 +524,7 @@ fn events_that_move_from_a_queue_to_its_stream_stay_in_their_reserve() {
             ledger.release(stream, Kind::Pinned, 40_000);
         }
     }
-    let reserve = LIMIT / PARTS * RESERVE_PARTS[1];
+    let reserve = LIMIT / PARTS * RESERVE_PARTS[2];
     assert!(ledger.usage.bytes() < LIMIT + reserve + 2 * SMALL_BYTES_MAX, "{:?}", ledger.usage);
     assert!(flood(ledger, "writer", Kind::Call, 30_000) > 50);
 }

@@ -12,7 +12,7 @@ const WATCHER_BYTES: usize = 900;
 
 /// Plain gRPC copies only short events, and so many bytes of them at a time.
 const COPIED_BYTES_MAX: usize = 32 << 10;
-/// A shorter copy is counted only once it is made.
+/// Below the limit, a shorter copy is counted only once it is made.
 const UNASKED_BYTES_MAX: usize = 4 << 10;
 
 pub(super) const REFUSAL: &str = "rpc error: code = ResourceExhausted desc = the member has no memory for more \
@@ -50,5 +50,5 @@ pub(super) fn copied_bytes<'a>(
     if is_tenant || memory.demand().is_converted {
         bytes = responses.iter().map(Response::bytes).fold(bytes, usize::max);
     }
-    (bytes > UNASKED_BYTES_MAX).then_some((memory, bytes))
+    (bytes > UNASKED_BYTES_MAX || memory.memory().is_short()).then_some((memory, bytes))
 }
