@@ -48,7 +48,7 @@ pub enum Payer {
     /// Authentication is disabled.
     #[default]
     Connection,
-    /// The call has no valid credentials. Without room it gets this error, so that a client that must log in does so.
+    /// The call has no valid credentials. Without room, a single request gets this error, so that its client logs in.
     Anonymous(EtcdError),
     User(Arc<str>),
 }

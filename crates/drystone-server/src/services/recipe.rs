@@ -179,7 +179,7 @@ fn pairs(answer: &TxnResponse, op: usize) -> &[KeyValue] {
 
 impl Recipe {
     fn asks<T>(&self, message: T) -> Request<T> {
-        // The previous response is not sent to the client. Waiting while holding its memory could deadlock.
+        // The previous response is not sent to the client, and this call may now wait for any time.
         self.extensions.get::<Arc<Reservation>>().inspect(|memory| memory.expect_nothing());
         Request::from_parts(self.metadata.clone(), self.extensions.clone(), message)
     }
