@@ -56,6 +56,7 @@
 
 mod batch;
 mod error;
+mod forward;
 mod garbage;
 mod marks;
 mod mem;

@@ -127,6 +127,14 @@ impl Reader<'_> {
         outcome
     }
 
+    pub(crate) fn scan_summaries(
+        &self,
+        from: &[u8],
+        visit: &mut Visit<'_>,
+    ) -> Result<(), BackendError> {
+        self.engine.scan_summaries(from, visit)
+    }
+
     fn value(
         &self,
         table: Table,
@@ -241,24 +249,5 @@ impl DeltaView {
 }
 
 impl Read for DeltaView {
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        self.reader().get(table, key)
-    }
-
-    fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        self.reader().get_many(table, keys)
-    }
-
-    fn scan(
-        &self,
-        table: Table,
-        bounds: KeyBounds<'_>,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), BackendError> {
-        self.reader().scan(table, bounds, visit)
-    }
-
-    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
-        self.engine.scan_summaries(from, visit)
-    }
+    drystone_backend::forward_reads!(|this| this.reader());
 }

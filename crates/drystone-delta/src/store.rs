@@ -3,10 +3,7 @@
 use crate::deleted::Deleted;
 use crate::reader::{DeltaView, Reader, Shared};
 use crate::writer::{Edit, Writer};
-use bytes::Bytes;
-use drystone_backend::{
-    Backend, BackendError, Batch, Garbage, KeyBounds, Read, Size, Table, Visit,
-};
+use drystone_backend::{Backend, BackendError, Batch, Garbage, Read, Size};
 use drystone_types::Applied;
 use parking_lot::{Mutex, RwLock};
 use std::fmt;
@@ -112,26 +109,7 @@ impl<E: Backend> DeltaStore<E> {
 }
 
 impl<E: Backend> Read for DeltaStore<E> {
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        self.reader().get(table, key)
-    }
-
-    fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        self.reader().get_many(table, keys)
-    }
-
-    fn scan(
-        &self,
-        table: Table,
-        bounds: KeyBounds<'_>,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), BackendError> {
-        self.reader().scan(table, bounds, visit)
-    }
-
-    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
-        self.engine.scan_summaries(from, visit)
-    }
+    drystone_backend::forward_reads!(|this| this.reader());
 }
 
 impl<E: Backend> Backend for DeltaStore<E> {

@@ -1,8 +1,7 @@
 //! Reads a store's directory without changing it.
 
 use crate::files::StoreFiles;
-use bytes::Bytes;
-use drystone_backend::{BackendError, KeyBounds, Read, Table, Visit};
+use drystone_backend::{BackendError, Read};
 use drystone_delta::DeltaView;
 use drystone_types::Applied;
 use std::path::Path;
@@ -38,24 +37,5 @@ impl ReadOnlyStore {
 }
 
 impl Read for ReadOnlyStore {
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        self.view.get(table, key)
-    }
-
-    fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        self.view.get_many(table, keys)
-    }
-
-    fn scan(
-        &self,
-        table: Table,
-        bounds: KeyBounds<'_>,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), BackendError> {
-        self.view.scan(table, bounds, visit)
-    }
-
-    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
-        self.view.scan_summaries(from, visit)
-    }
+    drystone_backend::forward_reads!(|this| this.view);
 }

@@ -3,10 +3,7 @@
 use crate::reclaim::Rewriter;
 use crate::store::RawStore;
 use crate::{Config, Metrics};
-use bytes::Bytes;
-use drystone_backend::{
-    Backend, BackendError, Barrier, Batch, Garbage, KeyBounds, Read, Reclaimer, Size, Table, Visit,
-};
+use drystone_backend::{Backend, BackendError, Barrier, Batch, Garbage, Read, Reclaimer, Size};
 use drystone_delta::DeltaStore;
 use drystone_types::Applied;
 use std::fmt;
@@ -74,26 +71,7 @@ impl RocksBackend {
 }
 
 impl Read for RocksBackend {
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        self.store.get(table, key)
-    }
-
-    fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        self.store.get_many(table, keys)
-    }
-
-    fn scan(
-        &self,
-        table: Table,
-        bounds: KeyBounds<'_>,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), BackendError> {
-        self.store.scan(table, bounds, visit)
-    }
-
-    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
-        self.store.scan_summaries(from, visit)
-    }
+    drystone_backend::forward_reads!(|this| this.store);
 }
 
 impl Backend for RocksBackend {

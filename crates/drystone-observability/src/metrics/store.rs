@@ -1,9 +1,7 @@
 //! The store with metrics of writes, flushes and checkpoints.
 
-use bytes::Bytes;
 use drystone_backend::{
-    Backend, BackendError, Barrier, Batch, Change, Garbage, KeyBounds, Read, Reclaimer, Size,
-    Table, Visit,
+    Backend, BackendError, Barrier, Batch, Change, Garbage, Read, Reclaimer, Size, Table,
 };
 use drystone_metrics::{Counter, Histogram, Registry, metric};
 use drystone_types::Applied;
@@ -70,26 +68,7 @@ impl MeasuredStore {
 }
 
 impl Read for MeasuredStore {
-    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
-        self.store.scan_summaries(from, visit)
-    }
-
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        self.store.get(table, key)
-    }
-
-    fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        self.store.get_many(table, keys)
-    }
-
-    fn scan(
-        &self,
-        table: Table,
-        bounds: KeyBounds<'_>,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), BackendError> {
-        self.store.scan(table, bounds, visit)
-    }
+    drystone_backend::forward_reads!(|this| this.store);
 }
 
 impl Backend for MeasuredStore {

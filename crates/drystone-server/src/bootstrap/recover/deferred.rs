@@ -1,10 +1,7 @@
 //! A store that is read-only until something needs to change it.
 
 use crate::bootstrap::error::StartError;
-use bytes::Bytes;
-use drystone_backend::{
-    Backend, BackendError, Barrier, Batch, Garbage, KeyBounds, Read, Reclaimer, Size, Table, Visit,
-};
+use drystone_backend::{Backend, BackendError, Barrier, Batch, Garbage, Read, Reclaimer, Size};
 use drystone_types::Applied;
 use parking_lot::Mutex;
 use std::fmt;
@@ -58,36 +55,17 @@ impl DeferredStore {
         })
     }
 
-    fn read<T>(&self, read: impl FnOnce(&dyn Read) -> T) -> T {
+    fn readable(&self) -> Arc<dyn Read> {
         if let Some(store) = self.opened.get() {
-            return read(&**store);
+            return store.clone();
         }
         let store = self.read_only.lock().clone();
-        read(&*store.expect("only the thread of the start uses a store that is not open"))
+        store.expect("only the thread of the start uses a store that is not open")
     }
 }
 
 impl Read for DeferredStore {
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        self.read(|store| store.get(table, key))
-    }
-
-    fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        self.read(|store| store.get_many(table, keys))
-    }
-
-    fn scan(
-        &self,
-        table: Table,
-        bounds: KeyBounds<'_>,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), BackendError> {
-        self.read(|store| store.scan(table, bounds, visit))
-    }
-
-    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
-        self.read(|store| store.scan_summaries(from, visit))
-    }
+    drystone_backend::forward_reads!(|this| this.readable());
 }
 
 impl Backend for DeferredStore {
