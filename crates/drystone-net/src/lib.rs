@@ -10,6 +10,7 @@
 
 #![doc(hidden)]
 
+mod deadline;
 #[cfg(feature = "dns")]
 pub mod dns;
 mod names;
@@ -19,9 +20,10 @@ mod tcp;
 mod timeout;
 mod writes;
 
+pub use deadline::WriteDeadline;
 pub use names::{look_up, look_up_blocking, look_up_or_recall};
 pub use progress::{Progress, ProgressTimer, Tracked};
 pub use race::race;
 pub use tcp::{accept, connect, connect_any, limit_unsent};
 pub use timeout::timeout;
-pub use writes::WriteStep;
+pub use writes::{WriteStep, Written};

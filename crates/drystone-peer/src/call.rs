@@ -1,9 +1,9 @@
 //! One HTTP/1.1 connection to a peer, and small requests over it.
 
-use crate::io::WriteDeadline;
 use crate::{CallError, Dial, PeerUrl};
 use bytes::{Bytes, BytesMut};
 use drystone_net::Progress;
+use drystone_net::WriteDeadline;
 use http::header::HOST;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;

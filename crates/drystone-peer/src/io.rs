@@ -1,17 +1,11 @@
-//! Establishing connections, and timeouts that end hanging ones.
+//! Establishing connections.
 
 use crate::{PeerUrl, Scheme};
-use drystone_net::WriteStep;
 use drystone_types::address::{Address, unescape_zone};
 use futures::future::BoxFuture;
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
-use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixStream};
-use tokio::time::{Sleep, sleep};
 
 /// A byte stream to or from a peer.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -113,54 +107,3 @@ pub async fn connect(url: &PeerUrl) -> io::Result<Box<dyn Stream>> {
     let found = drystone_net::look_up_or_recall(address.host(), address.port()).await?;
     Ok(Box::new(drystone_net::connect_any(found).await?))
 }
-
-/// Fails a write that the peer delays for too long. Reads are not limited here: a stream for the
-/// other direction may be silent for a good reason.
-pub(crate) struct WriteDeadline<T> {
-    stream: T,
-    limit: Duration,
-    stalled: Option<Pin<Box<Sleep>>>,
-}
-
-impl<T> WriteDeadline<T> {
-    pub(crate) fn new(stream: T, limit: Duration) -> Self {
-        Self { stream, limit, stalled: None }
-    }
-
-    fn wrote(
-        &mut self,
-        cx: &mut Context<'_>,
-        _: WriteStep,
-        outcome: Poll<io::Result<usize>>,
-    ) -> Poll<io::Result<usize>> {
-        if outcome.is_ready() {
-            self.stalled = None;
-            return outcome;
-        }
-        let limit = self.limit;
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(limit)));
-        ready!(stalled.as_mut().poll(cx));
-        self.stalled = None;
-        Poll::Ready(Err(io::Error::new(
-            io::ErrorKind::TimedOut,
-            "write timeout: the peer is not accepting data",
-        )))
-    }
-}
-
-impl<T: AsyncRead + Unpin> AsyncRead for WriteDeadline<T> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buf)
-    }
-}
-
-impl<T: AsyncWrite + Unpin> AsyncWrite for WriteDeadline<T> {
-    drystone_net::forward_writes!(stream, Self::wrote);
-}
-
-#[cfg(test)]
-mod tests;

@@ -7,10 +7,11 @@ use crate::Error;
 use crate::certificate::Certificate;
 use crate::files::Watched;
 use crate::revoked::{self, Revoked};
+use drystone_net::Written;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
-use std::io::{self, IoSlice};
+use std::io;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -122,15 +123,19 @@ impl<S: Unpin> Revocable<S> {
         Ok(Self { stream, connection })
     }
 
-    /// The stream, unless it is revoked. A later revocation wakes the task.
-    fn checked(&mut self, side: usize, cx: &Context<'_>) -> io::Result<Pin<&mut S>> {
+    /// Fails if the certificate is revoked. A later revocation wakes the task.
+    fn check(&self, side: usize, cx: &Context<'_>) -> io::Result<()> {
         if let Some(connection) = &self.connection {
             connection.wakers[side].register(cx.waker());
             if connection.is_revoked.load(Ordering::Acquire) {
                 return Err(io::Error::other("the other side's certificate is revoked"));
             }
         }
-        Ok(Pin::new(&mut self.stream))
+        Ok(())
+    }
+
+    fn check_write(&self, cx: &Context<'_>) -> io::Result<()> {
+        self.check(WRITER, cx)
     }
 }
 
@@ -140,36 +145,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for Revocable<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.checked(READER, cx)?.poll_read(cx, buffer)
+        self.check(READER, cx)?;
+        Pin::new(&mut self.stream).poll_read(cx, buffer)
     }
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Revocable<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.checked(WRITER, cx)?.poll_write(cx, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        self.checked(WRITER, cx)?.poll_write_vectored(cx, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.checked(WRITER, cx)?.poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.checked(WRITER, cx)?.poll_shutdown(cx)
-    }
+    drystone_net::forward_writes!(stream, |_, _, _, outcome: Written| outcome, Self::check_write);
 }

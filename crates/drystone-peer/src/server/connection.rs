@@ -1,9 +1,10 @@
 //! Incoming connections.
 
 use super::answer;
-use crate::io::{AcceptedStream, Listen, WriteDeadline};
+use crate::io::{AcceptedStream, Listen};
 use crate::transport::Inner;
 use drystone_go::half_close::HalfClosable;
+use drystone_net::WriteDeadline;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
