@@ -5,25 +5,28 @@
 
 use crate::account::Account;
 use crate::fair::ClientId;
-use crate::memory::Backlog;
+use crate::memory::{Backlog, Reservation};
 use drystone_go::origin::Origin;
 use drystone_http2::PREFACE;
-use drystone_net::WriteStep;
+use drystone_net::{WriteDeadline, WriteStep, Written};
 use futures::Stream;
-use std::io;
+use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
-use tokio::time::{Sleep, sleep};
 
 /// How long a client may take to send its first bytes (gRPC's Go library: 120 s).
 pub const FIRST_BYTES_MAX: Duration = Duration::from_secs(120);
 /// Timeout for closing a connection, and the input that is dropped meanwhile.
 pub const CLOSE_MAX: Duration = Duration::from_secs(1);
 const CLOSE_BYTES_MAX: u64 = 64 << 10;
+/// What TLS keeps at most for a socket that takes no more.
+const TLS_BYTES_MAX: usize = 64 << 10;
+/// A read of 8 KiB makes hyper double its buffer, which it then keeps for as long as the connection is open.
+const HTTP1_READ_BYTES_MAX: u64 = (8 << 10) - 1;
 
 /// The identity of the peer of a connection: a client's address and certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -149,53 +152,53 @@ pub async fn close(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Re
 }
 
 /// A connection that fails if its client neither reads nor sends anything for too long. It returns
-/// the [`FirstBytes`] again before all others. Unlike the peers' write deadline, it counts a
-/// read as progress.
+/// the [`FirstBytes`] again before all others.
+///
+/// While memory is short, it takes one short write at a time, so that TLS holds little for a slow client.
 #[derive(Debug)]
 pub struct Guarded<C> {
-    connection: C,
+    connection: WriteDeadline<C>,
     first: FirstBytes,
     /// Bytes of `first` that were returned again.
     again: usize,
-    /// How long a write may be blocked while nothing is received; `None` for no limit.
-    silence_max: Option<Duration>,
-    stalled: Option<Pin<Box<Sleep>>>,
-    /// Set for HTTP/1. HTTP/2 reports its own, since flow control can block it too.
-    pub backlog: Option<Backlog>,
+    backlog: Option<Backlog>,
+    is_secure: bool,
+    /// What TLS has taken since it last had nothing left to write.
+    unflushed: usize,
 }
 
 impl<C> Guarded<C> {
+    /// `silence_max` is how long a write may be blocked while nothing is received.
     pub fn new(connection: C, first: FirstBytes, silence_max: Option<Duration>) -> Self {
-        Self { connection, first, again: 0, silence_max, stalled: None, backlog: None }
+        let mut connection = WriteDeadline::new(connection, silence_max.unwrap_or(Duration::MAX));
+        connection.counts_reads = true;
+        Self { connection, first, again: 0, backlog: None, is_secure: false, unflushed: 0 }
     }
 
-    /// Returns the outcome of a write, or an error once it was blocked for too long.
-    fn wrote(
-        &mut self,
-        cx: &mut Context<'_>,
-        step: WriteStep,
-        outcome: Poll<io::Result<usize>>,
-    ) -> Poll<io::Result<usize>> {
+    /// Reports to the ledger what the client does not take.
+    #[must_use]
+    pub fn counted(self, memory: &Arc<Reservation>, is_secure: bool) -> Self {
+        Self { backlog: Some(Backlog::new(memory)), is_secure, ..self }
+    }
+
+    /// Returns the outcome of a write, or an error if the client has stalled while others need its memory.
+    fn wrote(&mut self, cx: &mut Context<'_>, step: WriteStep, outcome: Written) -> Written {
         if let Some(backlog) = &mut self.backlog {
             match outcome {
-                Poll::Pending => backlog.update(cx, true, Backlog::SOCKET_BYTES)?,
-                Poll::Ready(Ok(bytes)) if step == WriteStep::Write => backlog.transfer.moved(bytes),
-                Poll::Ready(_) => backlog.update(cx, false, 0)?,
+                // HTTP/2 reports its own stalls, since flow control can block it too.
+                Poll::Pending => backlog.update(cx, !self.first.is_http2(), self.unflushed)?,
+                Poll::Ready(Ok(bytes)) if step == WriteStep::Write => {
+                    backlog.transfer.moved(bytes);
+                    let kept_max = if self.is_secure { TLS_BYTES_MAX } else { 0 };
+                    self.unflushed = kept_max.min(self.unflushed + bytes);
+                }
+                Poll::Ready(_) => {
+                    self.unflushed = 0;
+                    backlog.update(cx, false, 0)?;
+                }
             }
         }
-        if outcome.is_ready() {
-            self.stalled = None;
-            return outcome;
-        }
-
-        let Some(limit) = self.silence_max else { return Poll::Pending };
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(limit)));
-        // The timer is polled only while a write is blocked; any progress resets it.
-        ready!(stalled.as_mut().poll(cx));
-        Poll::Ready(Err(io::Error::new(
-            io::ErrorKind::TimedOut,
-            "the client is not reading its responses",
-        )))
+        outcome
     }
 }
 
@@ -211,16 +214,44 @@ impl<C: AsyncRead + Unpin> AsyncRead for Guarded<C> {
             self.again = end;
             return Poll::Ready(Ok(()));
         }
-        let outcome = Pin::new(&mut self.connection).poll_read(cx, buf);
-        if outcome.is_ready() {
-            self.stalled = None;
-        }
-        outcome
+
+        let bytes_max = if self.first.is_http2() { u64::MAX } else { HTTP1_READ_BYTES_MAX };
+        Pin::new(&mut (&mut self.connection).take(bytes_max)).poll_read(cx, buf)
     }
 }
 
 impl<C: AsyncWrite + Unpin> AsyncWrite for Guarded<C> {
-    drystone_net::forward_writes!(connection, Self::wrote);
+    drystone_net::forward_writes!(@end poll_flush, Flush, connection, Self::wrote);
+    drystone_net::forward_writes!(@end poll_shutdown, Shutdown, connection, Self::wrote);
+
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Written {
+        self.poll_write_vectored(cx, &[IoSlice::new(data)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        data: &[IoSlice<'_>],
+    ) -> Written {
+        let backlog = self.backlog.as_ref().filter(|_| self.is_secure);
+        let bytes_max =
+            backlog.map_or(usize::MAX, |it| it.transfer.call.memory().write_bytes_max());
+        let outcome = if bytes_max < TLS_BYTES_MAX {
+            ready!(self.as_mut().poll_flush(cx))?;
+            let mut part = Vec::new();
+            data.iter().for_each(|it| part.extend(&it[..it.len().min(bytes_max - part.len())]));
+            Pin::new(&mut self.connection).poll_write(cx, &part)
+        } else if let [data] = data {
+            Pin::new(&mut self.connection).poll_write(cx, data)
+        } else {
+            Pin::new(&mut self.connection).poll_write_vectored(cx, data)
+        };
+        self.wrote(cx, WriteStep::Write, outcome)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.connection.is_write_vectored()
+    }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ pub use reservation::{Charge, Reservation, Upload};
 use ledger::Ledger;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -34,7 +34,7 @@ pub struct Memory {
     limit: usize,
     ledger: Mutex<Ledger>,
     /// A copy that is read without the lock.
-    is_short: AtomicBool,
+    write_bytes_max: AtomicUsize,
     needs_sweep: Notify,
 }
 
@@ -44,7 +44,12 @@ impl Memory {
         let share = memory_bytes.map_or(BYTES_MAX, |bytes| bytes / 16 * MEMORY_SIXTEENTHS);
         let limit = share.min(BYTES_MAX);
         let ledger = Mutex::new(Ledger::new(limit));
-        Arc::new(Self { limit, ledger, is_short: false.into(), needs_sweep: Notify::new() })
+        Arc::new(Self {
+            limit,
+            ledger,
+            write_bytes_max: usize::MAX.into(),
+            needs_sweep: Notify::new(),
+        })
     }
 
     pub fn limit(&self) -> usize {
@@ -61,7 +66,12 @@ impl Memory {
 
     /// Whether the limit was reached in about the last second.
     pub fn is_short(&self) -> bool {
-        self.is_short.load(Ordering::Relaxed)
+        self.write_bytes_max() < usize::MAX
+    }
+
+    /// How much a connection may put into a buffer. It is unlimited unless memory is short.
+    pub fn write_bytes_max(&self) -> usize {
+        self.write_bytes_max.load(Ordering::Relaxed)
     }
 
     /// Ends stalled transfers while memory is short, and sleeps otherwise.
@@ -98,7 +108,7 @@ impl Memory {
             return outcome;
         }
 
-        self.is_short.store(ledger.is_short, Ordering::Relaxed);
+        self.write_bytes_max.store(ledger.write_bytes_max(), Ordering::Relaxed);
         let woken = std::mem::take(&mut ledger.woken);
         drop(ledger);
         woken.into_iter().for_each(Waker::wake);

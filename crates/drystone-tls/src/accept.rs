@@ -23,9 +23,8 @@ use tokio_rustls::server::TlsStream;
 /// The supported protocols, in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
-/// Room for all that the server writes at once. With rustls's 64 KiB, each write is just too large for one of the
-/// kernel's packets, and leaves a tiny second one.
-const UNSENT_BYTES_MAX: usize = 128 << 10;
+/// With rustls's 64 KiB, each write is just too large for one of the kernel's packets, and leaves a tiny second one.
+const UNSENT_BYTES_MAX: usize = (64 << 10) - 256;
 
 /// Performs the server's handshake on accepted streams. Clones share their state.
 #[derive(Clone)]

@@ -13,7 +13,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
@@ -73,12 +73,9 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// What TLS keeps for a socket that takes no more.
-    pub const SOCKET_BYTES: usize = 64 << 10;
-
     pub fn new(connection: &Arc<Reservation>) -> Self {
         let transfer = Transfer::new(connection.clone(), Direction::Download);
-        Self { transfer, buffers: connection.charge(Kind::Connection) }
+        Self { transfer, buffers: connection.charge(Kind::Buffer) }
     }
 
     /// Counts the connection's buffers. Fails if it has stalled and must be closed.
@@ -215,7 +212,8 @@ impl HttpBody for CountedRequest {
     }
 }
 
-/// Counts a response until the transport has let go of its last byte.
+/// Counts a response until the transport has let go of its last byte. While memory is short, the transport gets one
+/// frame at a time: hyper would queue 64 KiB for a client that is not reading.
 pub fn counted_response(response: Response<Body>, call: Arc<Reservation>) -> Response<Body> {
     // A body that is made while it is sent keeps what was expected.
     if let Ok(ready @ 1..) = usize::try_from(response.body().size_hint().lower()) {
@@ -238,10 +236,19 @@ impl HttpBody for CountedResponse {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let Self { body, call } = self.get_mut();
+        if call.memory.is_short()
+            && let response = &mut *call.response.lock()
+            && response.sending > 0
+        {
+            response.paused = Some(context.waker().clone());
+            return Poll::Pending;
+        }
+
         let frame = ready!(Pin::new(body).poll_frame(context));
         let count = |data: Bytes| {
-            // A shared event was counted when it was encoded.
-            if data.len() <= PREPAID_BYTES || call.demand.is_watch && !data.is_unique() {
+            // Plain gRPC sends one frame at a time. A shared event was counted when it was encoded.
+            let is_paid = data.len() <= PREPAID_BYTES || call.demand.is_watch && !data.is_unique();
+            if is_paid && !call.demand.is_converted {
                 return data;
             }
             call.update_response(0, |response| response.sending += data.len());
@@ -264,6 +271,9 @@ struct Sending(Arc<Reservation>, usize);
 
 impl Drop for Sending {
     fn drop(&mut self) {
-        self.0.update_response(0, |response| response.sending -= self.1);
+        self.0.update_response(0, |response| {
+            response.sending -= self.1;
+            response.paused.take().into_iter().for_each(Waker::wake);
+        });
     }
 }

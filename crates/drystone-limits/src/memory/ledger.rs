@@ -7,6 +7,8 @@
 //!   the cap for anonymous callers, and the order of one holder's requests that are already waiting.
 //! * Above the limit, the holders that have the most are stopped first. Nobody waits forever: see [`lines`].
 //! * Granted memory exceeds the limit by no more than the reserves and the two calls that have the overdrafts.
+//! * Connections fill their buffers without asking, and count them at once. At the limit, they fill them only as far
+//!   as [`Ledger::write_bytes_max`] allows.
 
 mod lines;
 mod stalls;
@@ -25,6 +27,8 @@ use std::task::Waker;
 
 /// A call that holds more than this is large.
 pub(super) const SMALL_BYTES_MAX: usize = 64 << 10;
+/// What a watch stream's fixed cost covers of all that it pins. So it can always take one short event.
+const PREPAID_PIN_BYTES: usize = 1_536;
 /// The reserves are measured in these parts of the limit.
 const PARTS: usize = 40;
 /// How far the total may be above the limit and the separate reserves for each of these to grow. Large calls stop
@@ -35,6 +39,10 @@ const CONNECTION_PARTS: usize = 8;
 /// Separate reserves for small requests, small responses, small events, state and renewals, so that a flood of one
 /// kind cannot stop the others.
 const RESERVE_PARTS: [usize; 5] = [6, 4, 2, 2, 1];
+/// What the buffers of all connections share at the limit. Each write may take a sixteenth of what is left of it.
+const BUFFER_PARTS: usize = 2;
+/// A connection's fixed cost covers a write of this size.
+const WRITE_BYTES_MIN: usize = 1 << 10;
 /// The cap for all anonymous callers together: a sixteenth of the limit, and at most this.
 const ANONYMOUS_BYTES_MAX: usize = 32 << 20;
 /// What a connection may hold beyond that cap, so that a flood cannot prevent a login.
@@ -71,6 +79,8 @@ pub enum Kind {
     /// A stream of lease renewals.
     Renewal,
     Connection,
+    /// What a connection could not write or decode yet, and a stream's references to its events.
+    Buffer,
 }
 
 impl Kind {
@@ -82,7 +92,7 @@ impl Kind {
             Self::Pinned => Some(2),
             Self::State => Some(3),
             Self::Renewal => Some(4),
-            Self::Connection => None,
+            Self::Connection | Self::Buffer => None,
         }
     }
 }
@@ -94,6 +104,7 @@ pub struct Usage {
     pub calls: usize,
     /// Connections, watchers, waiting locks and open streams.
     pub lasting: usize,
+    buffers: usize,
     pinned: usize,
     /// The part of the above that belongs to anonymous calls, with what they wait for.
     anonymous: usize,
@@ -107,12 +118,13 @@ pub struct Usage {
 impl Usage {
     /// The memory that is really held.
     pub fn bytes(&self) -> usize {
-        self.calls + self.lasting
+        self.calls + self.lasting + self.buffers
     }
 
     fn of(&mut self, kind: Kind) -> &mut usize {
         match kind {
             Kind::Call | Kind::InFlight | Kind::Response | Kind::Applied => &mut self.calls,
+            Kind::Buffer => &mut self.buffers,
             Kind::Pinned => &mut self.pinned,
             Kind::State | Kind::Renewal | Kind::Connection => &mut self.lasting,
         }
@@ -123,6 +135,7 @@ impl Usage {
         let sum = |sum: usize, old, new| sum.wrapping_sub(old).wrapping_add(new);
         self.calls = sum(self.calls, old.calls, new.calls);
         self.lasting = sum(self.lasting, old.lasting, new.lasting);
+        self.buffers = sum(self.buffers, old.buffers, new.buffers);
         self.pinned = sum(self.pinned, old.pinned, new.pinned);
         self.anonymous = sum(self.anonymous, old.anonymous, new.anonymous);
         self.busy = from_fn(|line| sum(self.busy[line], old.busy[line], new.busy[line]));
@@ -189,6 +202,11 @@ impl Ledger {
 
     pub(super) fn usage_of(&self, user: &str) -> Usage {
         self.users.get(user).map(|holder| self.holders[*holder].usage).unwrap_or_default()
+    }
+
+    pub(super) fn write_bytes_max(&self) -> usize {
+        let room = (self.limit / PARTS * BUFFER_PARTS).saturating_sub(self.usage.buffers);
+        if self.is_short { WRITE_BYTES_MIN.max(room / 16) } else { usize::MAX }
     }
 
     /// An empty entry that is its own holder.
@@ -326,6 +344,7 @@ impl Ledger {
     fn grant(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
         let added = if kind == Kind::Pinned { 0 } else { bytes };
         let has_room = self.usage.bytes() + added <= self.limit
+            || kind == Kind::Pinned && self.entries[id].usage.pinned + bytes <= PREPAID_PIN_BYTES
             || self.has_overdraft(id, kind, bytes)
             || self.borrow(id, kind, bytes, added);
         if has_room {

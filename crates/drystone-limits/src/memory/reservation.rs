@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::task::Poll;
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 /// An idle connection: its task, its TLS session and its tables.
@@ -33,7 +33,7 @@ pub struct Reservation {
     request: AtomicUsize,
     /// The sum of the buffers for a stream of requests.
     pub(super) buffered: AtomicUsize,
-    response: Mutex<Response>,
+    pub(super) response: Mutex<Response>,
     pub(super) upload: Mutex<Upload>,
     /// What a connection has set aside for data that is in flight.
     credit: AtomicUsize,
@@ -59,6 +59,8 @@ pub(super) struct Response {
     pub(super) expected: usize,
     /// What the transport has taken from the body.
     pub(super) sending: usize,
+    /// The body, while it waits for the transport to let go of that.
+    pub(super) paused: Option<Waker>,
     charged: usize,
 }
 
@@ -333,7 +335,7 @@ impl Charge {
             return self.call.cover_request(bytes);
         }
 
-        let bytes = self.without_prepaid(bytes);
+        let bytes = bytes.saturating_sub(if self.is_buffer { PREPAID_BYTES } else { 0 });
         if bytes > self.bytes {
             self.call.try_add(self.kind, bytes - self.bytes)?;
         } else {
@@ -362,7 +364,6 @@ impl Charge {
     /// [`Self::resize`] for memory that is already in use.
     pub fn set(&mut self, bytes: usize) {
         assert!(!self.is_buffer, "a buffer can be refused");
-        let bytes = self.without_prepaid(bytes);
         self.call.replace(self.kind, std::mem::replace(&mut self.bytes, bytes), bytes);
     }
 
@@ -378,9 +379,8 @@ impl Charge {
         Bytes::from_owner(Owner { data, _guard: self })
     }
 
-    fn without_prepaid(&self, bytes: usize) -> usize {
-        let is_prepaid = self.is_buffer || self.kind == Kind::Pinned;
-        bytes.saturating_sub(if is_prepaid { PREPAID_BYTES } else { 0 })
+    pub fn memory(&self) -> &Memory {
+        &self.call.memory
     }
 }
 

@@ -1,10 +1,12 @@
 use super::*;
+use crate::connection::{FirstBytes, Guarded};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use http::{HeaderMap, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, Full, StreamBody};
+use tokio::io::{AsyncWriteExt as _, BufWriter};
 use tonic::body::Body;
 
 const MIB: usize = 1 << 20;
@@ -64,6 +66,50 @@ async fn an_answer_counts_until_it_was_taken() {
     assert_eq!(memory.usage_of("a").bytes().div_ceil(MIB), 1);
     drop(frame);
     assert_eq!(memory.usage().bytes(), 0);
+}
+
+#[tokio::test]
+async fn at_the_limit_a_transport_gets_one_frame_at_a_time_however_short_they_are() {
+    let memory = member();
+    let lines = stream::repeat_with(|| Ok::<_, tonic::Status>(Frame::data(Bytes::from("{}\n"))));
+    let watch = Demand::of("/v3/watch", &HeaderMap::new());
+    let watch = memory.open("client").call(&Payer::Connection, watch);
+    let response = Response::new(Body::new(StreamBody::new(lines)));
+    let mut body = counted_response(response, watch).into_body();
+    let queued = [body.frame().await, body.frame().await];
+
+    let _others = fill(&memory, "a");
+    let next = tokio::spawn(async move { body.frame().await.is_some() });
+    tokio::task::yield_now().await;
+    assert!(!next.is_finished());
+    drop(queued);
+    assert!(next.await.unwrap());
+}
+
+#[tokio::test]
+async fn connections_that_are_not_read_hold_what_is_counted_and_little_at_the_limit() {
+    for (is_secure, is_short) in [(false, false), (true, false), (true, true)] {
+        let memory = member();
+        let _others = is_short.then(|| fill(&memory, "a"));
+        let before = memory.usage().bytes();
+        let first = FirstBytes::read(&mut &b"GET"[..]).await.unwrap();
+
+        let (mut open, mut held) = (Vec::new(), 0);
+        for _ in 0..1_000 {
+            // Like TLS, it takes data while its socket takes none.
+            let (near, far) = tokio::io::duplex(1);
+            let stream = BufWriter::with_capacity(if is_secure { 64 << 10 } else { 0 }, near);
+            let mut stream = Guarded::new(stream, first, None).counted(&memory.open(""), is_secure);
+            while let Some(written) = stream.write(&[0; 8_192]).now_or_never() {
+                held += written.unwrap();
+            }
+            open.push((stream, far));
+        }
+
+        let counted = memory.usage().bytes() - before;
+        assert!(counted.abs_diff(held) <= open.len(), "{counted} of {held}");
+        assert_eq!(held > memory.limit() / 16, is_secure && !is_short, "{held}");
+    }
 }
 
 #[test]

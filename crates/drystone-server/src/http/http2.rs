@@ -61,8 +61,8 @@ const SHORT_TURN_STEPS: usize = 16;
 const STEP_BYTES: usize = 256;
 /// The same for the keys that a read examines.
 const STEP_KEYS: usize = 4;
-/// Limits for calls that wait for the end of their request. They are not counted as memory of calls
-/// yet, and their deadlines do not run. Beyond a limit they start, and read the rest as a stream.
+/// Limits for calls that wait for the end of their request. They count as the connection's buffers,
+/// and their deadlines do not run. Beyond a limit they start, and read the rest as a stream.
 const COLLECT_MAX: Duration = Duration::from_millis(250);
 const COLLECTING_CALLS_MAX: usize = 256;
 const COLLECTED_BYTES_MAX: usize = 256 << 10;
@@ -170,8 +170,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
     /// Breaks when the connection has ended, and continues when there is more to do at once.
     fn turn(&mut self, cx: &mut Context<'_>) -> Poll<Result<ControlFlow<()>, Error>> {
-        self.ready.resume();
-        buffers::borrow([&mut self.input, self.protocol.output_buffer()]);
+        self.begin_turn();
         let has_input = match self.poll_frames(cx)? {
             Poll::Ready(ControlFlow::Break(())) => return Poll::Ready(Ok(ControlFlow::Break(()))),
             received => received.is_ready(),
@@ -197,28 +196,40 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         if is_written && self.protocol.is_finished() {
             return Poll::Ready(Ok(ControlFlow::Break(())));
         }
+        self.end_turn(cx, is_written)?;
         let has_work = (has_input && self.protocol.wants_input()) || self.protocol.has_writable();
         if has_work || !self.ready.suspend(cx.waker()) {
             return Poll::Ready(Ok(ControlFlow::Continue(())));
         }
-        buffers::give_back([&mut self.input, self.protocol.output_buffer()]);
-        self.count_backlog(cx, is_written)?;
         Poll::Pending
     }
 
+    fn begin_turn(&mut self) {
+        self.ready.resume();
+        buffers::borrow([&mut self.input, self.protocol.output_buffer()]);
+        self.protocol.set_output_bytes_max(self.output_bytes_max());
+    }
+
+    fn output_bytes_max(&self) -> usize {
+        self.router.memory().memory().write_bytes_max().min(OUTPUT_BYTES)
+    }
+
     /// Counts the buffers that the connection keeps between turns. Fails if it has stalled and must be closed.
-    fn count_backlog(&mut self, cx: &Context<'_>, is_written: bool) -> io::Result<()> {
-        let protocol = &mut self.protocol;
-        let bytes = self.input.capacity() + protocol.output_buffer().capacity();
-        let bytes = bytes + if is_written { 0 } else { Backlog::SOCKET_BYTES };
-        self.backlog.update(cx, !is_written || protocol.has_waiting_data(), bytes)
+    fn end_turn(&mut self, cx: &Context<'_>, is_written: bool) -> io::Result<()> {
+        buffers::give_back([&mut self.input, self.protocol.output_buffer()]);
+        let bytes = self.input.capacity() + self.protocol.output_buffer().capacity();
+        let is_blocked = !is_written || self.protocol.has_waiting_data();
+        self.backlog.update(cx, is_blocked, bytes + self.collected_bytes())
+    }
+
+    fn collected_bytes(&self) -> usize {
+        self.collecting.iter().map(|stream| self.calls[stream].collected_bytes()).sum()
     }
 
     /// Sends results of writes and watch events, and at most one output of them. Leaves all other work to the
     /// connection's task, because it may compress, encode JSON or read from the disk.
     fn short_turn(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        self.ready.resume();
-        buffers::borrow([&mut self.input, self.protocol.output_buffer()]);
+        self.begin_turn();
         self.held_ping.poll(cx, &mut self.protocol);
 
         let mut steps = 0;
@@ -237,8 +248,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         if has_work || !self.ready.suspend(cx.waker()) {
             cx.waker().wake_by_ref();
         }
-        buffers::give_back([&mut self.input, self.protocol.output_buffer()]);
-        self.count_backlog(cx, is_written)
+        self.end_turn(cx, is_written)
     }
 
     /// Handles frames until the socket has no more. Continues if it stops earlier, and breaks at the
@@ -340,12 +350,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             return;
         }
         let timer = self.collect_timer.get_or_insert_with(|| Box::pin(sleep(COLLECT_MAX)));
-        let bytes = self.collecting.iter().map(|stream| self.calls[stream].collected_bytes());
         // With a narrow window, a request does not end until it is admitted.
         if !self.backpressure.is_narrowed
             && timer.as_mut().poll(cx).is_pending()
             && self.collecting.len() <= COLLECTING_CALLS_MAX
-            && bytes.sum::<usize>() <= COLLECTED_BYTES_MAX
+            && self.collected_bytes() <= COLLECTED_BYTES_MAX
         {
             return;
         }
@@ -374,7 +383,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             {
                 ready_steps += self.poll_call(stream);
             }
-            if self.protocol.output_bytes() < OUTPUT_BYTES || self.poll_write(cx)?.is_pending() {
+            if self.protocol.output_bytes() < self.output_bytes_max()
+                || self.poll_write(cx)?.is_pending()
+            {
                 break;
             }
         }

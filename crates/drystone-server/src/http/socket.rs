@@ -56,7 +56,7 @@ const REQUESTS_MAX: usize = 1;
 /// Requests are short, and the library's default takes 128 KiB per socket.
 const READ_BUFFER_BYTES: usize = 4 << 10;
 /// Longer lines are sent in fragments of this size, because the library never shrinks its write buffer.
-const FRAGMENT_BYTES: usize = 16 << 10;
+const FRAGMENT_BYTES: usize = 2 << 10;
 
 /// The task that serves a connection after its upgrade from HTTP. The connection's own task runs
 /// it, so that the connection is counted until it ends.

@@ -1,6 +1,7 @@
 //! The memory of a real member.
 
 mod cgroup;
+mod crowds;
 mod flood;
 mod ordinary;
 mod overload;

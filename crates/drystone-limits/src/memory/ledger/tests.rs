@@ -510,6 +510,21 @@ fn a_holder_that_mixes_sizes_gains_no_room_when_its_calls_end() {
 }
 
 #[test]
+fn a_stream_can_always_pin_one_short_event_but_no_second_one() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let events = ledger.open_connection("events".into());
+    ledger.add(events, Kind::Call, LIMIT + 1);
+    flood(ledger, "many", Kind::Pinned, PREPAID_PIN_BYTES + 1);
+
+    let connection = ledger.open_connection("connection".into());
+    let stream = ledger.open_call(connection, &Payer::User("many".into()));
+    assert_eq!(
+        [(); 2].map(|()| ledger.try_add(stream, Kind::Pinned, 1_500)),
+        [Ok(()), Err(Refused)]
+    );
+}
+
+#[test]
 fn events_that_move_from_a_queue_to_its_stream_stay_in_their_reserve() {
     let ledger = &mut Ledger::new(LIMIT);
     let events = ledger.open_connection("events".into());

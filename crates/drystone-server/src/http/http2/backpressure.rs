@@ -8,7 +8,7 @@
 //! from its client arrives: neither the admitted uploads nor lease renewals. So the waiting uploads are refused when
 //! their connection stops advancing.
 
-use super::{CONNECTION_WINDOW_BYTES, OUTPUT_BYTES, Protocol};
+use super::{CONNECTION_WINDOW_BYTES, Protocol};
 use drystone_http2::{NARROW_WINDOW_BYTES, StreamId};
 use drystone_limits::memory::{Reservation, Upload};
 use std::collections::BTreeSet;
@@ -22,8 +22,6 @@ use tokio::time::{Sleep, sleep};
 const ADMITTED_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a connection may wait without any admitted upload.
 const WAITING_PATIENCE: Duration = Duration::from_secs(10);
-/// The output while memory is short, so that thousands of slow clients hold little.
-const NARROW_OUTPUT_BYTES: usize = 16 << 10;
 
 /// The incomplete requests of one connection.
 pub(super) struct Backpressure {
@@ -103,8 +101,6 @@ impl Backpressure {
     /// Sets the windows for the memory that is free now.
     pub(super) fn adjust(&mut self, protocol: &mut Protocol) {
         let is_short = self.connection.memory().is_short();
-        protocol.set_output_bytes_max(if is_short { NARROW_OUTPUT_BYTES } else { OUTPUT_BYTES });
-
         let must_narrow = !self.is_proxy && (is_short || !self.waiting.is_empty());
         if std::mem::replace(&mut self.is_narrowed, must_narrow) != must_narrow {
             protocol.narrow_windows(must_narrow);

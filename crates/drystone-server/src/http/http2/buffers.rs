@@ -22,11 +22,15 @@ pub(super) fn borrow(buffers: [&mut Vec<u8>; 2]) {
     });
 }
 
-/// Takes the empty buffers of a connection.
+/// Takes the buffers of a connection unless they are mostly full, and leaves it a copy of what they contain.
 pub(super) fn give_back(buffers: [&mut Vec<u8>; 2]) {
     SPARE.with_borrow_mut(|spare| {
-        for (buffer, spare) in buffers.into_iter().zip(spare).filter(|(it, _)| it.is_empty()) {
-            let buffer = std::mem::take(buffer);
+        for (own, spare) in buffers.into_iter().zip(spare) {
+            if own.len() > own.capacity() / 2 {
+                continue;
+            }
+            let mut buffer = std::mem::replace(own, own.to_vec());
+            buffer.clear();
             if (spare.capacity()..=SPARE_BYTES_MAX).contains(&buffer.capacity()) {
                 *spare = buffer;
             }

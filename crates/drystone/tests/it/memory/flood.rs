@@ -11,6 +11,7 @@ const FRAME_BYTES: usize = 16 << 10;
 /// The member's window for a new stream. This client ignores requests to send less.
 const STREAM_WINDOW_BYTES: usize = 1 << 20;
 
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
@@ -40,9 +41,35 @@ pub(super) fn http1(address: &str, head: &str, body: &[u8]) -> TcpStream {
 
 /// Lets the member send all that it has on a connection from [`http2`].
 pub(super) fn open_windows(mut socket: &TcpStream) {
-    let initial = [0, 0, 6, SETTINGS, 0, 0, 0, 0, 0, 0, 4, 0x40, 0, 0, 0];
-    let whole = [0, 0, 4, WINDOW_UPDATE, 0, 0, 0, 0, 0, 0x40, 0, 0, 0];
-    socket.write_all(&[&initial[..], &whole].concat()).unwrap();
+    socket.write_all(&large_windows()).unwrap();
+}
+
+fn large_windows() -> Vec<u8> {
+    let initial = frame(SETTINGS, 0, 0, &[0, 4, 0x40, 0, 0, 0]);
+    [initial, frame(WINDOW_UPDATE, 0, 0, &[0x40, 0, 0, 0])].concat()
+}
+
+/// All that a client with open windows sends on a new HTTP/2 connection for one short request, which stays open.
+pub(super) fn http2_bytes(headers: &[(&str, &str)], body: &[u8]) -> Vec<u8> {
+    let head = frame(HEADERS, END_HEADERS, 1, &header_block(headers));
+    [PREFACE.into(), large_windows(), head, frame(DATA, 0, 1, body)].concat()
+}
+
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
+    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+}
+
+fn header_block(headers: &[(&str, &str)]) -> Vec<u8> {
+    let mut block = Vec::new();
+    for (name, value) in headers {
+        block.push(0);
+        for text in [name, value] {
+            block.push(text.len().try_into().unwrap());
+            block.extend(text.as_bytes());
+        }
+    }
+    block
 }
 
 /// Sends `streams` requests on one HTTP/2 connection, as far as the member takes them.
@@ -53,21 +80,13 @@ pub(super) fn http2(
     ends: bool,
     streams: u32,
 ) -> TcpStream {
-    let mut block = Vec::new();
-    for (name, value) in headers {
-        block.push(0);
-        for text in [name, value] {
-            block.push(text.len().try_into().unwrap());
-            block.extend(text.as_bytes());
-        }
-    }
-
+    let block = header_block(headers);
     let mut link = Link {
         socket: connect(address),
         windows: HashMap::from([(0, 65_535)]),
         ended: HashSet::new(),
     };
-    link.socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").unwrap();
+    link.socket.write_all(PREFACE).unwrap();
     link.send(SETTINGS, 0, 0, &[]).unwrap();
     let _ = (0..streams).try_for_each(|n| link.request(2 * n + 1, &block, body, ends));
     link.socket
@@ -108,9 +127,7 @@ impl Link {
     }
 
     fn send(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) -> io::Result<()> {
-        let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
-        self.socket
-            .write_all(&[&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat())
+        self.socket.write_all(&frame(kind, flags, stream, payload))
     }
 
     fn receive(&mut self) -> io::Result<()> {

@@ -51,7 +51,7 @@ pub(super) const ASKS: [Asks; 4] = [Asks::Watch, Asks::Range, Asks::Observe, Ask
 pub(super) const PACES: [Pace; 3] = [Pace::Slow, Pace::Stalled, Pace::Gone];
 
 impl Asks {
-    fn grpc(self) -> (&'static str, Vec<u8>) {
+    pub(super) fn grpc(self) -> (&'static str, Vec<u8>) {
         let create = WatchCreateRequest { key: KEY.into(), ..Default::default() };
         let watch = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let range = RangeRequest { key: KEY.into(), ..Default::default() };

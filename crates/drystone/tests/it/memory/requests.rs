@@ -140,6 +140,8 @@ fn json(method: Method, kind: Kind) -> Vec<u8> {
 pub(super) struct Target {
     pub(super) member: Process,
     pub(super) urls: Urls,
+    /// The address of a second client listener, with TLS.
+    pub(super) secure: String,
     peak_bytes: AtomicU64,
 }
 
@@ -149,12 +151,14 @@ impl Target {
         std::fs::write(dir.join("users.yaml"), USERS).unwrap();
         server.args(urls.flags()).arg(format!("--initial-cluster=default={}", urls.peer));
         server.args(["--initial-auth-file=users.yaml", "--bcrypt-cost=4", "--data-dir=data"]);
-        server.arg("--drystone-grpc-web");
+        let secure = Urls::free().client_address().to_owned();
+        server.arg(format!("--listen-client-urls={},https://{secure}", urls.client));
+        server.args(["--auto-tls", "--drystone-grpc-web"]);
 
         let mut member = Process::start(server.current_dir(dir), &dir.join("log")).unwrap();
         let read = ["ctl", "get", "a", "--user=shop:secret", "--endpoints", &urls.client];
         member.wait_until(|| drystone(&read).status.success());
-        Self { member, urls, peak_bytes: AtomicU64::new(0) }
+        Self { member, urls, secure, peak_bytes: AtomicU64::new(0) }
     }
 
     pub(super) fn address(&self) -> &str {
