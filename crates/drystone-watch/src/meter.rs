@@ -10,9 +10,9 @@ pub trait EventMeter: Debug + Send + Sync {
     fn count(&self, event: Vec<u8>) -> Bytes;
 }
 
-/// Is told how many bytes one stream's queue refers to.
+/// Is told how many bytes one stream's queue refers to, and how many it takes itself.
 #[doc(hidden)]
 pub trait QueueMeter: Debug + Send + Sync {
     /// False if the queue may not grow now. The stream's watchers then read the events from history later.
-    fn resize(&mut self, bytes: usize) -> bool;
+    fn resize(&mut self, bytes: usize, own_bytes: usize) -> bool;
 }

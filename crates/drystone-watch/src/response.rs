@@ -89,6 +89,13 @@ impl Response {
     pub fn bytes(&self) -> usize {
         RESPONSE_BYTES + events_bytes(&self.events)
     }
+
+    /// The memory that it takes beside its events, with its share of the list that it is in.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_bytes(&self) -> usize {
+        3 * size_of::<Self>() + self.events.capacity() * size_of::<Bytes>()
+    }
 }
 
 pub(crate) fn events_bytes(events: &[Bytes]) -> usize {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Capacity for responses that an empty queue keeps.
-const IDLE_RESPONSES_MAX: usize = 32;
+const IDLE_RESPONSES_MAX: usize = 4;
 
 /// Capacity of a response that a second event joins. More of them usually follow.
 const JOINED_EVENTS: usize = 16;
@@ -89,6 +89,8 @@ impl Stream {
 pub(crate) struct Queue {
     waiting: VecDeque<Waiting>,
     bytes: usize,
+    /// The sum of [`Response::own_bytes`].
+    own_bytes: usize,
     /// The number of the first queued response.
     first: u64,
     /// No events may be merged into a response before this number: they would overtake a progress
@@ -140,7 +142,7 @@ impl Queue {
 
     /// Reports the queue's size, as it would be with so many more bytes. False if there is no memory for them.
     pub(crate) fn report(&mut self, more: usize) -> bool {
-        self.meter.as_mut().is_none_or(|meter| meter.resize(self.bytes + more))
+        self.meter.as_mut().is_none_or(|meter| meter.resize(self.bytes + more, self.own_bytes))
     }
 
     /// Queues a response without events.
@@ -171,6 +173,7 @@ impl Queue {
         if let Some(last) = self.joinable(config, *total, watcher, bytes) {
             mark!("watch.events_joined_a_response");
             let Pending { mut events, revisions, .. } = std::mem::take(&mut watcher.pending);
+            let own_bytes = last.response.own_bytes();
             if last.response.events.len() == 1 {
                 last.response.events.reserve(JOINED_EVENTS - 1);
             }
@@ -182,11 +185,13 @@ impl Queue {
             last.response.header_revision = last.response.header_revision.max(header_revision);
             last.revisions += revisions;
             last.bytes += bytes;
+            self.own_bytes += last.response.own_bytes() - own_bytes;
             self.bytes += bytes;
             *total += bytes;
             return true;
         }
         if self.is_full(config, *total) {
+            self.report(0);
             return false;
         }
 
@@ -270,6 +275,7 @@ impl Queue {
 
     fn push(&mut self, response: Response, revisions: usize, total: &mut usize) {
         let bytes = response.bytes();
+        self.own_bytes += response.own_bytes();
         self.bytes += bytes;
         *total += bytes;
         self.waiting.push_back(Waiting { response, bytes, revisions });
@@ -285,6 +291,7 @@ impl Queue {
                 break;
             }
             bytes += next.bytes;
+            self.own_bytes -= next.response.own_bytes();
             taken.extend(self.waiting.pop_front().map(|waiting| waiting.response));
             self.first += 1;
         }

@@ -18,14 +18,14 @@ use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_auth::Auth;
 use drystone_config::scaled;
-use drystone_limits::memory::{Charge, Memory, Reservation};
+use drystone_limits::memory::{Memory, Reservation};
 use drystone_member::drive::{HubPause, Room, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory};
 use drystone_observability::calls::{Record, short_key};
 use drystone_observability::metrics::{Metrics, PendingResponses};
 use drystone_types::RevisionEvents;
 use drystone_watch::{History, Hub, Lag, Response, Stats, StreamId, WatchId};
-use meters::Events;
+use meters::{Events, Unsent};
 use parking_lot::{Mutex, RwLock};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -63,7 +63,7 @@ pub(crate) struct Piece {
     pub(crate) responses: Vec<Response>,
     pub(crate) bytes: usize,
     /// Dropped with the piece.
-    pub(crate) held: (PendingResponses, Option<[Charge; 2]>),
+    pub(crate) held: (PendingResponses, Option<Unsent>),
 }
 
 /// Commands for the hub.
@@ -351,7 +351,7 @@ impl HubThread {
         match command {
             Command::Open(responses, reply) => {
                 driver.handle.has_streams.store(true, Ordering::Release);
-                let meter = responses.memory.as_ref().map(meters::of_queue);
+                let meter = responses.memory.as_ref().map(|it| Box::new(Unsent::new(it, &[], 0)));
                 let stream = watches.open(responses, self.origin.elapsed());
                 if let Some(meter) = meter {
                     watches.hub_mut().meter_queue(stream, meter);
@@ -461,8 +461,8 @@ impl WatchDriver for HubDriver {
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize) {
         let with_events = responses.iter().filter(|response| !response.events.is_empty()).count();
         self.responses += with_events;
-        let charges = outlet.memory.as_ref().and_then(|it| meters::of_piece(it, &responses, bytes));
-        let held = (self.metrics.watches.held(with_events), charges);
+        let unsent = outlet.memory.as_ref().map(|it| Unsent::new(it, &responses, bytes));
+        let held = (self.metrics.watches.held(with_events), unsent);
         outlet.flags.is_full.store(false, Ordering::Release);
         // The channel has capacity, since only the hub sends to it. If the task has ended, the
         // responses are not needed.

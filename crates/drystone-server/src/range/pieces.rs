@@ -17,9 +17,11 @@ use tonic::{Code, Status};
 /// Length of gRPC's message header: a flag for compression and the message's length.
 pub(crate) const FRAME_HEADER_BYTES: usize = 5;
 /// Approximate size of a piece.
-const PIECE_BYTES: usize = 64 << 10;
-/// Pairs of at least this size are sent without copying them into a piece.
-pub(crate) const SHARE_BYTES: usize = 8 << 10;
+pub(crate) const PIECE_BYTES: usize = 64 << 10;
+/// Pairs of at least this fraction of a piece are sent without copying them into it.
+pub(crate) const SHARE_DIVISOR: usize = 8;
+/// Room for a field's key and length, and the fields after the pairs.
+const END_BYTES_MAX: usize = 32;
 /// Bytes of the key and the length of a pair that fits into a piece.
 const FIELD_HEADER_BYTES_MAX: usize = 4;
 /// The key of `RangeResponse.kvs`: field 2, length-delimited.
@@ -103,42 +105,30 @@ impl Pieces {
         let frames = self.map(Frame::data).chain([Frame::trailers(ok_trailers())]);
         Body::new(StreamBody::new(futures::stream::iter(frames.map(Sent::Ok))))
     }
-}
 
-impl Iterator for Pieces {
-    type Item = Bytes;
-
-    fn next(&mut self) -> Option<Bytes> {
+    /// The next piece, or a large pair. It copies about `bytes_max` at most.
+    pub(crate) fn next_within(&mut self, bytes_max: usize) -> Option<Bytes> {
         if let Some(shared) = self.shared.take() {
             return Some(shared);
         }
         if self.head.is_none() && self.kvs.len() == 0 {
             return self.tail.take();
         }
-        let copies_many =
-            matches!(self.kvs.as_slice(), [first, _, ..] if first.len() < SHARE_BYTES);
-        let room = if copies_many { PIECE_BYTES } else { 512 };
-        let mut piece = Vec::with_capacity(room);
-        if let Some(head) = self.head.take() {
-            piece.extend_from_slice(&head);
-        }
-        prefetch(self.kvs.as_slice());
-        let mut taken = 0;
-        for kv in self.kvs.as_slice() {
-            // A pair that does not fit begins the next piece, since a buffer that grows is copied.
-            if piece.len() + framed_bytes(kv.len().min(SHARE_BYTES)) > PIECE_BYTES {
-                break;
-            }
-            taken += 1;
+
+        let head = self.head.take().unwrap_or_default();
+        let (copied, bytes) = prefetch(self.kvs.as_slice(), bytes_max);
+        let mut piece = Vec::with_capacity(head.len() + bytes + END_BYTES_MAX);
+        piece.extend_from_slice(&head);
+        for kv in &self.kvs.as_slice()[..copied] {
             begin_field(self.key, kv.len(), &mut piece);
-            if kv.len() >= SHARE_BYTES {
-                self.shared = Some(kv.clone());
-                break;
-            }
             piece.extend_from_slice(kv);
         }
         // Dropped afterwards, because a change of a reference count waits for the copy before it.
-        self.kvs.by_ref().take(taken).for_each(drop);
+        self.kvs.by_ref().take(copied).for_each(drop);
+
+        if self.kvs.as_slice().first().is_some_and(|kv| kv.len() >= bytes_max / SHARE_DIVISOR) {
+            self.shared = self.kvs.next().inspect(|kv| begin_field(self.key, kv.len(), &mut piece));
+        }
         if self.kvs.len() == 0
             && self.shared.is_none()
             && let Some(tail) = self.tail.take()
@@ -149,6 +139,14 @@ impl Iterator for Pieces {
     }
 }
 
+impl Iterator for Pieces {
+    type Item = Bytes;
+
+    fn next(&mut self) -> Option<Bytes> {
+        self.next_within(PIECE_BYTES)
+    }
+}
+
 /// Writes the key and the length of a field. prost's function takes longer than the copy of a short
 /// value.
 pub(crate) fn begin_field(key: u8, length: usize, out: &mut Vec<u8>) {
@@ -156,18 +154,19 @@ pub(crate) fn begin_field(key: u8, length: usize, out: &mut Vec<u8>) {
     drystone_types::varint::put(out, length as u64);
 }
 
-/// Loads the pairs of the next piece into the processor's cache. Here the cache misses overlap; those
-/// of the copies would not.
-fn prefetch(kvs: &[Bytes]) {
+/// Returns the number and the size of the pairs that the next piece copies, and loads them into the processor's cache.
+/// Here the cache misses overlap; those of the copies would not.
+fn prefetch(kvs: &[Bytes], bytes_max: usize) -> (usize, usize) {
     const CACHE_LINE_BYTES: usize = 64;
     let mut bytes = 0;
-    for kv in kvs {
-        bytes += framed_bytes(kv.len());
-        if bytes > PIECE_BYTES || kv.len() >= SHARE_BYTES {
-            break;
+    for (count, kv) in kvs.iter().enumerate() {
+        if bytes + framed_bytes(kv.len()) > bytes_max || kv.len() >= bytes_max / SHARE_DIVISOR {
+            return (count, bytes);
         }
+        bytes += framed_bytes(kv.len());
         std::hint::black_box(kv.iter().step_by(CACHE_LINE_BYTES).fold(0, |sum, byte| sum ^ byte));
     }
+    (kvs.len(), bytes)
 }
 
 /// Writes gRPC's header for a message of this length.
@@ -265,6 +264,8 @@ pub(crate) fn of_streamed(range: StreamedRange) -> Result<impl Stream<Item = Sen
 mod tests {
     use super::*;
     use drystone_api::etcdserverpb::ResponseHeader;
+
+    const SHARE_BYTES: usize = PIECE_BYTES / SHARE_DIVISOR;
 
     fn sent(pieces: Pieces) -> Vec<u8> {
         let mut sent = Vec::new();

@@ -27,7 +27,7 @@ const DEPTH_MAX: usize = 100;
 /// The buffers and tasks of an open call that goes through the stack.
 pub(super) fn of_call(method: Method) -> usize {
     match method {
-        Method::Watch(_) => 3 << 10,
+        Method::Watch(_) => 5 << 10,
         Method::Lease(Lease::LeaseKeepAlive) => 16 << 10,
         Method::Lock(Lock::Lock) | Method::Election(Election::Campaign | Election::Observe) => {
             24 << 10

@@ -1,13 +1,12 @@
 //! Enters watch events in the memory ledger: once in the total, and against each stream that pins them.
 
 use bytes::Bytes;
-use drystone_limits::memory::{Charge, Kind, Reservation};
+use drystone_limits::memory::{Charge, Kind, Memory, Reservation};
 use drystone_watch::{EventMeter, QueueMeter, Response};
 use std::sync::Arc;
 
-/// What a stream's fixed cost covers of a piece.
-const UNCOUNTED_BYTES: usize = 1 << 10;
-const STEP_BYTES: usize = 32 << 10;
+/// The allocation that lets an event be shared and counted.
+const OWNER_BYTES: usize = 96;
 
 /// The holder of all encoded events.
 #[derive(Debug)]
@@ -15,35 +14,38 @@ pub(super) struct Events(pub(super) Arc<Reservation>);
 
 impl EventMeter for Events {
     fn count(&self, event: Vec<u8>) -> Bytes {
-        self.0.charge(Kind::Call).of(event.capacity()).owning(event)
+        self.0.charge(Kind::Call).of(OWNER_BYTES + event.capacity()).owning(event)
     }
 }
 
+/// Responses that a stream has yet to send: its queue, or one piece.
 #[derive(Debug)]
-struct Queue(Charge, Arc<Reservation>);
-
-pub(super) fn of_queue(stream: &Arc<Reservation>) -> Box<dyn QueueMeter> {
-    Box::new(Queue(stream.charge(Kind::Pinned), stream.clone()))
+pub(crate) struct Unsent {
+    /// All that they keep in memory.
+    pinned: Charge,
+    /// The part of that which no other stream shares.
+    own: Charge,
 }
 
-impl QueueMeter for Queue {
-    fn resize(&mut self, bytes: usize) -> bool {
-        // Below the limit, pins only rank their stream. So most events need not lock the ledger.
-        let rounding = if self.1.memory().is_short() { 0 } else { bytes % STEP_BYTES };
-        self.0.resize(bytes - rounding).is_ok()
+impl Unsent {
+    /// Responses that are in memory already, and refer to so many `bytes`.
+    pub(super) fn new(stream: &Arc<Reservation>, responses: &[Response], bytes: usize) -> Self {
+        let own = responses.iter().map(Response::own_bytes).sum();
+        let [pinned, own] = rounded(stream.memory(), [bytes + own, own]);
+        let pinned = stream.charge(Kind::Pinned).of(pinned);
+        Self { pinned, own: stream.charge(Kind::Buffer).of(own) }
     }
 }
 
-/// The charges for responses that have left the queue: for their events, and for the references to those.
-/// `None` for a short piece.
-pub(super) fn of_piece(
-    stream: &Arc<Reservation>,
-    responses: &[Response],
-    bytes: usize,
-) -> Option<[Charge; 2]> {
-    let references = responses.iter().map(|it| it.events.capacity() * size_of::<Bytes>());
-    let own = size_of_val(responses) + references.sum::<usize>();
-    let charges = [(Kind::Pinned, bytes), (Kind::Call, own.saturating_sub(UNCOUNTED_BYTES))];
-    let is_counted = own.max(bytes) > UNCOUNTED_BYTES;
-    is_counted.then(|| charges.map(|(kind, bytes)| stream.charge(kind).of(bytes)))
+impl QueueMeter for Unsent {
+    fn resize(&mut self, bytes: usize, own: usize) -> bool {
+        let [pinned, own] = rounded(self.own.memory(), [bytes + own, own]);
+        self.own.set(own);
+        self.pinned.resize(pinned).is_ok()
+    }
+}
+
+/// Below the limit, rounding lets most events pass without locking the ledger. Up to 512 bytes count as nothing.
+fn rounded(memory: &Memory, bytes: [usize; 2]) -> [usize; 2] {
+    if memory.is_short() { bytes } else { bytes.map(|it| it.next_power_of_two() & !1_023) }
 }

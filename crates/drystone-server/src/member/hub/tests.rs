@@ -117,10 +117,49 @@ fn an_event_counts_once_however_many_streams_have_it() {
     thread.round();
     for remaining in [600, 1] {
         receivers.truncate(remaining);
-        assert_eq!(memory.usage().bytes() / 10_000, 100);
+        assert_eq!(memory.usage().calls / 10_000, 100);
     }
     receivers.clear();
     assert_eq!(memory.usage().bytes(), 0);
+}
+
+#[test]
+fn short_events_that_nobody_takes_stay_within_the_limit_and_its_reserve() {
+    const STREAMS: usize = 500;
+    for (keys, event_bytes) in [(STREAMS, 900), (STREAMS, 20), (1, 20)] {
+        let (mut thread, handle) = hub();
+        let memory = Memory::of_member(Some(2 << 20));
+        thread.watches.hub_mut().meter_events(Box::new(Events(memory.open("events"))));
+        let key = |number: usize| bytes::Bytes::from((number % keys).to_string());
+        let open = |number| {
+            let (responses, receiver) = pieces(None, Some(memory.open("client")));
+            let (reply, stream) = oneshot::channel();
+            thread.take(Command::Open(responses, reply));
+            let request = WatchCreateRequest { key: key(number), ..WatchCreateRequest::default() };
+            thread.watches.create(
+                &mut thread.driver,
+                stream.blocking_recv().unwrap(),
+                None,
+                request,
+            );
+            receiver
+        };
+        let receivers = Vec::from_iter((0..STREAMS).map(open));
+
+        for (number, revision) in (0..200 * keys).zip(2..) {
+            let mut batch = put(revision);
+            (batch.events[0].key, batch.events[0].kv) = (key(number), vec![0; event_bytes].into());
+            handle.publish(vec![batch], revision, -1);
+            thread.round();
+        }
+        // The test has not paid the fixed cost of its streams. Tiny events take more memory than they pin.
+        let bound =
+            memory.limit() * 21 / 20 + STREAMS * if event_bytes < 100 { 2_560 } else { 1_536 };
+        assert!((memory.limit()..bound).contains(&memory.usage().bytes()), "{:?}", memory.usage());
+
+        drop((receivers, thread));
+        assert_eq!(memory.usage(), Default::default());
+    }
 }
 
 #[test]

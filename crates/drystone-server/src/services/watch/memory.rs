@@ -10,7 +10,7 @@ use drystone_watch::Response;
 /// What the hub keeps for a watcher beside its keys.
 const WATCHER_BYTES: usize = 900;
 
-/// Plain gRPC copies only short events, and so many bytes of them at a time.
+/// Short responses are copied together, about so many bytes at a time.
 const COPIED_BYTES_MAX: usize = 32 << 10;
 /// Below the limit, a shorter copy is counted only once it is made.
 const UNASKED_BYTES_MAX: usize = 4 << 10;
@@ -38,17 +38,15 @@ pub(super) async fn charged(
     Some(Authorized::new(WatchCreateRequest { key, range_end, ..request }, authority))
 }
 
-/// The memory that a stream must wait for before it copies these responses of so many `bytes`, if any.
+/// The memory that a stream must wait for before it converts these responses of so many `bytes`, if any. Plain gRPC
+/// never waits, because it can send the shared events as they are.
 pub(super) fn copied_bytes<'a>(
     caller: &'a Caller,
     is_tenant: bool,
     responses: &[Response],
     bytes: usize,
 ) -> Option<(&'a Reservation, usize)> {
-    let memory = caller.memory()?;
-    let mut bytes = bytes.min(COPIED_BYTES_MAX);
-    if is_tenant || memory.demand().is_converted {
-        bytes = responses.iter().map(Response::bytes).fold(bytes, usize::max);
-    }
+    let memory = caller.memory().filter(|it| is_tenant || it.demand().is_converted)?;
+    let bytes = responses.iter().map(Response::bytes).fold(bytes.min(COPIED_BYTES_MAX), usize::max);
     (bytes > UNASKED_BYTES_MAX || memory.memory().is_short()).then_some((memory, bytes))
 }

@@ -7,8 +7,8 @@
 
 use super::{Responses, WatchService};
 use crate::range::pieces::{
-    EVENTS_KEY, FRAME_HEADER_BYTES, Pieces, SHARE_BYTES, begin_field, error_trailers, frame,
-    ok_trailers,
+    EVENTS_KEY, FRAME_HEADER_BYTES, PIECE_BYTES, Pieces, SHARE_DIVISOR, begin_field,
+    error_trailers, frame, ok_trailers,
 };
 use crate::range::streamed::framed_bytes;
 use crate::services::framing;
@@ -16,20 +16,22 @@ use bytes::Bytes;
 use drystone_api::etcdserverpb::watch_create_request::FilterType;
 use drystone_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use drystone_api::raw::WatchResponse;
+use drystone_limits::memory::Reservation;
 use http::{HeaderValue, Request, Response, header};
 use http_body::{Body as HttpBody, Frame};
 use http_body_util::BodyExt as _;
 use prost::Message as _;
 use std::ops::Range;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio_stream::StreamExt as _;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 
-/// Approximate size up to which short responses are sent together. Longer ones are sent in pieces.
-const TOGETHER_BYTES: usize = 32 << 10;
+/// The size of a piece while memory is short. The stream's fixed cost covers it, so its copies never wait for memory.
+const NARROW_PIECE_BYTES: usize = 768;
 
 impl WatchService {
     /// Serves `Watch` as gRPC. `bytes_max` is the maximum size of a request.
@@ -48,11 +50,12 @@ impl WatchService {
             )));
         }
         let requests = body.into_data_stream().map(move |message| decode(&message?, bytes_max));
+        let memory = parts.extensions.get().cloned();
         let metadata = MetadataMap::from_headers(parts.headers);
         let responses =
             self.open(tonic::Request::from_parts(metadata, parts.extensions, requests)).await?;
 
-        let mut response = Response::new(Body::new(WatchBody::new(responses)));
+        let mut response = Response::new(Body::new(WatchBody::new(responses, memory)));
         let grpc = HeaderValue::from_static("application/grpc");
         response.headers_mut().insert(header::CONTENT_TYPE, grpc);
         Ok(response)
@@ -76,7 +79,8 @@ fn decode(message: &Bytes, bytes_max: usize) -> Result<WatchRequest, Status> {
 struct WatchBody {
     /// `None` once the stream has ended.
     responses: Option<Responses>,
-    /// Short responses to be sent together.
+    memory: Option<Arc<Reservation>>,
+    /// Short responses to be sent together, up to half a piece.
     short: Vec<u8>,
     /// Their size the last time, and so the size of the next buffer.
     short_bytes: usize,
@@ -90,9 +94,10 @@ struct WatchBody {
 }
 
 impl WatchBody {
-    fn new(responses: Responses) -> Self {
+    fn new(responses: Responses, memory: Option<Arc<Reservation>>) -> Self {
         Self {
             responses: Some(responses),
+            memory,
             short: Vec::new(),
             short_bytes: 0,
             last_events: None,
@@ -102,7 +107,7 @@ impl WatchBody {
     }
 
     /// Adds the next response to the buffers.
-    fn take(&mut self, mut response: WatchResponse) -> Result<(), Status> {
+    fn take(&mut self, mut response: WatchResponse, piece_bytes: usize) -> Result<(), Status> {
         let copied = self.last_events.as_ref().filter(|(last, _)| are_same(last, &response.events));
         let copied = copied.map(|(_, place)| place.clone());
         let bytes = match &copied {
@@ -110,7 +115,9 @@ impl WatchBody {
             None => response.events.iter().map(|event| framed_bytes(event.len())).sum(),
         };
         // Pieces refer to large events, which all watchers share, instead of copying them.
-        if bytes >= TOGETHER_BYTES.min(SHARE_BYTES * response.events.len().max(1)) {
+        if bytes
+            >= (piece_bytes / 2).min(piece_bytes / SHARE_DIVISOR * response.events.len().max(1))
+        {
             self.long = Some(Pieces::of_events(response)?);
             return Ok(());
         }
@@ -156,28 +163,34 @@ impl HttpBody for WatchBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        // A converter takes one message at a time, and nothing would count the rest of a piece meanwhile.
+        let is_narrow = |it: &Reservation| it.memory().is_short() || it.demand().is_converted;
+        let is_narrow = self.memory.as_deref().is_some_and(is_narrow);
+        let piece_bytes = if is_narrow { NARROW_PIECE_BYTES } else { PIECE_BYTES };
         loop {
-            let is_full = self.short.len() >= TOGETHER_BYTES || self.long.is_some();
+            let is_full = self.short.len() >= piece_bytes / 2 || self.long.is_some();
             let next = match &mut self.responses {
                 Some(responses) if !is_full => responses.as_mut().poll_next(context),
                 _ => Poll::Pending,
             };
             match next {
                 Poll::Ready(Some(Ok(response))) => {
-                    if let Err(status) = self.take(response) {
+                    if let Err(status) = self.take(response, piece_bytes) {
                         self.end(Err(status));
                     }
                 }
                 Poll::Ready(Some(Err(status))) => self.end(Err(status)),
                 Poll::Ready(None) => self.end(Ok(())),
                 Poll::Pending if !self.short.is_empty() => {
-                    // `take` leaves an empty buffer without memory.
-                    let short = Bytes::from(std::mem::take(&mut self.short));
+                    // Neither the frame nor this body keeps spare capacity, which nothing would count.
+                    let short = Bytes::from(std::mem::take(&mut self.short).into_boxed_slice());
                     (self.short_bytes, self.last_events) = (short.len(), None);
                     return Poll::Ready(Some(Ok(Frame::data(short))));
                 }
                 Poll::Pending if self.long.is_some() => {
-                    if let Some(piece) = self.long.as_mut().and_then(Pieces::next) {
+                    if let Some(piece) =
+                        self.long.as_mut().and_then(|it| it.next_within(piece_bytes))
+                    {
                         return Poll::Ready(Some(Ok(Frame::data(piece))));
                     }
                     self.long = None;
@@ -201,6 +214,8 @@ mod tests {
     use tokio_stream::wrappers::UnboundedReceiverStream;
     use tonic::Code;
 
+    const TOGETHER_BYTES: usize = PIECE_BYTES / 2;
+
     fn response(watch_id: i64, events: &[usize]) -> WatchResponse {
         let events = events.iter().map(|bytes| Bytes::from(vec![0x5a; *bytes])).collect();
         WatchResponse { watch_id, events, ..Default::default() }
@@ -219,7 +234,7 @@ mod tests {
 
     fn watch_body() -> (Sender, WatchBody) {
         let (sender, receiver) = mpsc::unbounded_channel();
-        (sender, WatchBody::new(Box::pin(UnboundedReceiverStream::new(receiver))))
+        (sender, WatchBody::new(Box::pin(UnboundedReceiverStream::new(receiver)), None))
     }
 
     #[tokio::test]
@@ -256,6 +271,24 @@ mod tests {
         }
         assert!(sent == framed(&all));
         assert!(longest_made < 3 * TOGETHER_BYTES, "a frame of {longest_made} bytes");
+    }
+
+    #[tokio::test]
+    async fn at_the_limit_only_short_pieces_are_copied() {
+        let memory = drystone_limits::memory::Memory::of_member(Some(0));
+        assert!(memory.connect("client").is_none() && memory.is_short());
+        let sizes = [&[20][..], &[90; 3], &[20; 500], &[900], &[7_000; 3], &[20, 40_000]];
+        let all = Vec::from_iter(sizes.repeat(20).iter().map(|events| response(1, events)));
+        let responses = Box::pin(tokio_stream::iter(all.clone()).map(Ok));
+        let mut body = WatchBody::new(responses, Some(memory.open("client")));
+
+        let mut sent = Vec::new();
+        while let Ok(data) = body.frame().await.unwrap().unwrap().into_data() {
+            sent.extend_from_slice(&data);
+            let copied = data.try_into_mut().map_or(0, |copy| copy.capacity());
+            assert!(copied <= 1_024, "{copied}");
+        }
+        assert!(sent == framed(&all));
     }
 
     #[tokio::test]
