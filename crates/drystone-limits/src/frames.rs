@@ -41,6 +41,7 @@ const HEAD_BYTES: usize = 9;
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
+const WINDOW_UPDATE: u8 = 8;
 const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 1;
 
@@ -52,12 +53,15 @@ pub struct FrameLimit {
     unpaid: i64,
     /// Calls that were opened, less the resets.
     free_resets: u64,
+    /// A proxy answers even the shortest response with two window updates, so they cost one frame together.
+    is_update_paid: bool,
     pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl FrameLimit {
     pub fn new(now: Instant) -> Self {
-        Self { allowance: Allowance::new(now), unpaid: 0, free_resets: 0, pause: None }
+        let allowance = Allowance::new(now);
+        Self { allowance, unpaid: 0, free_resets: 0, is_update_paid: false, pause: None }
     }
 
     /// Counts one whole frame. The first may include the connection's preface.
@@ -104,7 +108,11 @@ impl FrameLimit {
                 self.free_resets -= 1;
                 0
             }
-            // SETTINGS, PING, WINDOW_UPDATE, PRIORITY, further resets and unknown frames.
+            WINDOW_UPDATE => {
+                self.is_update_paid = !self.is_update_paid;
+                self.is_update_paid.into()
+            }
+            // SETTINGS, PING, PRIORITY, further resets and unknown frames.
             _ => 1,
         }
     }
@@ -188,7 +196,6 @@ mod tests {
     use super::*;
 
     const PING: u8 = 6;
-    const WINDOW_UPDATE: u8 = 8;
 
     fn frame(kind: u8, flags: u8, length: usize) -> Vec<u8> {
         let [.., a, b, c] = length.to_be_bytes();
@@ -274,6 +281,21 @@ mod tests {
             // No time passes, so only earned frames count.
             assert_eq!(allowance.spend(received, || now), Verdict::Go);
         }
+    }
+
+    /// HAProxy extends the stream's window and the connection's after each frame of data.
+    #[test]
+    fn a_proxy_that_answers_every_short_response_is_never_made_to_wait() {
+        let now = Instant::now();
+        let mut frames = FrameLimit::new(now);
+        let answer = vec![frame(WINDOW_UPDATE, 0, 4); 2];
+        for _ in 0..100_000 {
+            // A response with nothing but its header.
+            frames.sent(HEAD_BYTES + 5 + 25);
+            let received = cost(&mut frames, &answer);
+            assert_eq!(frames.allowance.spend(received, || now), Verdict::Go);
+        }
+        assert_eq!(cost(&mut frames, &vec![frame(WINDOW_UPDATE, 0, 4); 1_000]), 500);
     }
 
     #[test]
