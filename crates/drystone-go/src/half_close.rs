@@ -3,7 +3,7 @@
 //! hyper takes the end of the input for a client that has left, and drops its request. Its own setting for
 //! half-closed connections would keep the watches and lock requests of clients that have really left.
 
-use drystone_net::WriteStep;
+use drystone_net::{WriteStep, Written};
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -38,12 +38,7 @@ impl<S> HalfClosable<S> {
         Self { stream, phase: Phase::Idle, withheld: None }
     }
 
-    fn wrote(
-        &mut self,
-        cx: &mut Context<'_>,
-        step: WriteStep,
-        outcome: Poll<io::Result<usize>>,
-    ) -> Poll<io::Result<usize>> {
+    fn wrote(&mut self, cx: &mut Context<'_>, step: WriteStep, outcome: Written) -> Written {
         match (step, self.phase) {
             (WriteStep::Write, Phase::Probe) => self.phase = Phase::Answering,
             (WriteStep::Write, Phase::OtherRequest) => self.phase = Phase::Idle,

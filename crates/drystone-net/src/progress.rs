@@ -1,6 +1,6 @@
 //! Timeouts that take into account what a connection has transferred meanwhile.
 
-use crate::WriteStep;
+use crate::{WriteStep, Written};
 use hyper::rt;
 use parking_lot::Mutex;
 use std::io;
@@ -112,12 +112,7 @@ pub struct Tracked<S> {
 }
 
 impl<S> Tracked<S> {
-    fn wrote(
-        &mut self,
-        _: &mut Context<'_>,
-        step: WriteStep,
-        outcome: Poll<io::Result<usize>>,
-    ) -> Poll<io::Result<usize>> {
+    fn wrote(&mut self, _: &mut Context<'_>, step: WriteStep, outcome: Written) -> Written {
         if step == WriteStep::Flush
             && replace(&mut self.is_flush_blocked, outcome.is_pending())
             && outcome.is_ready()

@@ -27,11 +27,7 @@ macro_rules! forward_writes {
         }
     };
     (@write $method:ident, $data:ty, $field:ident, $hook:expr $(, $check:expr)?) => {
-        fn $method(
-            mut self: Pin<&mut Self>,
-            cx: &mut Context<'_>,
-            data: $data,
-        ) -> Poll<io::Result<usize>> {
+        fn $method(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: $data) -> $crate::Written {
             $($check(&*self, cx)?;)?
             let outcome = Pin::new(&mut self.$field).$method(cx, data);
             $hook(&mut *self, cx, $crate::WriteStep::Write, outcome)

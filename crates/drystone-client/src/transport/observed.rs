@@ -1,6 +1,6 @@
 //! Tells about a connection what its HTTP/2 library does not.
 
-use drystone_net::WriteStep;
+use drystone_net::{WriteStep, Written};
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -29,12 +29,7 @@ pub(super) struct ObservedStream {
 impl ObservedStream {
     /// A write fails if the server has refused the connection, whose alert is then still unread. A
     /// closed connection always becomes readable.
-    fn wrote(
-        &mut self,
-        context: &mut Context<'_>,
-        step: WriteStep,
-        outcome: Poll<io::Result<usize>>,
-    ) -> Poll<io::Result<usize>> {
+    fn wrote(&mut self, context: &mut Context<'_>, step: WriteStep, outcome: Written) -> Written {
         if let Poll::Ready(Err(error)) = &outcome
             && step != WriteStep::Shutdown
             && matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset)
