@@ -296,26 +296,7 @@ impl Read for State {
 }
 
 impl Read for MemBackend {
-    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
-        self.visible().scan_summaries(from, visit)
-    }
-
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        self.lock().visible.get(table, key)
-    }
-
-    fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        self.visible().get_many(table, keys)
-    }
-
-    fn scan(
-        &self,
-        table: Table,
-        bounds: KeyBounds<'_>,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), BackendError> {
-        self.visible().scan(table, bounds, visit)
-    }
+    crate::forward_reads!(|this| this.visible());
 }
 
 impl Backend for MemBackend {
