@@ -31,6 +31,14 @@ pub struct Config {
     pub progress_interval: Duration,
 }
 
+impl Config {
+    /// The events that all watchers together may collect before any is queued. Their references, of 32 bytes each and
+    /// in lists that may be half empty, take at most half of `queues_bytes_max`.
+    pub(crate) fn pending_events_max(&self) -> usize {
+        self.catch_up_deliveries_max.max(self.queues_bytes_max / 128)
+    }
+}
+
 impl Default for Config {
     /// etcd's numbers where it has them.
     fn default() -> Self {

@@ -16,7 +16,7 @@ pub use lag::Lag;
 use crate::encode::Encoder;
 use crate::index::{Index, Slot};
 use crate::random::Random;
-use crate::response::{events_bytes, reason};
+use crate::response::reason;
 use crate::share::{EVENT_COST, Shares};
 use crate::stream::Stream;
 use crate::watcher::{Pending, State, Watcher};
@@ -103,8 +103,8 @@ pub struct Hub {
     shares: Shares,
     /// The time for the rates of shares.
     now: Duration,
-    /// Stalled streams that have nothing to drain, with the bytes that had no memory, and when they are tried again.
-    starved: VecDeque<(StreamId, usize)>,
+    /// Stalled streams that have nothing to drain, with the size that had no memory, and when they are tried again.
+    starved: VecDeque<(StreamId, [usize; 2])>,
     retry_at: Duration,
 }
 
@@ -537,8 +537,9 @@ impl Hub {
             self.announce(stream_slot);
         } else {
             if !stream.stalled && stream.queue.is_empty() {
-                self.starved.push_back((stream.id, events_bytes(&watcher.pending.events)));
+                self.starved.push_back((stream.id, watcher.pending.size()));
             }
+            stream.queue.report([0; 2]);
             watcher.pending = Pending::default();
             self.stall(stream_slot);
         }

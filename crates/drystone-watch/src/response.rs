@@ -94,8 +94,12 @@ impl Response {
     #[doc(hidden)]
     #[must_use]
     pub fn own_bytes(&self) -> usize {
-        3 * size_of::<Self>() + self.events.capacity() * size_of::<Bytes>()
+        own_bytes(self.events.capacity())
     }
+}
+
+pub(crate) fn own_bytes(events: usize) -> usize {
+    3 * size_of::<Response>() + events * size_of::<Bytes>()
 }
 
 pub(crate) fn events_bytes(events: &[Bytes]) -> usize {

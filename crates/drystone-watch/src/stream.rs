@@ -1,7 +1,7 @@
 //! One stream: its watchers' ids and its queued responses.
 
 use crate::index::Slot;
-use crate::response::{events_bytes, fragments};
+use crate::response::fragments;
 use crate::watcher::{Pending, Watcher};
 use crate::{Config, QueueMeter, Response, ResponseKind, WatchId};
 use bytes::Bytes;
@@ -14,6 +14,9 @@ const IDLE_RESPONSES_MAX: usize = 4;
 
 /// Capacity of a response that a second event joins. More of them usually follow.
 const JOINED_EVENTS: usize = 16;
+
+/// A longer list of events is queued without spare capacity.
+const SPARE_EVENTS_MAX: usize = 32;
 
 /// Identifies an open stream; never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -140,9 +143,10 @@ impl Queue {
                 && self.bytes <= config.queue_bytes_max / 2)
     }
 
-    /// Reports the queue's size, as it would be with so many more bytes. False if there is no memory for them.
-    pub(crate) fn report(&mut self, more: usize) -> bool {
-        self.meter.as_mut().is_none_or(|meter| meter.resize(self.bytes + more, self.own_bytes))
+    /// Reports the queue's size, as it would be with events of this [`Pending::size`]. False if there is no memory for
+    /// them. Unless they are then queued, the caller must report again.
+    pub(crate) fn report(&mut self, [bytes, own]: [usize; 2]) -> bool {
+        self.meter.as_mut().is_none_or(|it| it.resize(self.bytes + bytes, self.own_bytes + own))
     }
 
     /// Queues a response without events.
@@ -166,8 +170,8 @@ impl Queue {
         header_revision: i64,
     ) -> bool {
         watcher.is_busy = watcher.pending.events.len() > 1;
-        let bytes = events_bytes(&watcher.pending.events);
-        if !self.report(bytes) {
+        let size @ [bytes, _] = watcher.pending.size();
+        if !self.report(size) {
             return false;
         }
         if let Some(last) = self.joinable(config, *total, watcher, bytes) {
@@ -191,7 +195,6 @@ impl Queue {
             return true;
         }
         if self.is_full(config, *total) {
-            self.report(0);
             return false;
         }
 
@@ -211,9 +214,10 @@ impl Queue {
         total: &mut usize,
         watcher: &mut Watcher,
         header_revision: i64,
-        events: Vec<Bytes>,
+        mut events: Vec<Bytes>,
         revisions: usize,
     ) {
+        events.shrink_to(SPARE_EVENTS_MAX);
         let response = Response {
             watch_id: watcher.id,
             header_revision,

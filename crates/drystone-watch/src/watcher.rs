@@ -2,6 +2,7 @@
 
 use crate::WatchId;
 use crate::index::{Index, Slot};
+use crate::response::{events_bytes, own_bytes};
 use bytes::Bytes;
 use drystone_probe::mutant;
 use drystone_types::{EventKind, KeyRange};
@@ -88,7 +89,8 @@ pub(crate) struct Pending {
     last_revision: i64,
     /// Where the events of the last revision begin.
     last_start: usize,
-    /// An event could not be encoded, or exceeded the share; the watcher must read it from history.
+    /// An event could not be encoded, or exceeded the share or what all watchers may collect;
+    /// the watcher must read it from history.
     pub(crate) failed: bool,
 }
 
@@ -105,6 +107,11 @@ impl Pending {
             self.revisions += 1;
         }
         self.events.push(event);
+    }
+
+    /// What a response with these events would refer to, and what it would take itself.
+    pub(crate) fn size(&self) -> [usize; 2] {
+        [events_bytes(&self.events), own_bytes(self.events.len())]
     }
 
     /// Takes the events of all revisions but the last, and returns them with the number of those revisions.

@@ -21,7 +21,7 @@ impl Hub {
     /// Reads history for unsynced watchers whose streams have room, a piece at a time; a piece
     /// serves every watcher whose position is inside it, with [`History::changes_of`] those of one
     /// range. Stops after about `revisions_max` revisions, and after
-    /// [`Config::catch_up_deliveries_max`](crate::Config::catch_up_deliveries_max) revisions were
+    /// [`Config::catch_up_deliveries_max`](crate::Config::catch_up_deliveries_max) events were
     /// delivered, counted once per watcher. Returns true when it could continue at once; false when
     /// all is done, or `history` is older than the published revision and a new view is needed.
     ///
@@ -62,7 +62,8 @@ impl Hub {
             }
             let inside = self.end_compacted(alike, next, history);
             let watchers = self.deliver_piece(&piece, inside, next, history)?;
-            deliveries_left = deliveries_left.saturating_sub(watchers * piece.batches.len());
+            let events: usize = piece.batches.iter().map(|batch| batch.events.len()).sum();
+            deliveries_left = deliveries_left.saturating_sub(watchers * events);
         }
         if !self.wants_catch_up() {
             self.dense = 0..0;
@@ -207,7 +208,8 @@ impl Hub {
                 continue;
             }
             let nothing = self.watchers[slot].pending.events.is_empty();
-            let taken = nothing || self.hand_over(slot, self.revision);
+            let is_left_out = std::mem::take(&mut self.watchers[slot].pending.failed);
+            let taken = !is_left_out && (nothing || self.hand_over(slot, self.revision));
             if !taken {
                 mark!("watch.stalled_while_catching_up");
             }
@@ -220,6 +222,8 @@ impl Hub {
 
     /// Collects the piece's events for the watchers that take part. Replaced pairs make events larger than they
     /// were when the piece was read, so this may stop early. It then returns the first revision that it left out.
+    ///
+    /// A revision is never split. If its events are too many for all watchers, it leaves some for a later piece.
     fn match_piece(
         &mut self,
         piece: &Changes,
@@ -227,12 +231,15 @@ impl Hub {
         history: &dyn History,
     ) -> Result<Option<i64>, HistoryError> {
         let bytes_max = self.piece_bytes_max();
+        let deliveries_max = self.config.pending_events_max();
         let Self { watchers, index, encoder, compacted, .. } = self;
         let mut outcome = Ok(None);
         // No watcher has collected more.
         let mut bytes = 0;
+        let mut deliveries = 0;
+        let mut remaining = slots.to_vec();
         for (number, batch) in piece.batches.iter().enumerate() {
-            if bytes > bytes_max {
+            if bytes > bytes_max || deliveries > deliveries_max / 2 {
                 outcome = Ok(Some(batch.revision));
                 break;
             }
@@ -240,6 +247,9 @@ impl Hub {
             encoder.begin(batch.events.len());
             for (place, event) in batch.events.iter().enumerate() {
                 let mut largest = 0;
+                // The index would go on visiting the watchers that were left out.
+                let uses_index = slots.len() > TRY_EACH_MAX && remaining.len() == slots.len();
+                let mut has_left_out = false;
                 let mut take = |slot: Slot, in_range: bool| {
                     let watcher = &mut watchers[slot];
                     let catches = watcher.matches_history(batch.revision, event.kind)
@@ -247,6 +257,15 @@ impl Hub {
                     if outcome.is_err() || !catches {
                         return;
                     }
+                    // The last watcher that has events stays, so that each piece serves at least one.
+                    if deliveries > deliveries_max.max(watcher.pending.events.len()) {
+                        mark!("watch.watcher_left_for_later_piece");
+                        deliveries -= std::mem::take(&mut watcher.pending).events.len();
+                        (watcher.catching_up, watcher.pending.failed) = (false, true);
+                        has_left_out = true;
+                        return;
+                    }
+                    deliveries += 1;
                     encoder.read_ahead(batches, place, watcher, *compacted, history);
                     let prev_kv = watcher.wants.prev_kv;
                     match encoder.event(batch, place, prev_kv, *compacted, history) {
@@ -257,11 +276,14 @@ impl Hub {
                         Err(error) => outcome = Err(error),
                     }
                 };
-                if slots.len() > TRY_EACH_MAX {
+                if uses_index {
                     mark!("watch.history_matched_by_index");
                     index.visit(&event.key, |slot| take(slot, true));
                 } else {
-                    slots.iter().for_each(|slot| take(*slot, false));
+                    remaining.iter().for_each(|slot| take(*slot, false));
+                }
+                if has_left_out {
+                    remaining.retain(|slot| watchers[*slot].catching_up);
                 }
                 bytes += largest;
             }

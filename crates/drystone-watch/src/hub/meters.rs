@@ -21,7 +21,7 @@ impl Hub {
 
     /// Reports a drained queue. The caller first counts what it took, so that the events are never uncounted.
     pub fn report_queue(&mut self, stream: StreamId) {
-        self.stream_slots.get(&stream).map(|slot| self.streams[*slot].queue.report(0));
+        self.stream_slots.get(&stream).map(|slot| self.streams[*slot].queue.report([0; 2]));
     }
 
     /// Each stream that resumes reads history, and may be refused again. So only a few resume at a time.
@@ -33,17 +33,18 @@ impl Hub {
 
         let mut resumed_bytes = 0;
         for _ in 0..self.starved.len() {
-            let (stream, bytes) = self.starved.pop_front().expect("it was counted");
+            let (stream, size) = self.starved.pop_front().expect("it was counted");
             let Some(&slot) = self.stream_slots.get(&stream) else { continue };
             if !self.streams[slot].stalled {
                 continue;
             }
-            if self.streams[slot].queue.report(bytes) {
-                self.streams[slot].queue.report(0);
+            let has_room = self.streams[slot].queue.report(size);
+            self.streams[slot].queue.report([0; 2]);
+            if has_room {
                 self.unstall(slot);
-                resumed_bytes += bytes;
+                resumed_bytes += size[0];
             } else {
-                self.starved.push_back((stream, bytes));
+                self.starved.push_back((stream, size));
             }
             if resumed_bytes >= self.config.queue_bytes_max {
                 break;

@@ -10,6 +10,8 @@ use drystone_types::RevisionEvents;
 /// A [`Run`] ends at these sizes, or at those of a response if they are smaller.
 const RUN_REVISIONS_MAX: usize = 32;
 const RUN_BYTES_MAX: usize = 64 << 10;
+/// So many watchers get room for all revisions that may follow in a run. With more watchers, runs are short.
+const RESERVING_WATCHERS_MAX: usize = 4_096;
 
 /// Consecutive revisions whose events are queued together. That costs a watcher much less than
 /// queueing each.
@@ -112,6 +114,7 @@ impl Hub {
         // The revisions that may follow in the run.
         let expected = (batches.len() - 1).min(RUN_REVISIONS_MAX - 1 - run.revisions);
         let Self { watchers, index, encoder, compacted, touched, shares, now, .. } = self;
+        let deliveries_max = self.config.pending_events_max();
         let mut deferred = Vec::new();
         encoder.begin(batch.events.len());
         for (place, event) in batch.events.iter().enumerate() {
@@ -126,6 +129,7 @@ impl Hub {
                 if !watcher.matches_live(batch.revision, event.kind) {
                     return;
                 }
+                let expected = if touched.len() < RESERVING_WATCHERS_MAX { expected } else { 0 };
                 match watcher.pending.events.len() {
                     0 if !watcher.pending.failed => {
                         touched.push((slot, batch.revision));
@@ -137,6 +141,10 @@ impl Hub {
                     _ => {}
                 }
                 run.deliveries += 1;
+                if run.deliveries > deliveries_max {
+                    watcher.pending.failed = true;
+                    return;
+                }
                 // The usual case needs no history, and so no result to copy.
                 if !watcher.wants.prev_kv {
                     let event = encoder.plain(batch, place);
@@ -177,7 +185,7 @@ impl Hub {
         *run = Run::default();
         let mut touched = std::mem::take(&mut self.touched);
         for (slot, first) in touched.drain(..) {
-            // A replaced pair could not be read, or the share is spent.
+            // A replaced pair could not be read, the share is spent, or the run had too many events.
             if self.watchers[slot].pending.failed {
                 self.watchers[slot].pending = Pending::default();
                 self.set_unsynced(slot, first);

@@ -2,6 +2,7 @@
 //! response is checked against the whole log.
 
 use super::*;
+use crate::response::events_bytes;
 use crate::{Allowance, Changes, History, HistoryError, MemoryHistory, Op};
 use bytes::Bytes;
 use drystone_types::{EventKind, KeyRange, Revision, RevisionEvents};

@@ -415,3 +415,46 @@ fn replaced_pairs_count_toward_the_size_of_responses_from_history() {
         assert_eq!(responses.iter().map(Response::bytes).find(|bytes| *bytes > 10_000), None);
     }
 }
+
+#[test]
+fn many_watchers_of_many_events_are_served_a_few_at_a_time_and_miss_nothing() {
+    // One large revision, and watchers that are spread over many small ones.
+    for (revisions, events, stagger) in [(1, 500, 0), (1, 3_000, 0), (200, 2, 1)] {
+        let config = Config {
+            queues_bytes_max: 128 * 2_000,
+            catch_up_deliveries_max: 2_000,
+            ..Config::default()
+        };
+        let mut fixture = Fixture::new(config);
+        let write = |store: &mut MemoryHistory| {
+            let put = |key: usize| Op::Put { key: key.to_string().into(), value: "".into() };
+            store.apply((0..events).map(put)).unwrap()
+        };
+        for _ in 1..revisions {
+            let batch = write(&mut fixture.store);
+            fixture.publish(&batch);
+        }
+        let mut open = |number: usize| {
+            let stream = fixture.hub.open_stream(Duration::ZERO);
+            let start_revision = i64::try_from(2 + number * stagger).unwrap();
+            fixture.hub.create(stream, Create { start_revision, ..all() });
+            (stream, (revisions - number * stagger) * events)
+        };
+        let mut missing = Vec::from_iter((0..100).map(&mut open));
+        let batch = write(&mut fixture.store);
+        fixture.publish(&batch);
+
+        for _ in 0..1_000 {
+            let mut at_once = 0;
+            for (stream, missing) in &mut missing {
+                let received: usize = fixture.drain(*stream).iter().map(|it| it.events.len()).sum();
+                *missing -= received;
+                at_once += received;
+            }
+            assert!(at_once <= events.max(2_001), "{at_once} of {revisions} x {events}");
+            fixture.hub.catch_up(&fixture.store, 1).unwrap();
+        }
+        assert!(missing.iter().all(|(_, missing)| *missing == 0), "{missing:?}");
+        fixture.hub.check();
+    }
+}

@@ -45,7 +45,9 @@ impl QueueMeter for Unsent {
     }
 }
 
-/// Below the limit, rounding lets most events pass without locking the ledger. Up to 512 bytes count as nothing.
+/// Below the limit, rounding lets most events pass without locking the ledger. It adds an eighth at most.
 fn rounded(memory: &Memory, bytes: [usize; 2]) -> [usize; 2] {
-    if memory.is_short() { bytes } else { bytes.map(|it| it.next_power_of_two() & !1_023) }
+    let step = |it: usize| (it.next_power_of_two() / 16).max(1_024);
+    let round = |it: usize| it.saturating_sub(512).next_multiple_of(step(it));
+    if memory.is_short() { bytes } else { bytes.map(round) }
 }

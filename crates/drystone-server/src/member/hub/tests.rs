@@ -96,19 +96,22 @@ async fn a_sender_waits_at_a_full_queue_until_the_hub_takes_commands() {
     assert!(!handle.send(Command::Wake).await);
 }
 
+/// Opens a stream of its own holder, with one watcher.
+fn watcher(thread: &mut HubThread, memory: &Arc<Memory>, key: bytes::Bytes) -> PieceReceiver {
+    let (responses, receiver) = pieces(None, Some(memory.open("client")));
+    let (reply, stream) = oneshot::channel();
+    thread.take(Command::Open(responses, reply));
+    let request = WatchCreateRequest { key, ..WatchCreateRequest::default() };
+    thread.watches.create(&mut thread.driver, stream.blocking_recv().unwrap(), None, request);
+    receiver
+}
+
 #[test]
 fn an_event_counts_once_however_many_streams_have_it() {
     let (mut thread, handle) = hub();
     let memory = Memory::of_member(None);
     thread.watches.hub_mut().meter_events(Box::new(Events(memory.open("events"))));
-    let open = |_| {
-        let (responses, receiver) = pieces(None, Some(memory.open("client")));
-        let (reply, stream) = oneshot::channel();
-        thread.take(Command::Open(responses, reply));
-        let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
-        thread.watches.create(&mut thread.driver, stream.blocking_recv().unwrap(), None, request);
-        receiver
-    };
+    let open = |_| watcher(&mut thread, &memory, "a".into());
     let mut receivers = Vec::from_iter((0..600).map(open));
 
     let mut large = put(2);
@@ -131,19 +134,7 @@ fn short_events_that_nobody_takes_stay_within_the_limit_and_its_reserve() {
         let memory = Memory::of_member(Some(2 << 20));
         thread.watches.hub_mut().meter_events(Box::new(Events(memory.open("events"))));
         let key = |number: usize| bytes::Bytes::from((number % keys).to_string());
-        let open = |number| {
-            let (responses, receiver) = pieces(None, Some(memory.open("client")));
-            let (reply, stream) = oneshot::channel();
-            thread.take(Command::Open(responses, reply));
-            let request = WatchCreateRequest { key: key(number), ..WatchCreateRequest::default() };
-            thread.watches.create(
-                &mut thread.driver,
-                stream.blocking_recv().unwrap(),
-                None,
-                request,
-            );
-            receiver
-        };
+        let open = |number| watcher(&mut thread, &memory, key(number));
         let receivers = Vec::from_iter((0..STREAMS).map(open));
 
         for (number, revision) in (0..200 * keys).zip(2..) {
@@ -160,6 +151,23 @@ fn short_events_that_nobody_takes_stay_within_the_limit_and_its_reserve() {
         drop((receivers, thread));
         assert_eq!(memory.usage(), Default::default());
     }
+}
+
+#[test]
+fn references_to_the_events_of_a_large_revision_leave_room_for_connections() {
+    let (mut thread, handle) = hub();
+    let memory = Memory::of_member(Some(32 << 20));
+    thread.watches.hub_mut().meter_events(Box::new(Events(memory.open("events"))));
+    let _receivers = Vec::from_iter((0..300).map(|_| watcher(&mut thread, &memory, "a".into())));
+
+    let mut large = put(2);
+    large.events = vec![large.events[0].clone(); 4_100];
+    handle.publish(vec![large], 2, -1);
+    thread.round();
+
+    let served = thread.watches.hub().stats().watchers - thread.watches.hub().stats().unsynced;
+    assert!((100..300).contains(&served), "{served}");
+    assert!(memory.connect("client").is_some(), "{:?}", memory.usage());
 }
 
 #[test]
