@@ -103,8 +103,8 @@ pub struct Hub {
     shares: Shares,
     /// The time for the rates of shares.
     now: Duration,
-    /// Stalled streams that have nothing to drain, with the size that had no memory, and when they are tried again.
-    starved: VecDeque<(StreamId, [usize; 2])>,
+    /// Stalled streams that have nothing to drain, with the bytes that had no memory, and when they are tried again.
+    starved: VecDeque<(StreamId, usize)>,
     retry_at: Duration,
 }
 
@@ -537,7 +537,7 @@ impl Hub {
             self.announce(stream_slot);
         } else {
             if !stream.stalled && stream.queue.is_empty() {
-                self.starved.push_back((stream.id, watcher.pending.size()));
+                self.starved.push_back((stream.id, watcher.pending.size().iter().sum()));
             }
             stream.queue.report([0; 2]);
             watcher.pending = Pending::default();

@@ -231,7 +231,6 @@ pub const MARKS: &[&str] = &[
     "watch.starts_in_the_future",
     "watch.stream_stalled",
     "watch.stream_went_on",
-    "watch.watcher_left_for_later_piece",
 ];
 
 /// Marks that no plan reaches as runs are built now, each with the reason. They are blind spots

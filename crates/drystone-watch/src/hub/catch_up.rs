@@ -6,6 +6,7 @@ use crate::response::event_bytes;
 use crate::watcher::{Pending, State};
 use crate::{Changes, History, HistoryError};
 use drystone_probe::{mark, mutant};
+use drystone_types::RevisionEvents;
 
 /// With at most this many watchers, each is checked in turn; with more, the index is used.
 pub(super) const TRY_EACH_MAX: usize = 8;
@@ -174,7 +175,7 @@ impl Hub {
         revisions.min(self.config.response_revisions_max).max(1)
     }
 
-    /// Returns how many watchers took part.
+    /// Returns how many watchers took part. It delivers only as much of the piece as they may collect together.
     pub(super) fn deliver_piece(
         &mut self,
         piece: &Changes,
@@ -185,31 +186,59 @@ impl Hub {
         if watchers.len() > 1 {
             mark!("watch.piece_of_history_shared");
         }
-        for slot in &watchers {
+        let events_max = self.config.pending_events_max();
+        let mut events = 0;
+        let fitting = piece.batches.iter().take_while(|batch| {
+            let is_first = events == 0;
+            events += batch.events.len();
+            is_first || events * watchers.len() <= events_max
+        });
+        let (batches, rest) = piece.batches.split_at(fitting.count());
+        let next = rest.first().map_or(next, |batch| batch.revision.min(next));
+
+        // A revision is never split, so a large one goes to one group after another. They share its encoded events.
+        let first_events = batches.first().map_or(0, |batch| batch.events.len());
+        let group_max = (events_max / first_events.max(1)).max(1);
+        // For each group, the index would visit the watchers of all groups.
+        let uses_index = (TRY_EACH_MAX + 1..=group_max).contains(&watchers.len());
+        self.encoder.begin(first_events);
+        let deliver = |group| self.deliver_to(group, batches, uses_index, next, history);
+        let outcome = watchers.chunks(group_max).try_for_each(deliver);
+        self.encoder.end();
+        outcome.map(|()| watchers.len())
+    }
+
+    fn deliver_to(
+        &mut self,
+        watchers: &[Slot],
+        batches: &[RevisionEvents],
+        uses_index: bool,
+        next: i64,
+        history: &dyn History,
+    ) -> Result<(), HistoryError> {
+        for slot in watchers {
             self.watchers[*slot].catching_up = true;
         }
-        let matched = self.match_piece(piece, &watchers, history);
-        for slot in &watchers {
+        let matched = self.match_piece(batches, watchers, uses_index, history);
+        for slot in watchers {
             self.watchers[*slot].catching_up = false;
         }
         let next = match matched {
             Ok(left_out) => left_out.map_or(next, |revision| revision.min(next)),
             Err(error) => {
                 for slot in watchers {
-                    self.watchers[slot].pending = Pending::default();
+                    self.watchers[*slot].pending = Pending::default();
                 }
                 return Err(error);
             }
         };
-        let count = watchers.len();
-        for slot in watchers {
+        for &slot in watchers {
             // The piece may have ended before this watcher's position.
             if matches!(self.watchers[slot].state, State::Unsynced { next: at } if at >= next) {
                 continue;
             }
             let nothing = self.watchers[slot].pending.events.is_empty();
-            let is_left_out = std::mem::take(&mut self.watchers[slot].pending.failed);
-            let taken = !is_left_out && (nothing || self.hand_over(slot, self.revision));
+            let taken = nothing || self.hand_over(slot, self.revision);
             if !taken {
                 mark!("watch.stalled_while_catching_up");
             }
@@ -217,39 +246,35 @@ impl Hub {
                 self.advance(slot, next);
             }
         }
-        Ok(count)
+        Ok(())
     }
 
     /// Collects the piece's events for the watchers that take part. Replaced pairs make events larger than they
     /// were when the piece was read, so this may stop early. It then returns the first revision that it left out.
-    ///
-    /// A revision is never split. If its events are too many for all watchers, it leaves some for a later piece.
     fn match_piece(
         &mut self,
-        piece: &Changes,
+        piece: &[RevisionEvents],
         slots: &[Slot],
+        uses_index: bool,
         history: &dyn History,
     ) -> Result<Option<i64>, HistoryError> {
         let bytes_max = self.piece_bytes_max();
-        let deliveries_max = self.config.pending_events_max();
         let Self { watchers, index, encoder, compacted, .. } = self;
         let mut outcome = Ok(None);
         // No watcher has collected more.
         let mut bytes = 0;
-        let mut deliveries = 0;
-        let mut remaining = slots.to_vec();
-        for (number, batch) in piece.batches.iter().enumerate() {
-            if bytes > bytes_max || deliveries > deliveries_max / 2 {
+        for (number, batch) in piece.iter().enumerate() {
+            if bytes > bytes_max {
                 outcome = Ok(Some(batch.revision));
                 break;
             }
-            let batches = &piece.batches[number..];
-            encoder.begin(batch.events.len());
+            let batches = &piece[number..];
+            // The caller has begun the first revision, for all groups.
+            if number > 0 {
+                encoder.begin(batch.events.len());
+            }
             for (place, event) in batch.events.iter().enumerate() {
                 let mut largest = 0;
-                // The index would go on visiting the watchers that were left out.
-                let uses_index = slots.len() > TRY_EACH_MAX && remaining.len() == slots.len();
-                let mut has_left_out = false;
                 let mut take = |slot: Slot, in_range: bool| {
                     let watcher = &mut watchers[slot];
                     let catches = watcher.matches_history(batch.revision, event.kind)
@@ -257,15 +282,6 @@ impl Hub {
                     if outcome.is_err() || !catches {
                         return;
                     }
-                    // The last watcher that has events stays, so that each piece serves at least one.
-                    if deliveries > deliveries_max.max(watcher.pending.events.len()) {
-                        mark!("watch.watcher_left_for_later_piece");
-                        deliveries -= std::mem::take(&mut watcher.pending).events.len();
-                        (watcher.catching_up, watcher.pending.failed) = (false, true);
-                        has_left_out = true;
-                        return;
-                    }
-                    deliveries += 1;
                     encoder.read_ahead(batches, place, watcher, *compacted, history);
                     let prev_kv = watcher.wants.prev_kv;
                     match encoder.event(batch, place, prev_kv, *compacted, history) {
@@ -280,10 +296,7 @@ impl Hub {
                     mark!("watch.history_matched_by_index");
                     index.visit(&event.key, |slot| take(slot, true));
                 } else {
-                    remaining.iter().for_each(|slot| take(*slot, false));
-                }
-                if has_left_out {
-                    remaining.retain(|slot| watchers[*slot].catching_up);
+                    slots.iter().for_each(|slot| take(*slot, false));
                 }
                 bytes += largest;
             }
@@ -291,7 +304,6 @@ impl Hub {
                 break;
             }
         }
-        encoder.end();
         outcome
     }
 }

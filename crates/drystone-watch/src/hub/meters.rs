@@ -33,18 +33,19 @@ impl Hub {
 
         let mut resumed_bytes = 0;
         for _ in 0..self.starved.len() {
-            let (stream, size) = self.starved.pop_front().expect("it was counted");
+            let (stream, bytes) = self.starved.pop_front().expect("it was counted");
             let Some(&slot) = self.stream_slots.get(&stream) else { continue };
             if !self.streams[slot].stalled {
                 continue;
             }
-            let has_room = self.streams[slot].queue.report(size);
+            // It will read and encode the events again, so they count as its own.
+            let has_room = self.streams[slot].queue.report([0, bytes]);
             self.streams[slot].queue.report([0; 2]);
             if has_room {
                 self.unstall(slot);
-                resumed_bytes += size[0];
+                resumed_bytes += bytes;
             } else {
-                self.starved.push_back((stream, size));
+                self.starved.push_back((stream, bytes));
             }
             if resumed_bytes >= self.config.queue_bytes_max {
                 break;

@@ -4,6 +4,7 @@ use super::Hub;
 use crate::response::event_bytes;
 use crate::watcher::{Pending, State};
 use crate::{Config, History};
+use bytes::Bytes;
 use drystone_probe::{mark, mutant};
 use drystone_types::RevisionEvents;
 
@@ -141,7 +142,8 @@ impl Hub {
                     _ => {}
                 }
                 run.deliveries += 1;
-                if run.deliveries > deliveries_max {
+                // Reading the events again would cost more than references that are smaller than they are.
+                if run.deliveries > deliveries_max + run.bytes / size_of::<Bytes>() {
                     watcher.pending.failed = true;
                     return;
                 }

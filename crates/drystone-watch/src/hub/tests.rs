@@ -1,6 +1,8 @@
 use super::*;
 use crate::{History, MemoryHistory, Op};
 use drystone_types::{KeyRange, RevisionEvents};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 const ALL: usize = usize::MAX;
 
@@ -416,45 +418,56 @@ fn replaced_pairs_count_toward_the_size_of_responses_from_history() {
     }
 }
 
+/// Counts the events that are encoded.
+#[derive(Debug)]
+struct Encoded(Arc<AtomicUsize>);
+
+impl crate::EventMeter for Encoded {
+    fn count(&self, event: Vec<u8>) -> bytes::Bytes {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        event.into()
+    }
+}
+
 #[test]
-fn many_watchers_of_many_events_are_served_a_few_at_a_time_and_miss_nothing() {
+fn many_watchers_of_many_events_collect_a_few_at_a_time_and_share_them() {
     // One large revision, and watchers that are spread over many small ones.
     for (revisions, events, stagger) in [(1, 500, 0), (1, 3_000, 0), (200, 2, 1)] {
-        let config = Config {
-            queues_bytes_max: 128 * 2_000,
-            catch_up_deliveries_max: 2_000,
-            ..Config::default()
-        };
+        let (queues_bytes_max, catch_up_deliveries_max) = (128 * 2_000, 2_000);
+        let config = Config { queues_bytes_max, catch_up_deliveries_max, ..Config::default() };
         let mut fixture = Fixture::new(config);
-        let write = |store: &mut MemoryHistory| {
+        let encoded = Arc::<AtomicUsize>::default();
+        fixture.hub.meter_events(Box::new(Encoded(encoded.clone())));
+        let write = |fixture: &mut Fixture| {
             let put = |key: usize| Op::Put { key: key.to_string().into(), value: "".into() };
-            store.apply((0..events).map(put)).unwrap()
-        };
-        for _ in 1..revisions {
-            let batch = write(&mut fixture.store);
+            let batch = fixture.store.apply((0..events).map(put)).unwrap();
             fixture.publish(&batch);
-        }
-        let mut open = |number: usize| {
+        };
+        (1..revisions).for_each(|_| write(&mut fixture));
+        let open = |number: usize| {
             let stream = fixture.hub.open_stream(Duration::ZERO);
             let start_revision = i64::try_from(2 + number * stagger).unwrap();
             fixture.hub.create(stream, Create { start_revision, ..all() });
+            fixture.drain(stream);
             (stream, (revisions - number * stagger) * events)
         };
-        let mut missing = Vec::from_iter((0..100).map(&mut open));
-        let batch = write(&mut fixture.store);
-        fixture.publish(&batch);
+        let mut missing = Vec::from_iter((0..100).map(open));
+        write(&mut fixture);
+        assert!(missing.iter().all(|(stream, _)| !fixture.hub.has_output(*stream)));
 
+        encoded.store(0, Ordering::Relaxed);
         for _ in 0..1_000 {
+            fixture.hub.catch_up(&fixture.store, 1).unwrap();
             let mut at_once = 0;
             for (stream, missing) in &mut missing {
                 let received: usize = fixture.drain(*stream).iter().map(|it| it.events.len()).sum();
                 *missing -= received;
                 at_once += received;
             }
-            assert!(at_once <= events.max(2_001), "{at_once} of {revisions} x {events}");
-            fixture.hub.catch_up(&fixture.store, 1).unwrap();
+            assert!(revisions == 1 || at_once <= 2_000, "{at_once}");
         }
         assert!(missing.iter().all(|(_, missing)| *missing == 0), "{missing:?}");
+        assert!(revisions > 1 || encoded.load(Ordering::Relaxed) == events);
         fixture.hub.check();
     }
 }

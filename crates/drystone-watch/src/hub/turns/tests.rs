@@ -145,8 +145,8 @@ fn replaying_history_delays_only_its_own_tenant_even_after_a_reconnect() {
 struct Room(Arc<AtomicUsize>);
 
 impl QueueMeter for Room {
-    fn resize(&mut self, bytes: usize, _: usize) -> bool {
-        bytes <= self.0.load(Ordering::Relaxed)
+    fn resize(&mut self, bytes: usize, own_bytes: usize) -> bool {
+        bytes + own_bytes <= self.0.load(Ordering::Relaxed)
     }
 }
 

@@ -20,8 +20,7 @@ fn tls_holds_little_for_watchers_that_do_not_read() {
         headers.extend([("content-type", "application/grpc"), ("token", &token)]);
         let request = flood::http2_bytes(&headers, &message);
 
-        let mut settings = Settings::default();
-        settings.skip_verify = true;
+        let settings = Settings { skip_verify: true, ..Settings::default() };
         let connector = Connector::new(&settings, &["h2"]).unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let open = || async {
