@@ -22,3 +22,24 @@ macro_rules! forward_reads {
         })*
     };
 }
+
+/// The methods of [`Backend`](crate::Backend) that report how far `self.$inner` has come. They fit a wrapper that
+/// holds no writes back.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! forward_status {
+    ($inner:ident) => {
+        $crate::forward_status! { $inner,
+            fn keeps_summaries() -> bool;
+            fn is_purging() -> bool;
+            fn applied() -> $crate::types::Applied;
+            fn durable() -> $crate::types::Applied;
+            fn size() -> $crate::Size;
+        }
+    };
+    ($inner:ident, $(fn $method:ident() -> $status:ty;)*) => {
+        $(fn $method(&self) -> $status {
+            self.$inner.$method()
+        })*
+    };
+}

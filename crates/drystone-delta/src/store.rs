@@ -3,7 +3,7 @@
 use crate::deleted::Deleted;
 use crate::reader::{DeltaView, Reader, Shared};
 use crate::writer::{Edit, Writer};
-use drystone_backend::{Backend, BackendError, Batch, Garbage, Read, Size};
+use drystone_backend::{Backend, BackendError, Batch, Garbage, Read};
 use drystone_types::Applied;
 use parking_lot::{Mutex, RwLock};
 use std::fmt;
@@ -113,6 +113,8 @@ impl<E: Backend> Read for DeltaStore<E> {
 }
 
 impl<E: Backend> Backend for DeltaStore<E> {
+    drystone_backend::forward_status!(engine);
+
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
         let version = self.published.read().version;
         let engine = self.engine.view()?;
@@ -152,17 +154,9 @@ impl<E: Backend> Backend for DeltaStore<E> {
         self.engine.write_part(part)
     }
 
-    fn keeps_summaries(&self) -> bool {
-        self.engine.keeps_summaries()
-    }
-
     /// With deferred deletes, only collections remove records from the engine.
     fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
         if self.is_enabled() { Ok(()) } else { self.engine.purge(garbage) }
-    }
-
-    fn is_purging(&self) -> bool {
-        self.engine.is_purging()
     }
 
     fn damage(&self) -> Option<BackendError> {
@@ -175,20 +169,8 @@ impl<E: Backend> Backend for DeltaStore<E> {
         self.engine.check_files()
     }
 
-    fn applied(&self) -> Applied {
-        self.engine.applied()
-    }
-
-    fn durable(&self) -> Applied {
-        self.engine.durable()
-    }
-
     fn flush(&self) -> Result<Applied, BackendError> {
         self.engine.flush()
-    }
-
-    fn size(&self) -> Size {
-        self.engine.size()
     }
 
     fn checkpoint(&self, dir: &Path) -> Result<Applied, BackendError> {

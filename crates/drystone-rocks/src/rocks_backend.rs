@@ -3,7 +3,7 @@
 use crate::reclaim::Rewriter;
 use crate::store::RawStore;
 use crate::{Config, Metrics};
-use drystone_backend::{Backend, BackendError, Barrier, Batch, Garbage, Read, Reclaimer, Size};
+use drystone_backend::{Backend, BackendError, Barrier, Batch, Garbage, Read, Reclaimer};
 use drystone_delta::DeltaStore;
 use drystone_types::Applied;
 use std::fmt;
@@ -75,6 +75,8 @@ impl Read for RocksBackend {
 }
 
 impl Backend for RocksBackend {
+    drystone_backend::forward_status!(store);
+
     fn write(&self, batch: &Batch) -> Result<(), BackendError> {
         let was_enabled = self.store.is_enabled();
         self.store.write(batch)?;
@@ -100,16 +102,8 @@ impl Backend for RocksBackend {
         self.store.engine().barrier.set(barrier).expect("a store has one barrier");
     }
 
-    fn keeps_summaries(&self) -> bool {
-        self.store.keeps_summaries()
-    }
-
     fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
         self.store.purge(garbage)
-    }
-
-    fn is_purging(&self) -> bool {
-        self.store.is_purging()
     }
 
     fn check_files(&self) -> Result<(), BackendError> {
@@ -120,20 +114,8 @@ impl Backend for RocksBackend {
         self.store.damage()
     }
 
-    fn applied(&self) -> Applied {
-        self.store.applied()
-    }
-
-    fn durable(&self) -> Applied {
-        self.store.durable()
-    }
-
     fn flush(&self) -> Result<Applied, BackendError> {
         self.store.flush()
-    }
-
-    fn size(&self) -> Size {
-        self.store.size()
     }
 
     fn checkpoint(&self, dir: &Path) -> Result<Applied, BackendError> {

@@ -1,7 +1,7 @@
 //! The store with metrics of writes, flushes and checkpoints.
 
 use drystone_backend::{
-    Backend, BackendError, Barrier, Batch, Change, Garbage, Read, Reclaimer, Size, Table,
+    Backend, BackendError, Barrier, Batch, Change, Garbage, Read, Reclaimer, Table,
 };
 use drystone_metrics::{Counter, Histogram, Registry, metric};
 use drystone_types::Applied;
@@ -72,9 +72,7 @@ impl Read for MeasuredStore {
 }
 
 impl Backend for MeasuredStore {
-    fn keeps_summaries(&self) -> bool {
-        self.store.keeps_summaries()
-    }
+    drystone_backend::forward_status!(store);
 
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
         self.store.view()
@@ -116,10 +114,6 @@ impl Backend for MeasuredStore {
         }))
     }
 
-    fn is_purging(&self) -> bool {
-        self.store.is_purging()
-    }
-
     fn reclaimer(&self) -> Option<&dyn Reclaimer> {
         self.store.reclaimer()
     }
@@ -132,24 +126,12 @@ impl Backend for MeasuredStore {
         self.store.damage()
     }
 
-    fn applied(&self) -> Applied {
-        self.store.applied()
-    }
-
-    fn durable(&self) -> Applied {
-        self.store.durable()
-    }
-
     fn flush(&self) -> Result<Applied, BackendError> {
         let began = Instant::now();
         let durable = self.store.flush()?;
         self.handles.flush.record(began.elapsed());
         self.handles.saved.record(began.elapsed());
         Ok(durable)
-    }
-
-    fn size(&self) -> Size {
-        self.store.size()
     }
 
     fn checkpoint(&self, dir: &Path) -> Result<Applied, BackendError> {
