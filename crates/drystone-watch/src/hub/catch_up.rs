@@ -186,26 +186,44 @@ impl Hub {
         if watchers.len() > 1 {
             mark!("watch.piece_of_history_shared");
         }
-        let events_max = self.config.pending_events_max();
-        let mut events = 0;
-        let fitting = piece.batches.iter().take_while(|batch| {
-            let is_first = events == 0;
-            events += batch.events.len();
-            is_first || events * watchers.len() <= events_max
-        });
-        let (batches, rest) = piece.batches.split_at(fitting.count());
-        let next = rest.first().map_or(next, |batch| batch.revision.min(next));
+        // A few references to each event of one revision take less than the event itself.
+        let first_events = piece.batches.first().map_or(0, |batch| batch.events.len());
+        let events_max = self.config.pending_events_max() + 4 * first_events;
+        let mut batches = &piece.batches[..];
+        let mut sums = self.sum_matches(&watchers, batches);
+        while batches.len() > 1 && sums[watchers.len()] > events_max {
+            batches = &batches[..batches.len() / 2];
+            sums = self.sum_matches(&watchers, batches);
+        }
+        let next = piece.batches.get(batches.len()).map_or(next, |it| it.revision.min(next));
 
         // A revision is never split, so a large one goes to one group after another. They share its encoded events.
-        let first_events = batches.first().map_or(0, |batch| batch.events.len());
-        let group_max = (events_max / first_events.max(1)).max(1);
-        // For each group, the index would visit the watchers of all groups.
-        let uses_index = (TRY_EACH_MAX + 1..=group_max).contains(&watchers.len());
+        // For each group, the index visits the watchers of all groups.
+        let visits = sums[watchers.len()].saturating_mul(sums[watchers.len()] / events_max.max(1));
+        let uses_index = watchers.len() > TRY_EACH_MAX && visits <= watchers.len() * first_events;
+        let (mut start, mut outcome) = (0, Ok(()));
         self.encoder.begin(first_events);
-        let deliver = |group| self.deliver_to(group, batches, uses_index, next, history);
-        let outcome = watchers.chunks(group_max).try_for_each(deliver);
+        while start < watchers.len() && outcome.is_ok() {
+            assert!(start == 0 || batches.len() == 1, "the encoder keeps one revision");
+            let end = sums.partition_point(|sum| *sum <= sums[start] + events_max) - 1;
+            outcome = self.deliver_to(&watchers[start..end], batches, uses_index, next, history);
+            start = end;
+        }
         self.encoder.end();
         outcome.map(|()| watchers.len())
+    }
+
+    /// How many of these events are in the ranges of the first 0, 1, 2 and so on of the watchers.
+    fn sum_matches(&self, watchers: &[Slot], batches: &[RevisionEvents]) -> Vec<usize> {
+        let mut keys = Vec::from_iter(batches.iter().flat_map(|it| &it.events).map(|it| &it.key));
+        keys.sort_unstable();
+
+        let mut sums = vec![0];
+        for range in watchers.iter().map(|slot| &self.watchers[*slot].wants.range) {
+            let keys = &keys[keys.partition_point(|key| **key < range.start)..];
+            sums.push(sums[sums.len() - 1] + keys.partition_point(|key| range.contains(key)));
+        }
+        sums
     }
 
     fn deliver_to(
@@ -311,7 +329,7 @@ impl Hub {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Config, Create, MemoryHistory};
+    use crate::{Config, Create, MemoryHistory, Op};
     use drystone_types::{KeyRange, Revision};
     use std::cell::Cell;
 
@@ -358,6 +376,29 @@ mod tests {
         fn compacted(&self) -> i64 {
             self.0.compacted()
         }
+    }
+
+    #[test]
+    fn watchers_of_unrelated_keys_take_a_piece_in_full() {
+        let mut store = Counting(MemoryHistory::new(), Cell::new(0), Cell::new(0));
+        let put = |key: usize| Op::Put { key: key.to_string().into(), value: "v".into() };
+        (0..50).for_each(|_| _ = store.0.apply((0..100).map(put)));
+        let limits = Config {
+            queues_bytes_max: 1 << 20,
+            catch_up_deliveries_max: 5_000,
+            ..Config::default()
+        };
+        let mut hub = Hub::new(limits, 7, store.revision(), store.compacted());
+        let stream = hub.open_stream(Default::default());
+        for key in 0..100 {
+            let range = KeyRange::key(key.to_string());
+            hub.create(stream, Create { start_revision: 2, ..Create::new(range) });
+        }
+
+        let watchers = Vec::from_iter(hub.positions.runnable.iter().map(|(_, slot)| *slot));
+        let piece = store.changes(2, store.revision(), usize::MAX, usize::MAX).unwrap();
+        hub.deliver_piece(&piece, watchers, piece.next, &store).unwrap();
+        assert_eq!(hub.stats().unsynced, 0);
     }
 
     #[test]
