@@ -178,7 +178,9 @@ impl<C> Guarded<C> {
     /// Reports to the ledger what the client does not take.
     #[must_use]
     pub fn counted(self, memory: &Arc<Reservation>, is_secure: bool) -> Self {
-        Self { backlog: Some(Backlog::new(memory)), is_secure, ..self }
+        // In plaintext, HTTP/2 holds and reports all of that itself.
+        let backlog = (is_secure || !self.first.is_http2()).then(|| Backlog::new(memory));
+        Self { backlog, is_secure, ..self }
     }
 
     /// Returns the outcome of a write, or an error if the client has stalled while others need its memory.
@@ -215,8 +217,10 @@ impl<C: AsyncRead + Unpin> AsyncRead for Guarded<C> {
             return Poll::Ready(Ok(()));
         }
 
-        let bytes_max = if self.first.is_http2() { u64::MAX } else { HTTP1_READ_BYTES_MAX };
-        Pin::new(&mut (&mut self.connection).take(bytes_max)).poll_read(cx, buf)
+        if self.first.is_http2() {
+            return Pin::new(&mut self.connection).poll_read(cx, buf);
+        }
+        Pin::new(&mut (&mut self.connection).take(HTTP1_READ_BYTES_MAX)).poll_read(cx, buf)
     }
 }
 

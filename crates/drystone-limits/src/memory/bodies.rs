@@ -79,6 +79,7 @@ impl Backlog {
     }
 
     /// Counts the connection's buffers. Fails if it has stalled and must be closed.
+    #[inline]
     pub fn update(&mut self, cx: &Context<'_>, is_blocked: bool, bytes: usize) -> io::Result<()> {
         self.buffers.set(bytes);
         if !is_blocked {

@@ -135,44 +135,42 @@ async fn serve_http1<C: Connection>(
 ) -> Ended {
     let _buffers = service.memory.charge(Kind::Connection).of(HTTP1_BYTES);
     let tenants = service.tenants.clone();
+    let serving = async {
+        let upgraded = service.upgraded.clone();
+        let (stream, progress) = Progress::track(guarded);
+        let io = TokioIo::new(HalfClosable::new(stream));
+        let mut served = pin!(http1(&progress).serve_connection(io, service).with_upgrades());
+        let outcome = tokio::select! {
+            outcome = &mut served => outcome,
+            () = tenants.until(ConnectionTenants::is_draining) => {
+                served.as_mut().graceful_shutdown();
+                served.await
+            }
+            () = stopped(stop.clone()) => {
+                served.as_mut().graceful_shutdown();
+                served.await
+            }
+        };
+        if let Err(error) = outcome {
+            return failed(
+                address,
+                &error,
+                error.source().and_then(|source| source.downcast_ref()),
+            );
+        }
+        if let Some(served) = upgraded.take() {
+            tokio::select! {
+                () = served => {}
+                () = stopped(stop) => {}
+            }
+        }
+        Ok(())
+    };
+
     tokio::select! {
-        ended = drive_http1::<C>(guarded, service, address, stop) => ended,
+        ended = serving => ended,
         () = tenants.until(ConnectionTenants::is_current_canceled) => Ok(()),
     }
-}
-
-async fn drive_http1<C: Connection>(
-    guarded: Guarded<C::Stream>,
-    service: Calls,
-    address: Option<SocketAddr>,
-    stop: watch::Receiver<bool>,
-) -> Ended {
-    let upgraded = service.upgraded.clone();
-    let tenants = service.tenants.clone();
-    let (stream, progress) = Progress::track(guarded);
-    let io = TokioIo::new(HalfClosable::new(stream));
-    let mut served = pin!(http1(&progress).serve_connection(io, service).with_upgrades());
-    let outcome = tokio::select! {
-        outcome = &mut served => outcome,
-        () = tenants.until(ConnectionTenants::is_draining) => {
-            served.as_mut().graceful_shutdown();
-            served.await
-        }
-        () = stopped(stop.clone()) => {
-            served.as_mut().graceful_shutdown();
-            served.await
-        }
-    };
-    if let Err(error) = outcome {
-        return failed(address, &error, error.source().and_then(|source| source.downcast_ref()));
-    }
-    if let Some(served) = upgraded.take() {
-        tokio::select! {
-            () = served => {}
-            () = stopped(stop) => {}
-        }
-    }
-    Ok(())
 }
 
 /// Logs the error of a connection. Returns the reason if it was the server that closed it.

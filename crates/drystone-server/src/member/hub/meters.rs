@@ -45,9 +45,9 @@ impl QueueMeter for Unsent {
     }
 }
 
-/// Below the limit, rounding lets most events pass without locking the ledger. It adds an eighth at most.
-fn rounded(memory: &Memory, bytes: [usize; 2]) -> [usize; 2] {
-    let step = |it: usize| (it.next_power_of_two() / 16).max(1_024);
-    let round = |it: usize| it.saturating_sub(512).next_multiple_of(step(it));
-    if memory.is_short() { bytes } else { bytes.map(round) }
+/// Below the limit, rounding lets most events pass without locking the ledger. A short one counts as nothing.
+fn rounded(memory: &Memory, [pinned, own]: [usize; 2]) -> [usize; 2] {
+    let round = |it: usize| it.next_multiple_of((it.next_power_of_two() / 16).max(1_024));
+    let beyond_short = [pinned.saturating_sub(1_024), own.saturating_sub(512)];
+    if memory.is_short() { [pinned, own] } else { beyond_short.map(round) }
 }
