@@ -186,13 +186,15 @@ impl Hub {
         if watchers.len() > 1 {
             mark!("watch.piece_of_history_shared");
         }
-        // A few references to each event of one revision take less than the event itself.
+        // One watcher always fits.
         let first_events = piece.batches.first().map_or(0, |batch| batch.events.len());
-        let events_max = self.config.pending_events_max() + 4 * first_events;
+        let events_max = self.config.pending_events_max().max(first_events);
         let mut batches = &piece.batches[..];
         let mut sums = self.sum_matches(&watchers, batches);
         while batches.len() > 1 && sums[watchers.len()] > events_max {
-            batches = &batches[..batches.len() / 2];
+            // A large revision usually ends its piece, and should not be read again for each half of the rest.
+            let is_whole = batches.len() == piece.batches.len();
+            batches = &batches[..if is_whole { batches.len() - 1 } else { batches.len() / 2 }];
             sums = self.sum_matches(&watchers, batches);
         }
         let next = piece.batches.get(batches.len()).map_or(next, |it| it.revision.min(next));

@@ -464,7 +464,7 @@ fn many_watchers_of_many_events_collect_a_few_at_a_time_and_share_them() {
                 *missing -= received;
                 at_once += received;
             }
-            assert!(revisions == 1 || at_once <= 2_000 + 4 * events, "{at_once}");
+            assert!(revisions == 1 || at_once <= 2_000, "{at_once}");
         }
         assert!(missing.iter().all(|(_, missing)| *missing == 0), "{missing:?}");
         assert!(revisions > 1 || encoded.load(Ordering::Relaxed) == events);
