@@ -238,8 +238,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Guarded<C> {
         data: &[IoSlice<'_>],
     ) -> Written {
         let backlog = self.backlog.as_ref().filter(|_| self.is_secure);
-        let bytes_max =
-            backlog.map_or(usize::MAX, |it| it.transfer.call.memory().write_bytes_max());
+        let bytes_max = backlog.map_or(usize::MAX, |it| it.transfer.call.memory.write_bytes_max());
         let outcome = if bytes_max < TLS_BYTES_MAX {
             ready!(self.as_mut().poll_flush(cx))?;
             let mut part = Vec::new();

@@ -23,9 +23,9 @@ pub(super) const PREPAID_BYTES: usize = 1 << 10;
 /// See the module. Its memory is released on drop.
 #[derive(Debug)]
 pub struct Reservation {
-    pub(super) memory: Arc<Memory>,
+    pub memory: Arc<Memory>,
     pub(super) id: Id,
-    pub(super) demand: Demand,
+    pub demand: Demand,
     /// That of [`Payer::Anonymous`].
     refusal: Option<EtcdError>,
     is_identified: AtomicBool,
@@ -125,14 +125,6 @@ impl Reservation {
         }
         self.credit.store(bytes, Ordering::Release);
         self.replace(Kind::Call, old.max(bytes), bytes);
-    }
-
-    pub fn memory(&self) -> &Memory {
-        &self.memory
-    }
-
-    pub fn demand(&self) -> Demand {
-        self.demand
     }
 
     pub fn is_identified(&self) -> bool {

@@ -211,7 +211,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     }
 
     fn output_bytes_max(&self) -> usize {
-        self.router.memory().memory().write_bytes_max().min(OUTPUT_BYTES)
+        self.router.memory().memory.write_bytes_max().min(OUTPUT_BYTES)
     }
 
     /// Counts the buffers that the connection keeps between turns. Fails if it has stalled and must be closed.

@@ -85,7 +85,7 @@ pub(crate) async fn write(
     write: Op,
 ) -> Result<(), EtcdError> {
     let Some(memory) = caller.memory() else { return Ok(()) };
-    let estimate = |snapshot| returned_bytes(&snapshot, &write, memory.memory().is_short());
+    let estimate = |snapshot| returned_bytes(&snapshot, &write, memory.memory.is_short());
     // A member that cannot read at the moment may still write.
     memory.expect(reader.snapshot(authority).map_or(0, estimate)).await
 }

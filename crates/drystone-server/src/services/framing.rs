@@ -125,7 +125,7 @@ impl Messages {
                 self.method,
                 content,
                 self.txn_ops_max,
-                self.call.memory().limit(),
+                self.call.memory.limit(),
             )?;
         self.charge().map(|()| message)
     }

@@ -100,7 +100,7 @@ impl Backpressure {
 
     /// Sets the windows for the memory that is free now.
     pub(super) fn adjust(&mut self, protocol: &mut Protocol) {
-        let is_short = self.connection.memory().is_short();
+        let is_short = self.connection.memory.is_short();
         let must_narrow = !self.is_proxy && (is_short || !self.waiting.is_empty());
         if std::mem::replace(&mut self.is_narrowed, must_narrow) != must_narrow {
             protocol.narrow_windows(must_narrow);

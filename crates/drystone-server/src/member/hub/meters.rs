@@ -31,7 +31,7 @@ impl Unsent {
     /// Responses that are in memory already, and refer to so many `bytes`.
     pub(super) fn new(stream: &Arc<Reservation>, responses: &[Response], bytes: usize) -> Self {
         let own = responses.iter().map(Response::own_bytes).sum();
-        let [pinned, own] = rounded(stream.memory(), [bytes + own, own]);
+        let [pinned, own] = rounded(&stream.memory, [bytes + own, own]);
         let pinned = stream.charge(Kind::Pinned).of(pinned);
         Self { pinned, own: stream.charge(Kind::Buffer).of(own) }
     }

@@ -86,6 +86,6 @@ fn a_stream_is_charged_for_its_current_message_only() {
     let charged = message.len() - (1 << 10);
     for expected in [charged, charged, 0] {
         assert_eq!(body.frame().now_or_never().is_some(), expected > 0);
-        assert_eq!(body.call.memory().usage().bytes(), expected);
+        assert_eq!(body.call.memory.usage().bytes(), expected);
     }
 }

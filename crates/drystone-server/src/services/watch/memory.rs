@@ -24,7 +24,7 @@ pub(super) async fn charged(
     create: Authorized<WatchCreateRequest>,
 ) -> Option<Authorized<WatchCreateRequest>> {
     // The call of a lock or an election has paid for its watcher, so it is not refused halfway.
-    let memory = caller.memory().filter(|it| it.demand().has_request_stream);
+    let memory = caller.memory().filter(|it| it.demand.has_request_stream);
     let Some(memory) = memory else { return Some(create) };
     let (request, authority) = create.into_parts();
     // The hub would replace an empty key with this one, and drop the charge.
@@ -46,7 +46,7 @@ pub(super) fn copied_bytes<'a>(
     responses: &[Response],
     bytes: usize,
 ) -> Option<(&'a Reservation, usize)> {
-    let memory = caller.memory().filter(|it| is_tenant || it.demand().is_converted)?;
+    let memory = caller.memory().filter(|it| is_tenant || it.demand.is_converted)?;
     let bytes = responses.iter().map(Response::bytes).fold(bytes.min(COPIED_BYTES_MAX), usize::max);
-    (bytes > UNASKED_BYTES_MAX || memory.memory().is_short()).then_some((memory, bytes))
+    (bytes > UNASKED_BYTES_MAX || memory.memory.is_short()).then_some((memory, bytes))
 }

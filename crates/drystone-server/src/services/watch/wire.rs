@@ -164,7 +164,7 @@ impl HttpBody for WatchBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         // A converter takes one message at a time, and nothing would count the rest of a piece meanwhile.
-        let is_narrow = |it: &Reservation| it.memory().is_short() || it.demand().is_converted;
+        let is_narrow = |it: &Reservation| it.memory.is_short() || it.demand.is_converted;
         let is_narrow = self.memory.as_deref().is_some_and(is_narrow);
         let piece_bytes = if is_narrow { NARROW_PIECE_BYTES } else { PIECE_BYTES };
         loop {
