@@ -7,8 +7,29 @@ mod wire;
 
 use crate::printable;
 use crate::tree::Node;
+use flate2::bufread::DeflateDecoder;
+use std::borrow::Cow;
+use std::io::Read as _;
 
 pub(crate) const MAGIC: &[u8] = b"k8s\0";
+
+/// The object in a value that `--storage-compression-config` has framed (KEP-6264). Any other value is returned as it is.
+pub(crate) fn decompressed(value: &[u8]) -> Cow<'_, [u8]> {
+    /// The API server does not compress larger objects.
+    const BYTES_MAX: u64 = 2 << 20;
+
+    match value.strip_prefix(b"\0k8s") {
+        Some([0, stored @ ..]) => stored.into(),
+        Some([1, frame @ ..]) => {
+            // The stream follows the object's length, which is a varint.
+            let stream = frame.splitn(2, |byte| *byte < 0x80).nth(1).unwrap_or_default();
+            let mut object = Vec::new();
+            let read = DeflateDecoder::new(stream).take(BYTES_MAX).read_to_end(&mut object);
+            read.map_or(value.into(), |_| object.into())
+        }
+        _ => value.into(),
+    }
+}
 
 /// Returns a name such as `apps/v1 Deployment` and the object, unless it is damaged.
 pub(crate) fn read(value: &[u8]) -> Option<(String, Node<'_>)> {

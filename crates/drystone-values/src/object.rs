@@ -25,6 +25,7 @@ pub fn stored_as(value: &[u8]) -> Option<String> {
         let key = printable::as_name(parts.nth(1)?)?;
         return Some(format!("the encryption key {provider}:{key}"));
     }
+    let value = &kubernetes::decompressed(value);
     let version = match kubernetes::api_version(value) {
         Some(version) => version.to_owned(),
         None => serde_json::from_slice::<JsonObject>(value).ok()?.api_version,
@@ -41,6 +42,7 @@ pub fn is_encrypted(value: &[u8]) -> bool {
 /// Whether an object has a `deletionTimestamp`; false if it [`is_encrypted`]. If it were put back so, it would be deleted again.
 #[must_use]
 pub fn is_being_deleted(value: &[u8]) -> bool {
+    let value = &kubernetes::decompressed(value);
     kubernetes::has_deletion_timestamp(value)
         || serde_json::from_slice::<JsonObject>(value)
             .is_ok_and(|it| it.metadata.deletion_timestamp.is_some())

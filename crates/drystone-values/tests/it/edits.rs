@@ -69,6 +69,29 @@ fn an_object_says_how_it_is_stored_and_whether_it_is_being_deleted() {
 }
 
 #[test]
+fn a_compressed_object_says_the_same_as_a_plain_one() {
+    let deflated = |object: &[u8]| {
+        let mut header = b"\0k8s\x01".to_vec();
+        prost::encode_length_delimiter(object.len(), &mut header).unwrap();
+        let mut frame = flate2::write::DeflateEncoder::new(header, flate2::Compression::fast());
+        std::io::Write::write_all(&mut frame, object).unwrap();
+        frame.finish().unwrap()
+    };
+    let marked = object("Namespace", field(1, field(9, "\x08\x01")));
+    let json =
+        br#"{"apiVersion":"a.io/v2","metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z"}}"#;
+
+    for object in [&stored("deployment"), &marked, &json[..]] {
+        for frame in [deflated(object), [b"\0k8s\0", object].concat()] {
+            assert_eq!(stored_as(&frame).unwrap(), stored_as(object).unwrap());
+            assert_eq!(is_being_deleted(&frame), is_being_deleted(object));
+        }
+    }
+    let broken = [&b"\0k8s"[..], b"\0k8s\x01", b"\0k8s\x01\x05\xff\xff", b"\0k8s\x02{}"];
+    assert_eq!(broken.map(stored_as), [None, None, None, None]);
+}
+
+#[test]
 fn any_message_of_protobuf_is_shown_by_its_numbers() {
     let read = |value| decode_as(b"", value, Secrets::Hidden, Reading::Protobuf).map(|it| it.text);
     assert_eq!(read(b"\x0a\x02ab\x10\x07").unwrap(), "\"#1\": ab\n\"#2\": 7\n");
