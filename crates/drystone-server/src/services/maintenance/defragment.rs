@@ -7,6 +7,7 @@ use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_backend::Reclaimer;
+use drystone_datadir::space::free_bytes;
 use drystone_machine::Alarm;
 use drystone_member::ErasureObstacle;
 use std::sync::Arc;
@@ -16,6 +17,10 @@ use tonic::Status;
 const POLL: Duration = Duration::from_millis(20);
 /// For each step of erasing the WAL. etcdctl gives up after five seconds.
 const LOG_WAIT_MAX: Duration = Duration::from_secs(1);
+/// Four of the store's files.
+const REWRITTEN_BYTES_MAX: u64 = 64 << 20;
+/// For the store's manifest, and the files of its small tables.
+const SMALL_FILES_BYTES: u64 = 1 << 20;
 
 /// Once the store has begun, it continues if the caller gives up. As in etcd, it waits for snapshot downloads.
 /// Returns a warning if the WAL still has old entries.
@@ -25,6 +30,7 @@ pub(super) async fn run(
 ) -> Result<Option<String>, Status> {
     let cluster = &proposer.cluster;
     let (allocated_bytes, _) = cluster.db_bytes();
+    require_room(cluster).await?;
 
     // Scripts compact on one member without `--physical`, and then defragment all of them.
     catch_up(&proposer.reader).await;
@@ -80,6 +86,20 @@ pub(super) async fn run(
         "finished defragmenting directory"
     );
     Ok(warning)
+}
+
+/// A flush or a rewrite that fills the disk ends the member. etcd needs room for all live data, and keeps serving
+/// if it has none. Files are rewritten a few at a time, so a large store needs less here.
+async fn require_room(cluster: &Cluster) -> Result<(), Status> {
+    let needed = cluster.applied.live_bytes().min(REWRITTEN_BYTES_MAX) + SMALL_FILES_BYTES;
+    let dir = cluster.layout.member().to_owned();
+    match tokio::task::spawn_blocking(move || free_bytes(&dir)).await {
+        Ok(Ok(free)) if free < needed => Err(Status::resource_exhausted(format!(
+            "cannot defragment: no space left on device. It needs {needed} bytes, but only {free} \
+             are free. Free some space, or enlarge the disk"
+        ))),
+        _ => Ok(()),
+    }
 }
 
 fn waits_for_others(obstacle: &ErasureObstacle) -> bool {

@@ -76,6 +76,25 @@ fn a_conversion_succeeds_once_the_disk_is_enlarged() {
 }
 
 #[test]
+fn a_member_with_a_full_disk_refuses_to_defragment_and_keeps_serving() {
+    let mut site = founded(&[]);
+    site.terminate(0);
+    let Some(disk) = site.move_to_full_disk(0) else { return };
+    disk.remount("size=100m");
+    site.start(0, &[0], &[]);
+    site.ask(0, "put new v");
+
+    site.shell("cat /dev/zero > m0/filler || true");
+    let refused = site.ctl(0, "defrag").unwrap_err();
+    assert!(refused.contains("no space left on device"), "{refused}");
+    site.serves_old_key(0);
+
+    site.shell("truncate -s -4M m0/filler");
+    site.ask(0, "defrag");
+    site.serves_old_key(0);
+}
+
+#[test]
 fn a_repair_succeeds_once_the_disk_is_enlarged() {
     let mut site = Site::of_three();
     site.terminate(2);
