@@ -1,6 +1,6 @@
 //! A timeline with its head: what is known about it without reading its entries.
 
-use crate::{BaseName, Gap, Head, Timeline};
+use crate::{BaseName, Gap, Head, Target, Timeline};
 use drystone_machine::HistoryId;
 use drystone_types::LogIndex;
 
@@ -64,6 +64,25 @@ impl Listing {
         let is_same = self.history() != HistoryId::NONE && self.history() == earlier.history();
         // A copy of a data directory has the same history id, and other entries at the same places.
         is_same && earlier.last().index <= self.first().index
+    }
+
+    /// The entry from which batches must be listed to restore `target`, judging by the images and the head.
+    pub(crate) fn needed_from(&self, target: Target) -> LogIndex {
+        let Some(newest) = self.timeline.bases.last() else { return self.last().index };
+        let used = self.timeline.base(target).unwrap_or(*newest).name.index;
+        match (target, self.image_before(used)) {
+            // Clocks can jump, so any batch may contain a time.
+            (Target::Time(_), _) => LogIndex(0),
+            // The batch of another leader may begin before an image and end after it.
+            (_, Some(earlier)) => earlier,
+            (_, None) if used == newest.name.index => used,
+            (_, None) => LogIndex(0),
+        }
+    }
+
+    /// The last entry of the newest image that ends before `index`.
+    pub(crate) fn image_before(&self, index: LogIndex) -> Option<LogIndex> {
+        self.timeline.bases.iter().map(|base| base.name.index).rfind(|it| *it < index)
     }
 
     /// The states at the ends of its images and batches.

@@ -100,7 +100,7 @@ impl Timeline {
         gaps
     }
 
-    fn base(&self, target: Target) -> Option<Object<BaseName>> {
+    pub(crate) fn base(&self, target: Target) -> Option<Object<BaseName>> {
         let is_before = |base: &&Object<BaseName>| match target {
             Target::Newest => true,
             Target::Revision(revision) => base.name.revision <= revision,

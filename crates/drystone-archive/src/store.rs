@@ -8,12 +8,12 @@ use crate::name::{self, BaseName, LogName};
 use crate::plan::{Object, Timeline};
 use crate::retention::Expired;
 use crate::seal::{self, Opener, Sealer};
-use crate::{Batch, Error, ImageHeader, Invalid, Key, Listing};
+use crate::{Batch, Error, Head, ImageHeader, Invalid, Key, Listing, Target};
 use bytes::Bytes;
-use drystone_types::ClusterId;
+use drystone_types::{ClusterId, LogIndex};
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, WriteMultipart};
+use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt, WriteMultipart};
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -25,6 +25,10 @@ const PARTS_WAITING_MAX: usize = 2;
 /// A store answers only when it has removed all objects of a request, which must not take until the
 /// read timeout.
 const DELETED_AT_ONCE_MAX: usize = 50;
+/// The newest timelines, among which a member looks for its own.
+pub(crate) const TIMELINES_MAX: usize = 64;
+/// Timelines that are listed concurrently.
+const LISTED_AT_ONCE_MAX: usize = 16;
 
 /// The archives of clusters below one URL. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -81,7 +85,7 @@ impl Archive {
     /// When the store fails.
     pub async fn timelines(&self, cluster: ClusterId) -> Result<Vec<Timeline>, Error> {
         let mut timelines = Vec::new();
-        for id in self.folders(&self.cluster(cluster)).await? {
+        for id in self.timeline_ids(cluster).await? {
             timelines.push(self.timeline(cluster, id, false).await?);
         }
         Ok(timelines)
@@ -96,15 +100,42 @@ impl Archive {
     /// # Errors
     /// When the store fails.
     pub async fn listings(&self, cluster: ClusterId) -> Result<Vec<Listing>, Error> {
-        let mut listings = Vec::new();
-        for id in self.timeline_ids(cluster).await? {
-            // The head first: it is written after the batches that it covers.
-            let head = self.head(cluster, id).await?;
-            let timeline = self.timeline(cluster, id, false).await?;
-            if head.is_some() || timeline.end().is_some() {
-                listings.push(Listing { timeline, head });
-            }
-        }
+        self.listings_from(cluster, usize::MAX, |_| LogIndex(0)).await
+    }
+
+    /// [`Archive::listings`] without the batches that are too old to matter for restoring `target`.
+    #[doc(hidden)]
+    pub async fn listings_for(
+        &self,
+        cluster: ClusterId,
+        target: Target,
+    ) -> Result<Vec<Listing>, Error> {
+        self.listings_from(cluster, usize::MAX, |listing| listing.needed_from(target)).await
+    }
+
+    /// The newest timelines with just enough batches for [`Listing::last`]: those after the head.
+    #[doc(hidden)]
+    pub async fn ends(&self, cluster: ClusterId) -> Result<Vec<Listing>, Error> {
+        self.listings_from(cluster, TIMELINES_MAX, |listing| listing.last().index).await
+    }
+
+    /// [`Archive::listing`] for the newest `count` timelines, oldest first.
+    async fn listings_from(
+        &self,
+        cluster: ClusterId,
+        count: usize,
+        from: impl Fn(&Listing) -> LogIndex + Copy,
+    ) -> Result<Vec<Listing>, Error> {
+        let mut ids = self.timeline_ids(cluster).await?;
+        ids.drain(..ids.len().saturating_sub(count));
+
+        // The head first: it is written after the batches that it covers.
+        let list = |id| async move {
+            self.listing(cluster, id, self.head(cluster, id).await?, from).await
+        };
+        let listed = futures::stream::iter(ids).map(list).buffered(LISTED_AT_ONCE_MAX);
+        let mut listings: Vec<Listing> = listed.try_collect().await?;
+        listings.retain(|listing| listing.head.is_some() || listing.timeline.end().is_some());
         Ok(listings)
     }
 
@@ -113,7 +144,7 @@ impl Archive {
     /// # Errors
     /// When the store fails.
     pub async fn newest(&self, cluster: ClusterId) -> Result<Option<Timeline>, Error> {
-        match self.folders(&self.cluster(cluster)).await?.last() {
+        match self.timeline_ids(cluster).await?.last() {
             Some(id) => Ok(Some(self.timeline(cluster, *id, true).await?)),
             None => Ok(None),
         }
@@ -129,27 +160,37 @@ impl Archive {
         id: u64,
         newest_only: bool,
     ) -> Result<Timeline, Error> {
-        let folder = self.timeline_path(cluster, id);
-        let mut bases = self.objects(&folder.clone().join("base"), None, BaseName::parse).await?;
-        bases.sort_by_key(|base| base.name);
-        let logs = folder.join("log");
-        let from = if newest_only { bases.last() } else { None };
-        let from = from.map(|base| logs.clone().join(format!("{:016x}", base.name.index.0)));
-        let mut logs = match self.objects(&logs, from.as_ref(), LogName::parse).await {
-            // Some stores refuse a listing that begins after a name.
-            Err(_) if from.is_some() => {
-                let first = bases.last().map(|base| base.name.index);
-                let mut all = self.objects(&logs, None, LogName::parse).await?;
-                all.retain(|log| Some(log.name.first) >= first);
-                all
-            }
-            listed => listed?,
-        };
-        logs.sort_by_key(|log| log.name);
-        Ok(Timeline { id, bases, logs })
+        let from = |listing: &Listing| if newest_only { listing.last().index } else { LogIndex(0) };
+        Ok(self.listing(cluster, id, None, from).await?.timeline)
     }
 
-    async fn objects<N>(
+    /// Lists the images of a timeline, and then its batches from the entry that `from` chooses by those images and
+    /// the head. A busy cluster writes 17,280 batches a day, and a bucket lists 1,000 per request.
+    pub(crate) async fn listing(
+        &self,
+        cluster: ClusterId,
+        id: u64,
+        head: Option<Head>,
+        from: impl Fn(&Listing) -> LogIndex,
+    ) -> Result<Listing, Error> {
+        let folder = self.timeline_path(cluster, id);
+        let bases = self.objects(&folder.clone().join("base"), None, BaseName::parse).await?;
+        let mut listing = Listing { timeline: Timeline { id, bases, logs: Vec::new() }, head };
+
+        let first = from(&listing);
+        let folder = folder.join("log");
+        let offset = (first.0 > 0).then(|| folder.clone().join(format!("{:016x}", first.0)));
+        listing.timeline.logs = match self.objects(&folder, offset.as_ref(), LogName::parse).await {
+            // Some stores refuse a listing that begins after a name.
+            Err(_) if offset.is_some() => self.objects(&folder, None, LogName::parse).await?,
+            listed => listed?,
+        };
+        listing.timeline.logs.retain(|log| log.name.first >= first);
+        Ok(listing)
+    }
+
+    /// The objects in a folder, in the order of their names.
+    async fn objects<N: Copy + Ord>(
         &self,
         folder: &Path,
         from: Option<&Path>,
@@ -164,7 +205,9 @@ impl Archive {
             Some(Object { name, bytes: meta.size })
         };
         let found = listed.map_ok(parsed).try_filter_map(async |found| Ok(found));
-        Ok(found.try_collect().await?)
+        let mut found: Vec<_> = found.try_collect().await?;
+        found.sort_by_key(|object| object.name);
+        Ok(found)
     }
 
     /// Writes a batch of entries. Returns the number of bytes.
@@ -271,10 +314,21 @@ impl Archive {
     ) -> Result<ImageHeader, Error> {
         let mut snapshot = Unpacker::new(name, out);
         let path = self.path(cluster, timeline, "base", name);
-        let mut pieces = self.store.get(&path).await?.into_stream();
         let mut plain = Plain::new(self.key.as_ref(), &name.to_string());
+
+        // The store's client resumes a broken download only during its first 30 seconds.
+        let (mut offset, mut requested_at) = (0, 0);
+        let mut pieces = self.store.get(&path).await?.into_stream();
         while let Some(piece) = pieces.next().await {
-            snapshot.push(&plain.push(piece?)?)?;
+            if piece.is_err() && offset > requested_at {
+                let rest = GetOptions::new().with_range(Some(offset..));
+                pieces = self.store.get_opts(&path, rest).await?.into_stream();
+                requested_at = offset;
+                continue;
+            }
+            let piece = piece?;
+            offset += piece.len() as u64;
+            snapshot.push(&plain.push(piece)?)?;
         }
         snapshot.push(&plain.finish()?)?;
         snapshot.finish()

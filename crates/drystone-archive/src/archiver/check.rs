@@ -14,10 +14,11 @@ use drystone_probe::{mark, mutant};
 use drystone_types::{LogIndex, Term};
 
 /// The least that one check reads again, on average: of the image, and of the older batches.
-const BYTES_MIN: u64 = 1 << 20;
+const BYTES_MIN: u64 = 128 << 10;
 const BATCHES_MIN: u64 = 32;
-/// How often all batches are read between two images, at least. More are written meanwhile.
-const PASSES: u64 = 4;
+/// The budget would read the listed batches so often between two images. On average only half of them exist yet,
+/// so a cluster that writes steadily reads each one again once.
+const PASSES: u64 = 2;
 
 /// The last entry that was read, and the chain there.
 #[derive(Clone, Copy, Debug)]

@@ -1,36 +1,15 @@
 //! Which timeline a member's log continues.
 
-use super::jobs::TIMELINES_MAX;
 use super::position::{COMPARED_MAX, Position};
 use super::secrets::without_token;
 use super::{Source, round::Archiver};
 use crate::chain::Chain;
-use crate::{Archive, BaseName, Batch, Error, Head, Invalid, Listing, LogName, Point};
+use crate::store::TIMELINES_MAX;
+use crate::{BaseName, Batch, Error, Invalid, Listing, LogName};
 use drystone_machine::{HistoryId, decode_request};
 use drystone_probe::{mark, mutant};
-use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, Term};
+use drystone_types::{Entry, EntryKind, LogIndex, Term};
 use std::collections::VecDeque;
-
-/// The newest timeline that is not known to be of another history than `history`, and its head.
-async fn own_timeline(
-    archive: &Archive,
-    cluster: ClusterId,
-    history: HistoryId,
-) -> Result<Option<(u64, Option<Head>)>, Error> {
-    for id in archive.timeline_ids(cluster).await?.into_iter().rev().take(TIMELINES_MAX) {
-        let head = archive.head(cluster, id).await?;
-        // A file system keeps the directory of a timeline whose objects are all deleted.
-        if head.is_none() && archive.timeline(cluster, id, false).await?.end().is_none() {
-            continue;
-        }
-        if head.is_none_or(|head| [HistoryId::NONE, history].contains(&head.history))
-            || mutant!("archive.continued_by_index_and_term")
-        {
-            return Ok(Some((id, head)));
-        }
-    }
-    Ok(None)
-}
 
 /// The newest image, if the timeline can be restored up to its end at `index`.
 fn usable_image(listing: &Listing, index: LogIndex, chain: Chain) -> Option<BaseName> {
@@ -66,8 +45,8 @@ impl<S: Source> Archiver<S> {
     /// The end of the timeline that this member's log continues, if there is one.
     pub(super) async fn find(&self) -> Result<Option<Position>, Error> {
         match self.find_or_fail().await {
-            // Who may write but not read can still begin a timeline.
-            Err(error) if error.is_damage() || error.is_denied_read() => {
+            // Any other error, such as a denied read, may pass. Until then, the log is kept.
+            Err(error) if error.is_damage() => {
                 tracing::warn!(%error, "cannot find the last entry in the backup archive");
                 Ok(None)
             }
@@ -75,13 +54,32 @@ impl<S: Source> Archiver<S> {
         }
     }
 
+    /// The newest timeline that is not known to be of another history, from its newest image on.
+    pub(super) async fn own_timeline(&self) -> Result<Option<Listing>, Error> {
+        let (archive, cluster) = (&self.archive, self.config.cluster);
+        let histories = [HistoryId::NONE, self.source.history()];
+        for id in archive.timeline_ids(cluster).await?.into_iter().rev().take(TIMELINES_MAX) {
+            let head = archive.head(cluster, id).await?;
+            if head.is_none_or(|head| histories.contains(&head.history))
+                || mutant!("archive.continued_by_index_and_term")
+            {
+                // A file system keeps the directory of a timeline whose objects are all deleted.
+                let timeline = archive.timeline(cluster, id, true).await?;
+                if head.is_some() || timeline.end().is_some() {
+                    return Ok(Some(Listing { timeline, head }));
+                }
+            }
+        }
+        Ok(None)
+    }
+
     async fn find_or_fail(&self) -> Result<Option<Position>, Error> {
         let archive = &self.archive;
-        let cluster = self.config.cluster;
         let history = self.source.history();
-        let Some((id, head)) = own_timeline(archive, cluster, history).await? else {
+        let Some(Listing { mut timeline, head }) = self.own_timeline().await? else {
             return Ok(None);
         };
+        let id = timeline.id;
 
         // A change of the encryption key starts a new timeline.
         let has_other_key = head.is_some_and(|head| head.key != archive.key_id());
@@ -90,9 +88,10 @@ impl<S: Source> Archiver<S> {
             return Ok(None);
         }
 
-        let mut timeline = archive.timeline(cluster, id, true).await?;
+        // The entries to compare may be in the batches that lead up to the newest image.
         if timeline.logs.is_empty() || head.is_none() {
-            timeline = archive.timeline(cluster, id, false).await?;
+            let from = |it: &Listing| it.image_before(it.last().index).unwrap_or_default();
+            timeline = archive.listing(self.config.cluster, id, None, from).await?.timeline;
         }
         let mut logs: Vec<LogName> = timeline.logs.iter().map(|log| log.name).collect();
         logs.sort_by_key(|log| std::cmp::Reverse(log.last));
@@ -204,17 +203,6 @@ impl<S: Source> Archiver<S> {
             }
         }
         None
-    }
-
-    /// The last archived state of this cluster's history, if there is one.
-    pub(super) async fn archived_end(&self) -> Result<Option<Point>, Error> {
-        let cluster = self.config.cluster;
-        let history = self.source.history();
-        let Some((id, head)) = own_timeline(&self.archive, cluster, history).await? else {
-            return Ok(None);
-        };
-        let listing = Listing { timeline: self.archive.timeline(cluster, id, true).await?, head };
-        Ok(Some(listing.last()))
     }
 
     /// The applied entry at `index`.

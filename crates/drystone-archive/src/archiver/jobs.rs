@@ -5,14 +5,13 @@ use super::follower::is_own;
 use super::{Export, Source};
 use crate::chain::Link;
 use crate::image::Piece;
+use crate::store::TIMELINES_MAX;
 use crate::{Archive, BaseName, BaseUpload, Error, ImageWriter};
 use drystone_machine::HistoryId;
 use drystone_types::{ClusterId, LogIndex};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
-/// The newest timelines, among which a member looks for its own.
-pub(super) const TIMELINES_MAX: usize = 64;
 /// Pieces of an image between the thread that reads the store and the upload.
 const PIECES_MAX: usize = 8;
 

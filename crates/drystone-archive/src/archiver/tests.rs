@@ -9,6 +9,7 @@ use drystone_machine::HistoryId;
 use drystone_types::{ClusterId, LogIndex};
 use member::{BEGIN_MS, Member};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -117,7 +118,7 @@ async fn a_cluster_removes_its_own_earlier_timeline_in_small_requests() {
 async fn a_damaged_batch_is_found_whatever_the_size_of_the_image_and_of_the_batches() {
     // Thirty entries of 200 kB are far more than the least that a check reads.
     for (image_bytes, entry_bytes, is_new, checks) in
-        [(6 << 20, 8, false, 1), (8, 200_000, true, 1), (8, 200_000, false, 3)]
+        [(6 << 20, 8, false, 1), (8, 200_000, true, 1), (8, 200_000, false, 5)]
     {
         let bucket = Bucket::new(Rules::default());
         let leader = Member::new(1);
@@ -139,7 +140,11 @@ async fn a_damaged_batch_is_found_whatever_the_size_of_the_image_and_of_the_batc
 
 #[tokio::test(start_paused = true)]
 async fn a_bucket_that_replaces_nothing_and_lists_only_whole_folders_gets_a_backup() {
-    let bucket = Bucket::new(Rules { refuses_replacements: true, refuses_offsets: true });
+    let bucket = Bucket::new(Rules {
+        refuses_replacements: true,
+        refuses_offsets: true,
+        ..Rules::default()
+    });
     let leader = Member::new(1);
     let _running = leader.run(&bucket, config(3_600, 0));
     write_for(&[&leader], 3).await;
@@ -277,10 +282,122 @@ async fn a_share_that_is_mounted_between_any_two_requests_is_continued() {
         drop(running);
         write_for(&[&leader], 3).await;
 
-        bucket.unmounted_requests.store(requests, std::sync::atomic::Ordering::Relaxed);
+        bucket.unmounted_requests.store(requests, Relaxed);
         let _running = leader.run(&bucket, config(3_600, 0));
         sleep(60 * SECOND).await;
         let ends = Vec::from_iter(listings(&bucket).await.iter().map(|it| it.last().index));
         assert_eq!(ends, [leader.last()], "mounted after {requests} requests");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn finding_the_newest_state_lists_no_more_batches_as_the_backup_ages() {
+    for seconds in [115, 1_015] {
+        let bucket = Bucket::new(Rules::default());
+        let archive = bucket.archive();
+        let leader = Member::new(1);
+        let running = leader.run(&bucket, config(50, 0));
+        write_for(&[&leader], seconds).await;
+        sleep(SECOND).await;
+        let listed = || bucket.listed_batches.swap(0, Relaxed);
+
+        listed();
+        assert_eq!(archive.ends(CLUSTER).await.unwrap()[0].last().index, leader.last());
+        assert!(listed() <= 13, "only those after the head");
+
+        for target in [Target::Newest, Target::Index(leader.last())] {
+            let listings = archive.listings_for(CLUSTER, target).await.unwrap();
+            assert!(listed() <= 100, "only those after the last two images");
+            let choice = archive.choose(CLUSTER, &listings, target, leader.wall_ms()).await;
+            let plan = choice.unwrap().plans().next().unwrap();
+            assert_eq!(plan.logs.last().unwrap().name.last, leader.last());
+        }
+
+        // An idle cluster has no batch after its newest image, so its next leader compares earlier ones.
+        sleep(120 * SECOND).await;
+        drop(running);
+        sleep(SECOND).await;
+        listed();
+        let _running = leader.run(&bucket, config(50, 0));
+        sleep(2 * SECOND).await;
+        assert!(listed() <= 60);
+        assert_eq!(listings(&bucket).await.len(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shorter_listing_gives_the_same_plan_for_every_entry() {
+    let bucket = Bucket::new(Rules::default());
+    let archive = bucket.archive();
+    let leader = Member::new(1);
+    let _running = leader.run(&bucket, config(10, 0));
+    write_for(&[&leader], 35).await;
+    overrun(&leader);
+    write_for(&[&leader], 35).await;
+
+    let all = listings(&bucket).await;
+    let plan = async |listings: &[Listing], target| {
+        let choice = archive.choose(CLUSTER, listings, target, leader.wall_ms()).await;
+        choice.ok().and_then(|choice| choice.plans().next())
+    };
+    for target in (1..=leader.last().0).map(LogIndex).map(Target::Index).chain([Target::Newest]) {
+        let short = archive.listings_for(CLUSTER, target).await.unwrap();
+        assert_eq!(plan(&short, target).await, plan(&all, target).await, "{target:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_denied_access_keeps_its_log_and_leaves_no_gap() {
+    let bucket = Bucket::new(Rules::default());
+    let leader = Member::new(1);
+    let running = leader.run(&bucket, config(3_600, 0));
+    write_for(&[&leader], 3).await;
+
+    bucket.denies_objects.store(true, Relaxed);
+    write_for(&[&leader], 30).await;
+    drop(running);
+    let _running = leader.run(&bucket, config(3_600, 0));
+    write_for(&[&leader], 30).await;
+    assert_eq!(leader.last_report().released, LogIndex(0));
+    assert!(leader.last_report().lag >= 29 * SECOND);
+
+    bucket.denies_objects.store(false, Relaxed);
+    sleep(3 * SECOND).await;
+    let [listing] = &listings(&bucket).await[..] else { panic!("a new timeline was started") };
+    assert_eq!(listing.restorable(leader.last()).unwrap().index, leader.last());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_download_of_an_image_continues_as_long_as_it_makes_progress() {
+    for (download_bytes_max, succeeds) in [(1_000, true), (0, false)] {
+        let rules = Rules { download_bytes_max: Some(download_bytes_max), ..Rules::default() };
+        let bucket = Bucket::new(rules);
+        let leader = Member::new(1);
+        leader.set_image_bytes(20_000);
+        let _running = leader.run(&bucket, config(3_600, 0));
+        sleep(3 * SECOND).await;
+
+        let archive = bucket.archive();
+        let timeline = archive.newest(CLUSTER).await.unwrap().unwrap();
+        let mut bytes = 0;
+        let count = |piece: &[u8]| {
+            bytes += piece.len();
+            Ok(())
+        };
+        let read = archive.base(CLUSTER, timeline.id, timeline.bases[0].name, count).await;
+        assert_eq!((read.is_ok(), bytes), (succeeds, if succeeds { 20_000 } else { 0 }));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_downloads_about_twice_what_it_uploads() {
+    let bucket = Bucket::new(Rules::default());
+    let leader = Member::new(1);
+    let _running = leader.run(&bucket, config(360, 0));
+    for _ in 0..360 {
+        leader.write(50_000);
+        sleep(SECOND).await;
+    }
+    let percent = bucket.downloaded_bytes.load(Relaxed) as u64 * 100 / leader.last_report().bytes;
+    assert!((170..=220).contains(&percent), "{percent}");
 }

@@ -76,17 +76,17 @@ impl<S: Source> Archiver<S> {
 
     async fn begin_timeline(&mut self, occasion: Occasion) -> Result<(), Error> {
         let newest = self.archive.timeline_ids(self.config.cluster).await?.pop();
-        let ends_encryption = self.ends_encryption(newest).await;
+        let newest_head = match newest {
+            Some(id) => self.archive.head(self.config.cluster, id).await?,
+            None => None,
+        };
         let mut archived_end = None;
         if self.position.is_none() {
             // A share may have been mounted since the caller looked. The next round then continues its timeline.
             if newest.is_some() && self.find().await?.is_some() {
                 return Ok(());
             }
-            archived_end = match self.archived_end().await {
-                Err(error) if error.is_damage() || error.is_denied_read() => None,
-                end => end?,
-            };
+            archived_end = self.own_timeline().await?.map(|listing| listing.last());
         }
 
         // Only the time before the quorum's answer is one at which the state is known to be current.
@@ -122,7 +122,7 @@ impl<S: Source> Archiver<S> {
         let timeline = format!("{:016x}", position.timeline);
         let revision = position.revision;
         tracing::info!(timeline, revision, "started a new backup timeline");
-        if ends_encryption {
+        if self.archive.key_id() == 0 && newest_head.is_some_and(|head| head.key != 0) {
             tracing::warn!(
                 timeline,
                 "the backup is no longer encrypted: the previous timeline was encrypted, \
@@ -137,17 +137,6 @@ impl<S: Source> Archiver<S> {
         let (name, export) = view;
         self.start_image(name, export);
         Ok(())
-    }
-
-    /// Whether the timeline `newest` is encrypted, and this member has no key.
-    async fn ends_encryption(&self, newest: Option<u64>) -> bool {
-        if self.archive.key_id() != 0 {
-            return false;
-        }
-        let Some(newest) = newest else { return false };
-        // Who may write but not read can still begin a timeline.
-        let head = self.archive.head(self.config.cluster, newest).await;
-        head.is_ok_and(|head| head.is_some_and(|head| head.key != 0))
     }
 
     /// The leader has found or begun its timeline.

@@ -12,13 +12,15 @@ use object_store::{
 };
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::sync::watch;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Rules {
     pub(super) refuses_replacements: bool,
     pub(super) refuses_offsets: bool,
+    /// Every download breaks after so many bytes.
+    pub(super) download_bytes_max: Option<usize>,
 }
 
 /// Clones share the objects.
@@ -31,6 +33,10 @@ pub(super) struct Bucket {
     largest_removal: Arc<AtomicUsize>,
     /// For this many more requests, it looks empty and refuses writes.
     pub(super) unmounted_requests: Arc<AtomicUsize>,
+    /// It can be listed, but objects cannot be read or written.
+    pub(super) denies_objects: Arc<AtomicBool>,
+    pub(super) listed_batches: Arc<AtomicUsize>,
+    pub(super) downloaded_bytes: Arc<AtomicUsize>,
 }
 
 impl Bucket {
@@ -43,6 +49,9 @@ impl Bucket {
             images_hang: watch::Sender::new(false),
             largest_removal: Arc::default(),
             unmounted_requests: Arc::default(),
+            denies_objects: Arc::default(),
+            listed_batches: Arc::default(),
+            downloaded_bytes: Arc::default(),
         }
     }
 
@@ -63,6 +72,24 @@ impl Bucket {
     fn is_unmounted(&self) -> bool {
         let left = &self.unmounted_requests;
         left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1)).is_ok()
+    }
+
+    fn check_access(&self, path: &Path) -> Result<()> {
+        if self.denies_objects.load(Ordering::Relaxed) {
+            return Err(Error::PermissionDenied { path: path.to_string(), source: "403".into() });
+        }
+        Ok(())
+    }
+
+    fn counted(
+        &self,
+        listed: BoxStream<'static, Result<ObjectMeta>>,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        let batches = self.listed_batches.clone();
+        let count = move |object: &ObjectMeta| {
+            batches.fetch_add(object.location.as_ref().contains("/log/").into(), Ordering::Relaxed);
+        };
+        listed.inspect_ok(count).boxed()
     }
 
     async fn wait_to_upload(&self, path: &Path) {
@@ -101,6 +128,7 @@ impl fmt::Display for Bucket {
 impl ObjectStore for Bucket {
     async fn put_opts(&self, path: &Path, bytes: PutPayload, _: PutOptions) -> Result<PutResult> {
         self.wait_to_upload(path).await;
+        self.check_access(path)?;
         if self.is_unmounted() {
             return Err(Error::Generic { store: "bucket", source: "not mounted".into() });
         }
@@ -115,11 +143,22 @@ impl ObjectStore for Bucket {
         how: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
         self.wait_to_upload(path).await;
+        self.check_access(path)?;
         self.objects.put_multipart_opts(path, how).await
     }
 
     async fn get_opts(&self, path: &Path, how: GetOptions) -> Result<GetResult> {
-        self.objects.get_opts(path, how).await
+        self.check_access(path)?;
+        let mut found = self.objects.get_opts(path, how.clone()).await?;
+        let bytes = self.objects.get_opts(path, how).await?.bytes().await?;
+        self.downloaded_bytes.fetch_add(bytes.len(), Ordering::Relaxed);
+
+        if let Some(limit) = self.rules.download_bytes_max.filter(|limit| *limit < bytes.len()) {
+            let reset = Error::Generic { store: "bucket", source: "connection reset".into() };
+            let pieces = stream::iter([Ok(bytes.slice(..limit)), Err(reset)]);
+            found.payload = object_store::GetResultPayload::Stream(pieces.boxed());
+        }
+        Ok(found)
     }
 
     fn delete_stream(
@@ -135,7 +174,7 @@ impl ObjectStore for Bucket {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.objects.list(prefix)
+        self.counted(self.objects.list(prefix))
     }
 
     fn list_with_offset(
@@ -147,7 +186,7 @@ impl ObjectStore for Bucket {
             let refusal = Error::Generic { store: "bucket", source: "no start-after".into() };
             return stream::iter([Err(refusal)]).boxed();
         }
-        self.objects.list_with_offset(prefix, offset)
+        self.counted(self.objects.list_with_offset(prefix, offset))
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
