@@ -9,14 +9,14 @@ use crate::member::reader::Reader;
 use crate::member::threads::OnAppend;
 use crate::member::view::ThisMember;
 use drystone_archive::{
-    Applied, Archive, BaseName, Cause, Export, ImageWriter, Key, Now, Recent, Report, Settings,
-    Source,
+    Applied, Archive, BaseName, Cause, Export, ImageWriter, Key, Listing, Now, Recent, Report,
+    Settings, Source,
 };
 use drystone_backend::applied_of;
 use drystone_machine::{HistoryId, Machine};
 use drystone_member::{LogReader, LogWriter};
 use drystone_metrics::metric;
-use drystone_types::{Entry, LogIndex, Term};
+use drystone_types::{ClusterId, Entry, LogIndex, Term};
 use hold::Unarchived;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -45,6 +45,18 @@ pub(crate) fn open_archive(config: &drystone_config::Config) -> anyhow::Result<O
     let Some(backup) = &config.backup else { return Ok(None) };
     let key = backup.key_file.as_deref().map(Key::read).transpose()?;
     Ok(Some(Archive::create(&backup.url, key, Archive::environment())?))
+}
+
+/// Where the timelines of `cluster` that have a base image end, oldest first. Empty without `--backup-url`.
+pub(crate) async fn archived_ends(
+    config: &drystone_config::Config,
+    cluster: ClusterId,
+    timeout: Duration,
+) -> anyhow::Result<Vec<Listing>> {
+    let Some(archive) = open_archive(config)? else { return Ok(Vec::new()) };
+    let mut ends = tokio::time::timeout(timeout, archive.ends(cluster)).await??;
+    ends.retain(|listing| !listing.timeline.bases.is_empty());
+    Ok(ends)
 }
 
 impl Backup {

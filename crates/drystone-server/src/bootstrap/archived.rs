@@ -10,11 +10,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Fails if `--backup-url` has writes of the cluster that this member is about to bootstrap.
 pub(super) async fn refuse_if_archived(config: &Config, cluster: ClusterId) -> anyhow::Result<()> {
-    let Some(archive) = crate::backup::open_archive(config)? else { return Ok(()) };
-
-    let listed = tokio::time::timeout(LIST_TIMEOUT, archive.listings(cluster)).await;
-    let listings = match listed.map_err(anyhow::Error::from).and_then(|listed| Ok(listed?)) {
-        Ok(listings) => listings,
+    let ends = match crate::backup::archived_ends(config, cluster, LIST_TIMEOUT).await {
+        Ok(ends) => ends,
         Err(error) => {
             // An outage of the backup store must not block a new cluster, which overwrites no timeline.
             tracing::warn!(
@@ -27,8 +24,7 @@ pub(super) async fn refuse_if_archived(config: &Config, cluster: ClusterId) -> a
         }
     };
 
-    let restorable = listings.iter().filter(|listing| !listing.timeline.bases.is_empty());
-    let Some(last) = restorable.map(Listing::last).rfind(|last| last.revision > 1) else {
+    let Some(last) = ends.iter().map(Listing::last).rfind(|last| last.revision > 1) else {
         return Ok(());
     };
     bail!(

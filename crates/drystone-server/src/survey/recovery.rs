@@ -10,7 +10,6 @@ use drystone_machine::tenancy::Tenancy as _;
 use drystone_types::MemberId;
 use drystone_types::text::with_sources;
 use std::time::Duration;
-use tokio::time::timeout;
 
 /// An outage of the backup store must not hold up a recovery.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -78,33 +77,19 @@ impl Surveyor {
     }
 
     async fn describe_backup(&self) -> Option<pb::Archived> {
-        let backup = self.cluster.config.backup.as_ref()?;
+        let cluster = &self.cluster;
+        let backup = cluster.config.backup.as_ref()?;
         let url = super::report::location(&backup.url);
         let key_file = backup.key_file.as_ref().and_then(|path| std::path::absolute(path).ok());
         let key_file = key_file.unwrap_or_default().display().to_string();
-        Some(match self.newest_archived().await {
-            Ok(newest) => pb::Archived { url, key_file, ..newest },
-            Err(error) => pb::Archived { url, error: format!("{error:#}"), ..Default::default() },
-        })
-    }
 
-    async fn newest_archived(&self) -> anyhow::Result<pb::Archived> {
-        let cluster = &self.cluster;
-        let listings = match crate::backup::open_archive(&cluster.config)? {
-            Some(archive) => timeout(LIST_TIMEOUT, archive.listings(cluster.id)).await??,
-            None => Vec::new(),
-        };
-
+        let ends = crate::backup::archived_ends(&cluster.config, cluster.id, LIST_TIMEOUT).await;
+        let error = ends.as_ref().err().map(|error| format!("{error:#}")).unwrap_or_default();
         let history = cluster.membership().history();
-        let own = listings.iter().filter(|listing| listing.history() == history);
-        let ends = own.filter_map(|it| Some((it.restorable(it.last().index)?, it.timeline.id)));
-        let (end, timeline) = ends.max_by_key(|(end, _)| end.index).unwrap_or_default();
-        Ok(pb::Archived {
-            revision: end.revision,
-            timeline,
-            index: end.index.0,
-            ..Default::default()
-        })
+        let own = ends.iter().flatten().filter(|listing| listing.history() == history);
+        let (end, timeline) = own.map(|it| (it.last(), it.timeline.id)).max().unwrap_or_default();
+        let (revision, index) = (end.revision, end.index.0);
+        Some(pb::Archived { url, error, revision, timeline, index, key_file })
     }
 }
 
