@@ -11,12 +11,14 @@ mod restore;
 mod verify;
 
 use crate::print::Format;
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use clap::{Args, Subcommand};
 use drystone_archive::{Archive, Choice, Error, Key, Listing, Target};
 use drystone_go::read;
 use drystone_machine::HistoryId;
 use drystone_types::ClusterId;
+use drystone_types::url::without_passwords;
+use futures::future::join_all;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 use tokio::runtime::Runtime;
@@ -59,12 +61,9 @@ pub(crate) struct Source {
     /// For `drystone ctl`: they are not left out, and a note says if one is used.
     #[arg(long, hide = true, requires = "history")]
     any_history: bool,
-    /// For `drystone ctl`: among several clusters, this one is meant.
+    /// For `drystone ctl`: among several clusters, this one is meant, unless it may have replaced another one.
     #[arg(long, hide = true, value_name = "ID", value_parser = read::id)]
     prefer_cluster: Option<u64>,
-    /// For `drystone ctl`: unless it may have been started to replace another one.
-    #[arg(long, hide = true, requires = "prefer_cluster")]
-    unless_successor: bool,
     /// For `drystone ctl`: among several clusters, this one is not meant.
     #[arg(long, hide = true, value_name = "ID", value_parser = read::id)]
     avoid_cluster: Option<u64>,
@@ -85,8 +84,12 @@ struct Opened {
 }
 
 impl Opened {
-    fn listings(&self) -> anyhow::Result<Vec<Listing>> {
-        let mut listings = self.runtime.block_on(self.archive.listings(self.cluster))?;
+    /// With a `target`, older batches than it needs are left out.
+    fn listings(&self, target: Option<Target>) -> anyhow::Result<Vec<Listing>> {
+        let mut listings = match target {
+            Some(target) => self.runtime.block_on(self.archive.listings_for(self.cluster, target)),
+            None => self.runtime.block_on(self.archive.listings(self.cluster)),
+        }?;
         if self.history.is_some() && listings.is_empty() {
             bail!(Error::Refused(format!(
                 "the archive has no backup of cluster {}",
@@ -118,14 +121,28 @@ impl Opened {
     }
 }
 
-/// Whether a cluster began without the data of `other`, after `other` had stopped writing.
-fn may_succeed(own: &[Listing], other: &[Listing]) -> bool {
+/// Whether `target` may mean a state of `other`, a lost cluster that `own` replaces.
+fn may_succeed(own: &[Listing], other: &[Listing], target: Target) -> bool {
     const CLOCK_SKEW_MS: u64 = 60_000;
+    /// By default, a running cluster rewrites its head every minute.
+    const STOPPED_MS: u64 = 60_000 + 2 * CLOCK_SKEW_MS;
+
+    let end = |listings: &[Listing]| listings.iter().map(Listing::last).max_by_key(|it| it.time_ms);
     let began = own.iter().map(Listing::first).min_by_key(|it| it.time_ms);
-    let ended = other.iter().map(Listing::last).max_by_key(|it| it.time_ms);
-    began.zip(ended).is_some_and(|(began, ended)| {
-        ended.revision > began.revision && ended.time_ms <= began.time_ms + CLOCK_SKEW_MS
-    })
+    let (Some(began), Some(now), Some(ended)) = (began, end(own), end(other)) else { return false };
+    let came_first = ended.time_ms <= began.time_ms + CLOCK_SKEW_MS;
+
+    let is_own_point = match target {
+        Target::Newest => false,
+        Target::Time(time_ms) => time_ms >= began.time_ms,
+        Target::Revision(revision) => revision >= began.revision,
+        Target::Index(_) => true,
+    };
+    if is_own_point {
+        return came_first && ended.revision > began.revision;
+    }
+    // A restore raises the revision, so a higher one proves nothing here. A standby starts before the loss.
+    ended.revision > 1 && (came_first || ended.time_ms + STOPPED_MS < now.time_ms)
 }
 
 fn hex(id: u64) -> String {
@@ -149,14 +166,14 @@ impl Source {
     }
 
     /// The folders of timelines have names like those of clusters, so the archive would look empty.
-    fn refuse_folder_of_cluster(&self, runtime: &Runtime, archive: &Archive) -> anyhow::Result<()> {
+    async fn refuse_folder_of_cluster(&self, archive: &Archive) -> anyhow::Result<()> {
         let path = self.url.split('?').next().unwrap_or_default().trim_end_matches('/');
         let name = path.rsplit('/').next().unwrap_or_default();
         if name.len() != 16 || u64::from_str_radix(name, 16).is_err() {
             return Ok(());
         }
-        for cluster in runtime.block_on(archive.clusters())? {
-            if !runtime.block_on(archive.listings(cluster))?.is_empty() {
+        for cluster in archive.clusters().await? {
+            if !archive.ends(cluster).await?.is_empty() {
                 return Ok(());
             }
         }
@@ -166,67 +183,55 @@ impl Source {
         )
     }
 
-    /// The clusters that the operator may mean.
-    async fn candidates(&self, archive: &Archive) -> anyhow::Result<Vec<ClusterId>> {
-        let clusters = archive.clusters().await?;
-        if let Some(own) = self.prefer_cluster.filter(|_| self.unless_successor).map(ClusterId) {
-            let listings = archive.listings(own).await?;
-            for other in clusters.iter().filter(|id| **id != own) {
-                // A cluster that has another key is not this one's predecessor.
-                if archive.listings(*other).await.is_ok_and(|it| may_succeed(&listings, &it)) {
-                    return Ok(clusters);
-                }
+    /// The cluster that the operator means. Fails if that is ambiguous.
+    async fn cluster(&self, archive: &Archive, target: Target) -> anyhow::Result<ClusterId> {
+        self.refuse_folder_of_cluster(archive).await?;
+        if let Some(id) = &self.cluster {
+            return read::id(id).ok().map(ClusterId).with_context(|| {
+                format!("--cluster={id} is not a valid cluster ID; expected a hexadecimal number")
+            });
+        }
+
+        let mut clusters = archive.clusters().await?;
+        if clusters.len() > 1 {
+            clusters.retain(|id| self.avoid_cluster != Some(id.0));
+        }
+        match clusters[..] {
+            [] => bail!("there are no backups at {}", without_passwords(&self.url)),
+            [only] => return Ok(only),
+            _ => {}
+        }
+
+        // A cluster that these credentials cannot read is nobody's predecessor.
+        let ends = join_all(clusters.iter().map(|id| archive.ends(*id))).await;
+        let all = || clusters.iter().zip(&ends);
+        if let Some((own, listed)) = all().find(|(id, _)| self.prefer_cluster == Some(id.0)) {
+            let listed = listed.as_ref().map_err(|error| anyhow!("{error}"))?;
+            let mut others = all().filter(|(id, _)| *id != own).flat_map(|(_, other)| other);
+            if !others.any(|other| may_succeed(listed, other, target)) {
+                return Ok(*own);
             }
         }
 
-        let is_meant = |id: &ClusterId| {
-            self.prefer_cluster.is_none_or(|it| it == id.0) && self.avoid_cluster != Some(id.0)
-        };
-        let meant = Vec::from_iter(clusters.iter().copied().filter(is_meant));
-        Ok(if meant.is_empty() { clusters } else { meant })
+        let ids = Vec::from_iter(clusters.iter().map(|id| hex(id.0))).join(" ");
+        let summaries = String::from_iter(all().map(|(id, listed)| {
+            let summary = listed.as_deref().map_or_else(Error::to_string, list::summary);
+            format!("\n  {}: {summary}", hex(id.0))
+        }));
+        bail!("the archive contains several clusters; choose one with --cluster: {ids}{summaries}")
     }
 
-    fn open(&self) -> anyhow::Result<Opened> {
+    /// `target` helps to choose among several clusters.
+    fn open(&self, target: Target) -> anyhow::Result<Opened> {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let keys: Vec<Key> =
             self.key_file.iter().map(|file| Key::read(file)).collect::<Result<_, _>>()?;
         let key = keys.into_iter().reduce(Key::and);
         let archive = Archive::open(&self.url, key, Archive::environment())?;
-        self.refuse_folder_of_cluster(&runtime, &archive)?;
-        let cluster = match &self.cluster {
-            Some(id) => ClusterId(read::id(id).ok().with_context(|| {
-                format!("--cluster={id} is not a valid cluster ID; expected a hexadecimal number")
-            })?),
-            None => match runtime.block_on(self.candidates(&archive))?.as_slice() {
-                [cluster] => *cluster,
-                [] => bail!(
-                    "there are no backups at {}",
-                    drystone_types::url::without_passwords(&self.url)
-                ),
-                several => {
-                    let ids: Vec<String> = several.iter().map(|cluster| hex(cluster.0)).collect();
-                    let mut text = format!(
-                        "the archive contains several clusters; choose one with --cluster: {}",
-                        ids.join(" ")
-                    );
-                    for cluster in several {
-                        let listings = runtime.block_on(archive.listings(*cluster));
-                        let summary = listings
-                            .map_or_else(|error| error.to_string(), |it| list::summary(&it));
-                        text += &format!("\n  {}: {summary}", hex(cluster.0));
-                    }
-                    bail!(text)
-                }
-            },
-        };
-        Ok(Opened {
-            runtime,
-            archive,
-            cluster,
-            history: self.history,
-            any_history: self.any_history,
-        })
+        let cluster = runtime.block_on(self.cluster(&archive, target))?;
+        let Self { history, any_history, .. } = *self;
+        Ok(Opened { runtime, archive, cluster, history, any_history })
     }
 }
 
@@ -238,5 +243,46 @@ pub(crate) fn run(command: Backup, format: Format) -> anyhow::Result<()> {
         Backup::Verify(args) => verify::run(&args),
         Backup::Restore(args) => restore::run(&args),
         Backup::Export(args) => export::run(&args, format),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_archive::{BaseName, Object};
+    use drystone_types::{LogIndex, Term};
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    /// A timeline with one state.
+    fn state(hour: u64, revision: i64) -> Vec<Listing> {
+        let name =
+            BaseName { index: LogIndex(9), revision, time_ms: hour * HOUR_MS, term: Term(1) };
+        let mut listing = Listing::default();
+        listing.timeline.bases.push(Object { name, bytes: 1 });
+        vec![listing]
+    }
+
+    #[test]
+    fn the_cluster_must_be_named_only_if_a_lost_one_may_be_meant() {
+        let (before, after) = (Target::Time(4 * HOUR_MS), Target::Time(7 * HOUR_MS));
+        let (empty, restored) = (state(6, 1), state(6, 9_000));
+        let standby = [state(1, 1), state(6, 9_000)].concat();
+        for (own, other, target, is_ambiguous) in [
+            (&empty, state(5, 50), Target::Newest, true),
+            (&standby, state(5, 50), Target::Newest, true),
+            (&standby, state(6, 50), Target::Newest, false),
+            (&empty, state(5, 50), after, true),
+            (&restored, state(5, 50), Target::Newest, true),
+            (&restored, state(5, 50), before, true),
+            (&restored, state(5, 50), Target::Revision(40), true),
+            (&restored, state(5, 50), after, false),
+            (&restored, state(5, 50), Target::Revision(9_001), false),
+            // It never had a key, or it runs beside this one.
+            (&empty, state(5, 1), Target::Newest, false),
+            (&empty, state(8, 50), Target::Newest, false),
+        ] {
+            assert_eq!(may_succeed(own, &other, target), is_ambiguous, "{own:?} {target:?}");
+        }
     }
 }

@@ -35,15 +35,15 @@ pub(super) fn run(args: &BackupExport, format: Format) -> anyhow::Result<()> {
 }
 
 fn export(args: &BackupExport) -> anyhow::Result<ExportReport> {
-    args.moment.target()?;
+    let target = args.moment.target()?;
     let folder = check_target(&args.file)?;
-    let opened = args.source.open()?;
-    let all = opened.listings()?;
+    let opened = args.source.open(target)?;
+    let all = args.moment.listings(&opened)?;
     let choice = args.moment.choose(&opened, args.source.chosen(&all)?)?;
-    check_space(folder, needed_bytes(&args.moment.first_plan(&choice)?))?;
+    let route = args.moment.route(&choice)?;
+    check_space(folder, needed_bytes(&route.plan))?;
     let workspace = Workspace::create(folder)?;
-    let (store, reached) =
-        replay(&opened, args.moment.plans(&choice), choice.target, workspace.dir())?;
+    let (store, reached) = replay(&opened, route, workspace.dir(), None)?;
     super::alarms::clear(&*store)?;
     save(&*store, &args.file)?;
     eprintln!("exported revision {} as of {}", reached.revision, format_time(reached.time_ms));

@@ -20,11 +20,11 @@ pub(crate) struct Image {
 }
 
 pub(super) fn run(args: &Image) -> anyhow::Result<()> {
-    let opened = args.source.open()?;
+    let opened = args.source.open(Target::Newest)?;
     let began = Instant::now();
     let archive = &opened.archive;
     let cluster = opened.cluster;
-    let all = opened.listings()?;
+    let all = opened.listings(Some(Target::Newest))?;
     let listing = opened.choose(args.source.chosen(&all)?, Target::Newest)?.listing;
     let id = listing.timeline.id;
     let newest = listing.timeline.bases.last().context("the backup has no base image yet")?.name;

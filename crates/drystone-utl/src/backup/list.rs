@@ -16,8 +16,8 @@ pub(crate) struct List {
 }
 
 pub(super) fn run(args: &List, format: Format) -> anyhow::Result<()> {
-    let opened = args.source.open()?;
-    let all = opened.listings()?;
+    let opened = args.source.open(Target::Newest)?;
+    let all = opened.listings(None)?;
     let listings = args.source.chosen(&all)?;
     let rows: Vec<Value> = listings.iter().map(row).collect();
     if let Format::Json = format {
@@ -81,7 +81,7 @@ pub(super) fn summary(listings: &[Listing]) -> String {
         "from {} to {}, last revision {}",
         format_time(from_ms),
         format_time(newest.last().time_ms),
-        newest.timeline.revision()
+        newest.last().revision
     )
 }
 

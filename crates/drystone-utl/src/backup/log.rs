@@ -3,7 +3,7 @@
 mod printer;
 
 use super::moment::{Moment, read_time};
-use super::replay::{needed_bytes, replay_observed};
+use super::replay::{Route, needed_bytes, replay};
 use super::{Opened, Source};
 use crate::space::check_space;
 use crate::workspace::Workspace;
@@ -60,9 +60,8 @@ type Start<'a> = (&'a Listing, Object<BaseName>);
 
 pub(super) fn run(args: &Log) -> anyhow::Result<()> {
     let filter = args.filter()?;
-    args.moment.target()?;
-    let opened = args.source.open()?;
-    let all = opened.listings()?;
+    let opened = args.source.open(args.moment.target()?)?;
+    let all = opened.listings(None)?;
     let listings = args.source.chosen(&all)?;
     let end = args.moment.choose(&opened, listings)?;
     let starts = starts(listings, &end);
@@ -138,6 +137,6 @@ fn print_from(
     let folder = std::env::temp_dir();
     check_space(&folder, needed_bytes(&plan))?;
     let workspace = Workspace::create(&folder)?;
-    replay_observed(opened, [plan], target, workspace.dir(), Some(printer.clone()))?;
+    replay(opened, Route::exactly(plan, target), workspace.dir(), Some(printer.clone()))?;
     Ok(())
 }

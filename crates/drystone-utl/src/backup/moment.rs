@@ -1,5 +1,6 @@
 //! The flags that choose a state of the archive.
 
+use super::replay::Route;
 use super::{Opened, hex};
 use anyhow::Context;
 use chrono::{DateTime, FixedOffset};
@@ -71,16 +72,20 @@ impl Moment {
         Ok(choice)
     }
 
-    /// The ways to the state, in the order in which they are tried.
-    pub(super) fn plans(&self, choice: &Choice) -> impl Iterator<Item = drystone_archive::Plan> {
-        let image = self.image.as_deref();
-        choice.plans().filter(move |plan| image.is_none_or(|it| it == plan.base.name.to_string()))
+    /// The timelines, with as many batches as this state needs.
+    pub(super) fn listings(&self, opened: &Opened) -> anyhow::Result<Vec<Listing>> {
+        opened.listings(self.image.is_none().then_some(self.target()?))
     }
 
-    /// The first of [`Moment::plans`].
-    pub(super) fn first_plan(&self, choice: &Choice) -> anyhow::Result<drystone_archive::Plan> {
-        self.plans(choice).next().with_context(|| {
-            let image = self.image.as_deref().unwrap_or("");
+    /// The way to the state from `--image`, or else from the newest image.
+    pub(super) fn route(&self, choice: &Choice) -> anyhow::Result<Route> {
+        let image = self.image.as_deref();
+        let plan =
+            choice.plans().find(|plan| image.is_none_or(|it| it == plan.base.name.to_string()));
+        let route =
+            |plan| Route { plan, target: choice.target, tries_older_images: image.is_none() };
+        plan.map(route).with_context(|| {
+            let image = image.unwrap_or("");
             let timeline = hex(choice.listing.timeline.id);
             format!(
                 "the requested state cannot be restored from base image {image} in timeline \

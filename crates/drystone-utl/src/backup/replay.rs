@@ -15,6 +15,20 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+/// How [`replay`] gets to a state.
+pub(super) struct Route {
+    pub(super) plan: Plan,
+    pub(super) target: Target,
+    /// Whether an older image may take the place of a corrupted one.
+    pub(super) tries_older_images: bool,
+}
+
+impl Route {
+    pub(super) fn exactly(plan: Plan, target: Target) -> Self {
+        Self { plan, target, tries_older_images: false }
+    }
+}
+
 /// The least that [`replay`] needs on disk. The size of a compressed image is checked when it is read.
 pub(super) fn needed_bytes(plan: &Plan) -> u64 {
     2 * plan.base.bytes + plan.logs.iter().map(|log| log.bytes).sum::<u64>()
@@ -91,22 +105,11 @@ fn load_image(
     Ok(header)
 }
 
-/// Restores `target` into a store in `dir`, by the first of `plans` whose image is sound. It continues
-/// what an earlier attempt with the same plans and target has left there.
+/// Restores the target of a route into a store in `dir`, and shows each entry to `observer`. It continues
+/// what an earlier attempt with the same route has left there.
 pub(super) fn replay(
     opened: &Opened,
-    plans: impl IntoIterator<Item = Plan>,
-    target: Target,
-    dir: &Path,
-) -> anyhow::Result<(Arc<dyn Backend>, Reached)> {
-    replay_observed(opened, plans, target, dir, None)
-}
-
-/// [`replay`] that shows each entry to `observer`.
-pub(super) fn replay_observed(
-    opened: &Opened,
-    plans: impl IntoIterator<Item = Plan>,
-    target: Target,
+    Route { mut plan, target, tries_older_images }: Route,
     dir: &Path,
     observer: Option<Arc<dyn ReplayObserver>>,
 ) -> anyhow::Result<(Arc<dyn Backend>, Reached)> {
@@ -115,20 +118,20 @@ pub(super) fn replay_observed(
 
     // An image is verified before it is copied, so a corrupted one leaves nothing in the store, and
     // an older one can take its place.
-    let mut plans = plans.into_iter();
-    let mut plan = plans
-        .next()
-        .context("there is no base image from which the requested state can be restored")?;
     let header = loop {
         let error = match load_image(opened, &plan, &*store, dir) {
             Ok(header) => break header,
             Err(error) => error,
         };
-        let is_damaged = matches!(error.downcast_ref(), Some(Error::Damaged { .. }));
-        if !is_damaged {
+        if !tries_older_images || !matches!(error.downcast_ref(), Some(Error::Damaged { .. })) {
             return Err(error);
         }
-        let Some(older) = plans.next() else { return Err(error) };
+
+        // The batches of older images have not been listed yet.
+        let listed = opened.archive.timeline(opened.cluster, plan.timeline, false);
+        let mut timeline = opened.runtime.block_on(listed)?;
+        timeline.bases.retain(|base| base.name < plan.base.name);
+        let Ok(older) = drystone_archive::plan(&[timeline], target) else { return Err(error) };
         eprintln!("warning: {error}; trying the previous base image");
         plan = older;
     };

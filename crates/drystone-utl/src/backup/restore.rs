@@ -24,26 +24,26 @@ pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
     let mut config = args.member.config()?;
     drystone_datadir::check_unused(&config.data_dir, config.wal_dir.as_deref())?;
 
-    let opened = args.source.open()?;
-    let all = opened.listings()?;
+    let opened = args.source.open(args.moment.target()?)?;
+    let all = args.moment.listings(&opened)?;
     let choice = args.moment.choose(&opened, args.source.chosen(&all)?)?;
-    let plan = args.moment.first_plan(&choice)?;
-    check_room(&config, needed_bytes(&plan))?;
+    let route = args.moment.route(&choice)?;
+    check_room(&config, needed_bytes(&route.plan))?;
 
     // An interrupted restore is resumed only if `source` is unchanged. So it includes `highest`
     // whenever that can affect the restored revision.
     let highest = all.iter().map(|listing| listing.last().revision).max().unwrap_or_default();
     let cluster = opened.cluster;
-    let timeline = hex(plan.timeline);
+    let timeline = hex(route.plan.timeline);
     let target = choice.target;
-    let image = plan.base.name;
+    let image = route.plan.base.name;
     let mut source = format!("cluster {cluster}, timeline {timeline}, image {image}, {target:?}");
     if options.bump_revision > 0 && !is_exact {
         source += &format!(", above revision {highest}");
     }
     let dir = crate::restore::begin(&mut config, &source, &options)?;
-    let (store, reached) = replay(&opened, args.moment.plans(&choice), target, &dir.scratch())
-        .map_err(|error| dir.explain(error))?;
+    let (store, reached) =
+        replay(&opened, route, &dir.scratch(), None).map_err(|error| dir.explain(error))?;
 
     // Clients may have seen any revision of the archive, also one that an earlier restore has raised.
     let behind = u64::try_from(highest - reached.revision).unwrap_or_default();

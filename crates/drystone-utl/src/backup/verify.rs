@@ -1,6 +1,6 @@
 //! `backup verify`.
 
-use super::replay::{download, needed_bytes, replay};
+use super::replay::{Route, download, needed_bytes, replay};
 use super::{Opened, Source};
 use crate::hashkv::hash;
 use crate::print::{lines, progress};
@@ -30,8 +30,8 @@ pub(crate) struct Verify {
 }
 
 pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
-    let opened = args.source.open()?;
-    let all = opened.listings()?;
+    let opened = args.source.open(Target::Newest)?;
+    let all = opened.listings(None)?;
     let listings = args.source.chosen(&all)?;
     let choice = opened.choose(listings, Target::Newest)?;
     let temp_dir = args.temp_dir.clone().unwrap_or_else(std::env::temp_dir);
@@ -39,7 +39,7 @@ pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
     check_space(&temp_dir, needed_bytes(&plan))?;
     let newest = {
         let workspace = Workspace::create(&temp_dir)?;
-        hash(replay(&opened, [plan], choice.target, workspace.dir())?.0, 0)?
+        hash(replay(&opened, Route::exactly(plan, choice.target), workspace.dir(), None)?.0, 0)?
     };
     if choice.listing.timeline.bases.len() > 1 {
         let compared = compare_images(&opened, &choice.listing.timeline, &temp_dir);
@@ -63,7 +63,7 @@ pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
     // The leader may be removing old objects, so only what two listings agree on is missing.
     let mut missing = gaps(listings);
     if !missing.is_empty() {
-        let again = gaps(&opened.listings()?);
+        let again = gaps(&opened.listings(None)?);
         missing.retain(|gap| again.contains(gap));
     }
     faults.extend(missing);
@@ -107,7 +107,7 @@ fn compare_images(opened: &Opened, timeline: &Timeline, temp_dir: &Path) -> anyh
     check_space(temp_dir, needed_bytes(&plan) + image.bytes)?;
     let workspace = Workspace::create(temp_dir)?;
     let older = plan.base.name;
-    let (store, _) = replay(opened, [plan], target, workspace.dir())?;
+    let (store, _) = replay(opened, Route::exactly(plan, target), workspace.dir(), None)?;
     let (found, _) = download(opened, timeline.id, image, &workspace.path("image.db"))?;
     let others = (checksum(&*store.view()?)?, checksum(&found)?);
     let keys = (hash(store, 0)?, hash(Arc::new(found), 0)?);

@@ -33,7 +33,7 @@ fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
         let mut state = State::Good;
         let mut texts = Vec::new();
         for cluster in archive.clusters().await? {
-            let listings = archive.listings(cluster).await?;
+            let listings = archive.listings_for(cluster, Target::Newest).await?;
             if listings.is_empty() {
                 continue;
             }

@@ -209,11 +209,6 @@ async fn open(
                         && cluster.restores.as_ref().is_none_or(|it| it.staged.is_none());
                 let flag = if has_had_keys { "prefer-cluster" } else { "avoid-cluster" };
                 flags.push(format!("--{flag}={:x}", cluster.cluster_id));
-
-                // A client may have written to the new cluster before its first restore.
-                if has_had_keys && cluster.restores.as_ref().is_none_or(|it| it.last.is_none()) {
-                    flags.push("--unless-successor".to_owned());
-                }
             }
             backup.records(&flags, &progress).await?
         }

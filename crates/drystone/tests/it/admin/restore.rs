@@ -250,7 +250,11 @@ fn a_cluster_that_may_replace_a_lost_one_does_not_guess_its_backup() {
 
     site.wait_for_backup();
     site.ok("drystone utl backup export file://$PWD/backup --to 0 s.db 2>&1 | grep 'not a valid revision'");
-    assert!(!site.ok("ctl cluster restore backup --dry-run").contains(&lost));
+
+    // The lost cluster still has newer writes, and the earlier states.
+    for point in ["", "--to 2"] {
+        site.fails(&format!("ctl cluster restore backup {point} -y"), "--backup-cluster");
+    }
 }
 
 #[test]
