@@ -1,6 +1,7 @@
 //! What `cluster status` reports as wrong.
 
 use crate::quorum::{failures_tolerated, has_quorum};
+use crate::replace::how_to_add;
 use crate::survey::{details, label, labels, problem, runs_older_release, voters};
 use drystone_api::adminpb::{ClusterSurvey, Details, Member};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,11 +35,13 @@ pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
     } else if let [alone] = Vec::from_iter(voters(survey))[..]
         && details(alone).is_some_and(|it| it.was_recovered)
     {
+        let how = how_to_add(survey, !survey.former_members.is_empty())
+            .map_or(" with `drystone ctl member replace`".to_owned(), |how| format!(" ({how})"));
         found.push((
             Severity::Warning,
             format!(
-                "{0} has been the only voter since its recovery: bring the other members back \
-                 with `drystone ctl member replace`. To keep a single-member cluster, restart {0}",
+                "{0} has been the only voter since its recovery: bring the other members \
+                 back{how}. To keep a single-member cluster, restart {0}",
                 label(alone)
             ),
         ));

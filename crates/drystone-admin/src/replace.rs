@@ -1,11 +1,11 @@
-//! `member replace`: removes a member, and adds a learner with its name.
+//! `member replace` and `--auto-join`: removes a member, and adds a learner with its name.
 //!
 //! The learner's ID follows from the old one. So a retry finds its earlier work, and the old member can tell that an
 //! operator wants it to start over.
 
 use crate::quorum::{has_quorum, majority, require_others};
 use crate::survey::{
-    details, find, has_started, has_urls, label, labels, not_found, require_space,
+    details, find, has_started, has_urls, label, labels, not_found, problem, require_space,
     runs_older_release, voters,
 };
 use drystone_api::adminpb::{ClusterSurvey, Member};
@@ -76,7 +76,7 @@ pub enum Step {
     Done(u64),
 }
 
-/// Decides the next step for `old`. Empty `peer_urls` keep the address.
+/// [`next_change`] for an operator, who may name a member that is running.
 pub fn next_step(
     survey: &ClusterSurvey,
     old: &Member,
@@ -95,7 +95,38 @@ pub fn next_step(
             .to_owned());
     }
 
-    let is_new = |it: &&Member| succeeds(it, old.id) || it.id == old.id && is_awaited(it);
+    let step = next_change(survey, old, peer_urls, None)?;
+    let present = survey.members.iter().find(|member| member.id == old.id);
+    let Some(present) = present.filter(|_| step == Step::Remove) else { return Ok(step) };
+
+    if runs_older_release(present) {
+        return Err(
+            "it runs an older release, which cannot rejoin automatically. Upgrade or stop the \
+             member first"
+                .to_owned(),
+        );
+    }
+    if !present.is_learner && !mutant!("admin.replace_ignores_health") {
+        require_others(survey, present, majority(voters(survey).count() - 1))?;
+    }
+    if peer_urls.is_empty() || has_urls(present, peer_urls) {
+        check_room(survey, present)?;
+    }
+    Ok(step)
+}
+
+/// Decides the next step for `old` from the member list alone. Empty `peer_urls` keep the address. A member that
+/// replaces itself has already written down its `new_id`.
+pub fn next_change(
+    survey: &ClusterSurvey,
+    old: &Member,
+    peer_urls: &[String],
+    new_id: Option<u64>,
+) -> Result<Step, String> {
+    let is_new = |it: &&Member| match new_id {
+        Some(id) => it.id == id,
+        None => succeeds(it, old.id) || it.id == old.id && is_awaited(it),
+    };
     let new = survey.members.iter().find(is_new);
     let peer_urls =
         if peer_urls.is_empty() { &new.unwrap_or(old).peer_urls } else { peer_urls }.to_vec();
@@ -133,47 +164,51 @@ pub fn next_step(
         );
     }
 
-    if runs_older_release(old) && survey.is_mixed {
-        return Err(
-            "the cluster is in mixed mode, where a member cannot rejoin automatically. Run \
-             `migrate finish`, or stop the member first"
-                .to_owned(),
-        );
-    }
-    if runs_older_release(old) {
-        return Err(
-            "it runs an older release, which cannot rejoin automatically. Upgrade or stop the \
-             member first"
-                .to_owned(),
-        );
+    if survey.members.iter().any(|member| member.id == old.id) {
+        return Ok(Step::Remove);
     }
 
-    let Some(present) = survey.members.iter().find(|member| member.id == old.id) else {
-        let was_promised_a_vote =
-            will_vote(old) && survey.former_members.iter().any(|it| succeeds(old, it.id));
-        let id = successor(old.id, !old.is_learner || was_promised_a_vote);
-        if survey.former_members.iter().any(|former| former.id == id) {
-            return Err(format!(
-                "it has already been replaced. To replace the member that took its place, specify \
-                 the name {} instead of an ID",
-                label(old)
-            ));
-        }
-        return Ok(Step::AddLearner(Member {
-            id,
-            name: old.name.clone(),
-            peer_urls,
-            is_learner: true,
-            ..Member::default()
-        }));
-    };
-    if !present.is_learner && !mutant!("admin.replace_ignores_health") {
-        require_others(survey, present, majority(voters(survey).count() - 1))?;
+    let was_promised_a_vote =
+        will_vote(old) && survey.former_members.iter().any(|it| succeeds(old, it.id));
+    let id = new_id.unwrap_or(successor(old.id, !old.is_learner || was_promised_a_vote));
+    if survey.former_members.iter().any(|former| former.id == id) {
+        return Err(format!(
+            "it has already been replaced. To replace the member that took its place, specify the \
+             name {} instead of an ID",
+            label(old)
+        ));
     }
-    if has_urls(present, &peer_urls) {
-        check_room(survey, present)?;
+
+    // A name says that the ID encodes the role. Releases up to 0.4 ask for an arbitrary ID.
+    let learner = Member { id, peer_urls, is_learner: true, ..Member::default() };
+    let name = if succeeds(&learner, old.id) { old.name.clone() } else { String::new() };
+    Ok(Step::AddLearner(Member { name, ..learner }))
+}
+
+/// The flags with which a member finds its cluster. With its usual settings alone, a first member that hears from
+/// nobody bootstraps the cluster again, and any member may know only addresses that are gone.
+pub fn join_flags(survey: &ClusterSurvey, name: &str) -> String {
+    let others = voters(survey).filter(|voter| voter.name != name);
+    let best = others.min_by_key(|voter| problem(voter).is_some());
+    format!(
+        "--join {} (if authentication is enabled, also --join-user or --join-cert-file)",
+        best.map_or("URL".to_owned(), |voter| voter.client_urls.join(","))
+    )
+}
+
+/// How to bring back removed members, unless `member replace` can. That command needs the cluster's record of them,
+/// which low feature levels do not keep.
+pub fn how_to_add(survey: &ClusterSurvey, are_recorded: bool) -> Option<String> {
+    if survey.is_mixed {
+        return Some(
+            "run `drystone ctl member add NAME --learner --peer-urls URLS`, start the member with \
+             an empty data directory and the settings that the command prints, and run `drystone \
+             ctl member promote NAME`"
+                .to_owned(),
+        );
     }
-    Ok(Step::Remove)
+    let join = join_flags(survey, "");
+    (!are_recorded).then(|| format!("start each with an empty data directory and {join}"))
 }
 
 /// A running member keeps its old data beside the new.

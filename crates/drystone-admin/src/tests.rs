@@ -179,3 +179,48 @@ fn a_recovery_and_a_rollback_need_room_only_if_they_copy_the_keys() {
         assert_eq!(crate::restore::check_rollback(&survey, &kept).is_ok(), fits);
     }
 }
+
+#[test]
+fn a_member_that_replaces_itself_takes_the_steps_of_an_operator() {
+    // The second ID is that of a member of an earlier release.
+    for (new_id, name) in [(replace::successor(3, true), "m3"), (30, "")] {
+        // The other members need a quorum, but no good health, and the cluster may be in mixed mode.
+        let mut survey = ClusterSurvey { is_mixed: true, ..cluster("hbdl") };
+        let old = survey.members[2].clone();
+        let next = |survey: &_| replace::next_change(survey, &old, &old.peer_urls, Some(new_id));
+
+        assert!(next(&survey).unwrap_err().contains("no room for another learner"));
+        survey.members.pop();
+        assert_eq!(next(&survey), Ok(replace::Step::Remove));
+        survey.members.pop();
+        let Ok(replace::Step::AddLearner(new)) = next(&survey) else { panic!() };
+        assert_eq!((new.id, &*new.name), (new_id, name));
+        survey.members.push(new);
+        assert_eq!(next(&survey), Ok(replace::Step::Done(new_id)));
+
+        survey.is_mixed = false;
+        let by_operator = replace::next_step(&survey, &old, &[]).ok();
+        assert_eq!(by_operator, (name == "m3").then_some(replace::Step::Done(new_id)));
+    }
+}
+
+#[test]
+fn a_member_is_told_to_join_through_another_healthy_voter() {
+    assert!(replace::join_flags(&cluster("hdlh"), "m1").starts_with("--join http://m4:2379 "));
+}
+
+#[test]
+fn the_status_after_a_recovery_names_a_way_that_the_cluster_accepts() {
+    for (is_mixed, is_recorded, advice) in [
+        (false, true, "member replace"),
+        (false, false, "--join http://m1:2379"),
+        (true, true, "member add NAME --learner"),
+        (true, false, "member add NAME --learner"),
+    ] {
+        let mut survey = ClusterSurvey { is_mixed, ..cluster("h") };
+        survey.former_members.extend(is_recorded.then(Member::default));
+        details(&mut survey, 0).was_recovered = true;
+        let [(_, text)] = &findings(&survey)[..] else { panic!() };
+        assert!(text.contains(advice), "{text}");
+    }
+}

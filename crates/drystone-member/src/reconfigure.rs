@@ -70,17 +70,6 @@ impl<F: Fn(MemberId) -> Contact> QuorumCheck<'_, F> {
         Ok(())
     }
 
-    /// Whether the reachable members have a quorum without this voter, which is down.
-    pub fn may_lose(&self, id: MemberId) -> Result<(), EtcdError> {
-        let reached = self.voters().filter(|voter| {
-            voter.member_id() != id && (self.contact)(voter.member_id()) != Contact::None
-        });
-        match reached.count() >= quorum(self.voters().count()) {
-            true => Ok(()),
-            false => Err(EtcdError::Unhealthy),
-        }
-    }
-
     /// Whether a learner may be promoted.
     pub fn may_promote(&self) -> Result<(), EtcdError> {
         let voters = self.voters().count();
@@ -205,15 +194,6 @@ mod tests {
             let remove = quorum_check.may_remove(MemberId(id));
             assert_eq!(remove, verdict, "{voters} {started} {connected} {id}");
         }
-    }
-
-    #[test]
-    fn a_member_is_given_up_only_by_a_quorum_without_it() {
-        assert_eq!(quorum_check(&members(3, 3), 2).may_lose(MemberId(3)), Ok(()));
-        let few = members(3, 3);
-        assert_eq!(quorum_check(&few, 1).may_lose(MemberId(3)), Err(EtcdError::Unhealthy));
-        let two = members(2, 2);
-        assert_eq!(quorum_check(&two, 2).may_lose(MemberId(2)), Err(EtcdError::Unhealthy));
     }
 
     #[test]

@@ -61,7 +61,7 @@ pub struct Situation<'a> {
     pub note: Option<Note>,
     /// The id under which this member has run, if a part of its data is left.
     pub ran_as: Option<MemberId>,
-    /// An id that the cluster does not have.
+    /// The new id for a note that does not exist yet.
     pub unused_id: MemberId,
 }
 

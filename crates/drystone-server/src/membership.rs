@@ -9,6 +9,5 @@ pub(crate) mod priority;
 pub(crate) mod reconfigure;
 pub(crate) mod removal;
 pub(crate) mod replace;
-mod succession;
 pub(crate) mod superseded;
 pub(crate) mod version;

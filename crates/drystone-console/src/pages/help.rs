@@ -63,7 +63,8 @@ const CARDS: [(&str, &str, &[&str]); 6] = [
              DIR`. The command identifies the member with the newest data, and that member \
              continues as a single-member cluster. With etcd, start the surviving member once with \
              `--force-new-cluster` instead.",
-            "Bring back the other members one at a time with `drystone ctl member replace NAME`.",
+            "Bring back the other members one at a time with `drystone ctl member replace NAME`. \
+             In mixed mode, use `member add --learner` instead.",
             "Restart clients that cache keys, such as kube-apiserver, if `drystone utl recover` \
              tells you to. With etcd, always restart these clients.",
         ],

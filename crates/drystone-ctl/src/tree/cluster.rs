@@ -114,7 +114,7 @@ pub(super) const REPLACE: Command = leaf(
 
 The command first checks that the other members keep a quorum without this member. If the member is
 running, it then moves its old data aside and rejoins automatically. Otherwise, start the member
-with its usual settings, or with --join if it has a new address.
+with the --join flag that the command prints.
 
 You can also use this command to add back a recently removed member, for example after
 `drystone utl recover`.",

@@ -6,7 +6,7 @@
 //! `server/etcdserver/bootstrap.go`).
 
 use crate::bootstrap::archived::refuse_if_archived;
-use crate::bootstrap::join::{Joining, join, other_urls};
+use crate::bootstrap::join::{Joining, join, other_urls, other_urls_and};
 use crate::bootstrap::lost::{how_to_add, lost_its_data, was_started};
 use crate::bootstrap::rejoin::rejoin;
 use anyhow::bail;
@@ -97,11 +97,8 @@ async fn listen_for_cluster(
     callers
 }
 
-fn urls_of<'a>(callers: impl IntoIterator<Item = &'a Caller>) -> Vec<PeerUrl> {
-    let mut urls = Vec::from_iter(callers.into_iter().flat_map(|(_, urls)| urls.clone()));
-    urls.sort_by_key(ToString::to_string);
-    urls.dedup();
-    urls
+fn urls_of<'a>(callers: impl IntoIterator<Item = &'a Caller>) -> Vec<String> {
+    callers.into_iter().flat_map(|(_, urls)| urls).map(ToString::to_string).collect()
 }
 
 async fn start_new(
@@ -132,7 +129,7 @@ async fn refuse_if_bootstrapped(config: &Config, callers: &[Caller]) -> anyhow::
     // A member that is missing in the list gets an error later.
     let Some(own) = founding.id_of(&config.name) else { return Ok(()) };
     let callers = callers.iter().filter(|(cluster, _)| *cluster == founding.cluster);
-    let urls = [other_urls(config), urls_of(callers)].concat();
+    let urls = other_urls_and(config, urls_of(callers));
     if urls.is_empty() {
         return refuse_if_archived(config, founding.cluster).await;
     }
@@ -153,9 +150,9 @@ async fn refuse_if_bootstrapped(config: &Config, callers: &[Caller]) -> anyhow::
             None if cluster.members.iter().any(was_started) => bail!(
                 "refusing to bootstrap a second, empty cluster: {url} is already running cluster \
                  {}, which does not include this member. If this member used to belong to that \
-                 cluster, run `drystone ctl member replace {}` and start this member again. To \
-                 join as a new member, use --join, or run {}. To replace the running cluster, \
-                 stop it first",
+                 cluster, run `drystone ctl member replace {}` and start this member with --join. \
+                 To join as a new member, use only --join, or run {}. To replace the running \
+                 cluster, stop it first",
                 cluster.cluster,
                 config.name,
                 how_to_add(config)

@@ -15,6 +15,7 @@ use drystone_types::etcd::DOWNGRADE_ADVICE;
 use drystone_types::text::with_sources;
 use drystone_types::{ClusterId, MemberId};
 use futures::future::join_all;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Timeout for asking a member for its cluster (etcd: 10 s).
@@ -79,10 +80,16 @@ pub(crate) async fn join(config: &Config) -> anyhow::Result<Joining> {
 
 /// The peer URLs of the other members of `--initial-cluster`, sorted.
 pub(crate) fn other_urls(config: &Config) -> Vec<PeerUrl> {
+    other_urls_and(config, [])
+}
+
+/// [`other_urls`] and `more`, each once.
+pub(crate) fn other_urls_and(
+    config: &Config,
+    more: impl IntoIterator<Item = String>,
+) -> Vec<PeerUrl> {
     let others = config.initial_cluster.iter().filter(|(name, _)| *name != config.name);
-    let mut urls: Vec<&String> = others.flat_map(|(_, urls)| urls).collect();
-    urls.sort();
-    parse_urls(urls)
+    parse_urls(&BTreeSet::from_iter(others.flat_map(|(_, urls)| urls.clone()).chain(more)))
 }
 
 /// The first response that matches `--initial-cluster`. A member that lags may not know this one

@@ -156,8 +156,9 @@ pub(super) fn commands(own: MemberId, config: &Config) -> String {
     let wal = if config.wal_dir.is_some() { " and an empty --wal-dir" } else { "" };
     format!(
         "replace the member: run `drystone ctl member replace {}`, and start the member with an \
-         empty data directory{wal}. To do the same with etcd's tools, run `etcdctl member remove \
-         {own}`, then {add}. {WITHOUT_QUORUM}",
+         empty data directory{wal} and --join set to a running member's client URL. In mixed \
+         mode, or with etcd's tools, run `etcdctl member remove {own}`, then {add}. \
+         {WITHOUT_QUORUM}",
         config.name
     )
 }

@@ -5,24 +5,25 @@
 //! crash:
 //!
 //! 1. It asks the running members for its old entry, and compares their history with that of any data that
-//!    is left. It creates a new id, and writes both ids down ([`Stage::Replacing`]).
+//!    is left. It derives a new id as `member replace` does, and writes both ids down ([`Stage::Replacing`]).
 //! 2. It asks the leader to replace the old entry by a learner with the new id. This is idempotent.
 //! 3. It writes down that it starts under the new id ([`Stage::Learning`]), and creates its log. If
 //!    the log is lost again after this, it needs another id.
 //! 4. It runs, catches up, and asks to be promoted until it is a voter. Then the note is removed.
 
-use crate::bootstrap::join::{Joining, check_versions, other_urls};
+use crate::bootstrap::join::{Joining, check_versions, other_urls_and};
 use crate::bootstrap::leftovers::{self, Leftovers};
 use crate::bootstrap::lost::{WITHOUT_QUORUM, how_to_add, was_started};
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
 use crate::periodic::sleep_unless_stopped;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
+use drystone_admin::replace::successor;
 use drystone_config::{ClusterState, Config};
 use drystone_datadir::Layout;
 use drystone_discovery::same_text;
-use drystone_machine::{Member, member_id};
+use drystone_machine::Member;
 use drystone_member::Founding;
 use drystone_member::rejoin::{Decision, Note, Situation, Stage};
 use drystone_peer::{
@@ -32,7 +33,7 @@ use drystone_types::MemberId;
 use drystone_wal::Identity;
 use futures::future::join_all;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -70,10 +71,16 @@ pub(crate) async fn rejoin(
     let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
     let until = Instant::now() + REPLACE_MAX;
     let cluster_info = match (note, ran_as) {
-        (Some(_), _) => Some(await_cluster(&fetch, config, until).await?),
+        (Some(_), _) => Some(await_cluster(&fetch, config, |_| Instant::now() >= until).await.context(
+            "cannot rejoin the cluster: no other member responded. Start the other members, then \
+             restart this member",
+        )?),
         // What is left shows that the cluster is not new, so there is nothing to wait for.
-        (None, Some(_)) => ask_others(&fetch, config).await.cluster,
-        (None, None) => cluster_unless_new(&fetch.with_timeout(FIRST_ASK_TIMEOUT), config).await,
+        (None, Some(_)) => await_cluster(&fetch, config, |_| true).await,
+        (None, None) => {
+            let fetch = fetch.with_timeout(FIRST_ASK_TIMEOUT);
+            await_cluster(&fetch, config, |new| may_bootstrap(config, new)).await
+        }
     };
     let Some(cluster_info) = cluster_info else { return Ok(None) };
     let entry = own_entry(config, &cluster_info)?;
@@ -94,9 +101,13 @@ pub(crate) async fn rejoin(
         entry: entry.as_ref(),
         note,
         ran_as: ran_as.map(|owner| owner.member),
-        unused_id: fresh_id(config, &cluster_info),
+        unused_id: MemberId(0),
     };
     let note = match situation.decide() {
+        // `member replace` chooses the same ID, so an operator who runs it meanwhile does no harm.
+        Decision::Replace(note) if note.new.is_none() => {
+            Note { new: MemberId(successor(note.old.0, note.votes)), ..note }
+        }
         Decision::Replace(note) => note,
         Decision::OtherCluster(noted) => bail!(
             "this member was rejoining cluster {noted}, but the other members belong to cluster \
@@ -167,89 +178,55 @@ async fn first_start(
     Ok(Some(Joining::new(cluster_info, id, &programs)))
 }
 
-/// The running cluster; `None` if this member may found it.
+/// Whether this member may start a new cluster although no member runs, when so many others are `new` too.
 ///
 /// If no member responds, this one may have lost its data during an outage of the network or DNS.
-/// So in a cluster of three or more it keeps asking until a running member responds, or until a
-/// majority of members reports to be new.
-async fn cluster_unless_new(fetch: &Fetch, config: &Config) -> Option<ClusterInfo> {
+/// So in a cluster of three or more, a majority of the members must report to be new.
+fn may_bootstrap(config: &Config, new: usize) -> bool {
+    let members = config.initial_cluster.len();
+    members < ANSWERS_REQUIRED_FROM
+        || config.initial_cluster_state == ClusterState::Existing
+        || new + 1 > members / 2
+}
+
+/// Asks the other members of `--initial-cluster` until one of them runs. After each round, `gives_up` gets the
+/// number of those that are new too.
+async fn await_cluster(
+    fetch: &Fetch,
+    config: &Config,
+    gives_up: impl Fn(usize) -> bool,
+) -> Option<ClusterInfo> {
+    let is_new = |answer: &Result<_, _>| matches!(answer, Err(CallError::NewMember));
+    // A member that lags may not know yet that this one has run.
+    let has_run = |cluster_info: &ClusterInfo| {
+        let urls = &config.initial_advertise_peer_urls;
+        cluster_info.members.iter().any(|it| same_text(&it.peer_urls, urls) && was_started(it))
+    };
+
     let mut next_log = Instant::now() + WAITING_LOG_PAUSE;
     loop {
-        let answers = ask_others(fetch, config).await;
-        if answers.cluster.is_some() || answers.may_found(config) {
-            return answers.cluster;
+        let others = config.initial_cluster.iter().filter(|(name, _)| *name != config.name);
+        let answers = join_all(others.map(|(_, urls)| async {
+            join_all(parse_urls(urls.iter()).iter().map(|url| fetch.members(url))).await
+        }))
+        .await;
+        let new = answers.iter().filter(|member| member.iter().any(is_new)).count();
+        let cluster = answers.into_iter().flatten().flatten().min_by_key(|answer| !has_run(answer));
+        if cluster.is_some() || gives_up(new) {
+            return cluster;
         }
+
         if Instant::now() > next_log {
             next_log += WAITING_LOG_PAUSE;
             tracing::warn!(
                 members = config.initial_cluster.len(),
-                new = answers.new,
+                new,
                 "this member has no WAL and may belong to a running cluster; waiting for the \
                  other members in --initial-cluster"
             );
         }
         tokio::time::sleep(PAUSE).await;
     }
-}
-
-/// The cluster that this member has begun to rejoin.
-async fn await_cluster(
-    fetch: &Fetch,
-    config: &Config,
-    until: Instant,
-) -> anyhow::Result<ClusterInfo> {
-    let mut is_logged = false;
-    while Instant::now() < until {
-        if let Some(cluster_info) = ask_others(fetch, config).await.cluster {
-            return Ok(cluster_info);
-        }
-        if !std::mem::replace(&mut is_logged, true) {
-            tracing::warn!(
-                "this member is rejoining the cluster; waiting for the other members in \
-                 --initial-cluster"
-            );
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-    bail!(
-        "cannot rejoin the cluster: no other member responded. Start the other members, then \
-         restart this member"
-    )
-}
-
-/// Responses of the other members of `--initial-cluster`.
-struct PeerAnswers {
-    /// The cluster of a running member.
-    cluster: Option<ClusterInfo>,
-    /// Number of members that are new too.
-    new: usize,
-}
-
-impl PeerAnswers {
-    /// Whether this member may start a new cluster although no member runs.
-    fn may_found(&self, config: &Config) -> bool {
-        let members = config.initial_cluster.len();
-        members < ANSWERS_REQUIRED_FROM
-            || config.initial_cluster_state == ClusterState::Existing
-            || self.new + 1 > members / 2
-    }
-}
-
-async fn ask_others(fetch: &Fetch, config: &Config) -> PeerAnswers {
-    let others = config.initial_cluster.iter().filter(|(name, _)| *name != config.name);
-    let answers = join_all(others.map(|(_, urls)| async {
-        join_all(parse_urls(urls.iter()).iter().map(|url| fetch.members(url))).await
-    }))
-    .await;
-    let is_new = |answer: &Result<_, _>| matches!(answer, Err(CallError::NewMember));
-    let new = answers.iter().filter(|member| member.iter().any(is_new)).count();
-    // A member that lags may not know yet that this one has run.
-    let has_run = |cluster_info: &ClusterInfo| {
-        let urls = &config.initial_advertise_peer_urls;
-        cluster_info.members.iter().any(|it| same_text(&it.peer_urls, urls) && was_started(it))
-    };
-    let cluster = answers.into_iter().flatten().flatten().min_by_key(|answer| !has_run(answer));
-    PeerAnswers { cluster, new }
 }
 
 /// The member of the cluster that has this member's peer URLs.
@@ -269,14 +246,6 @@ fn own_entry(config: &Config, cluster_info: &ClusterInfo) -> anyhow::Result<Opti
     Ok(Some(member_of(own.clone())))
 }
 
-/// An id that is not used in the cluster.
-fn fresh_id(config: &Config, cluster_info: &ClusterInfo) -> MemberId {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let id = |seconds| member_id(&config.initial_advertise_peer_urls, "", Some(seconds));
-    let taken = |id: MemberId| cluster_info.members.iter().any(|member| member.member() == id);
-    (now..).map(id).find(|id| !taken(*id)).expect("a cluster does not have all ids")
-}
-
 /// Asks the members until the leader has replaced this one. Returns the new list of members.
 async fn request_replacement(
     fetch: &Fetch,
@@ -292,15 +261,17 @@ async fn request_replacement(
         old: note.old,
         new: note.new,
     };
-    let mut urls = other_urls(config);
-    for member in cluster_info.members.iter().filter(|member| member.member() != note.old) {
-        let more = parse_urls(&member.peer_urls).into_iter();
-        urls.extend(
-            more.filter(|url| !config.initial_advertise_peer_urls.contains(&url.to_string())),
-        );
-    }
-    urls.sort_by_key(ToString::to_string);
-    urls.dedup();
+    let listed = cluster_info.members.into_iter().flat_map(|member| member.peer_urls);
+    let urls = other_urls_and(config, listed.filter(|url| !replacement.peer_urls.contains(url)));
+
+    // A member that lags may have named an old ID whose replacement has run, and has lost its data too.
+    let require_unused = |members: Vec<MemberInfo>| {
+        if members.iter().any(|it| it.member() == note.new && was_started(it)) {
+            let reason = format!("member {} has already run", note.new);
+            return Err(FetchError::Refused(ReplaceRefused::Never(reason)));
+        }
+        Ok(members)
+    };
 
     let no_leader = format!(
         "the other members have no leader; a majority of them must be running. Start the members \
@@ -318,7 +289,11 @@ async fn request_replacement(
 
         let mut has_leader = false;
         for url in &urls {
-            match fetch.replace_member(url, note.cluster, &replacement).await {
+            match fetch
+                .replace_member(url, note.cluster, &replacement)
+                .await
+                .and_then(require_unused)
+            {
                 Ok(members) => return Ok(members),
                 Err(FetchError::Refused(ReplaceRefused::NotLeader)) => {}
                 Err(FetchError::Refused(ReplaceRefused::Later(reason))) => {
@@ -442,14 +417,5 @@ mod tests {
         assert_eq!(found("c").unwrap().unwrap().id, 77);
         assert_eq!(found("").unwrap().unwrap().id, 77);
         assert!(found("x").is_err());
-    }
-
-    #[test]
-    fn a_new_id_is_not_used_by_any_member() {
-        let config = config("new");
-        let first = fresh_id(&config, &cluster_info(1, "c", true));
-        let mut cluster_info = cluster_info(first.0, "c", true);
-        assert_ne!(fresh_id(&config, &cluster_info), first);
-        cluster_info.members.clear();
     }
 }

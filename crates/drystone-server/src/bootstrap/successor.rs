@@ -3,7 +3,7 @@
 //! A member that finds its successor at its own address sets its data aside, and restarts. Without data, it starts as
 //! that successor, whatever its flags say about the initial cluster.
 
-use super::join::{Joining, check_versions, other_urls};
+use super::join::{Joining, check_versions, other_urls_and};
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
@@ -15,7 +15,7 @@ use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_member::TermLimit;
 use drystone_member::rejoin::{Note, Stage};
-use drystone_peer::{ClusterInfo, Fetch, PeerUrl, Transport};
+use drystone_peer::{ClusterInfo, Fetch, Transport};
 use drystone_types::{ClusterId, MemberId};
 use drystone_wal::Identity;
 use futures::future::join_all;
@@ -28,7 +28,8 @@ pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a member that has begun to join looks for its entry.
 const ATTEMPTS_MAX: usize = 10;
 const PAUSE: Duration = Duration::from_secs(1);
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// A member without a leader looks for its successor after so many pauses.
+const ROUNDS_PER_CHECK: u64 = 5;
 const ADDITION_MAX: Duration = Duration::from_secs(120);
 
 /// A replacement with this member's name and address that has not started, and its cluster. `callers` are
@@ -36,12 +37,10 @@ const ADDITION_MAX: Duration = Duration::from_secs(120);
 async fn find(
     config: &Config,
     layout: &Layout,
-    callers: &[PeerUrl],
+    callers: &[String],
     timeout: Duration,
 ) -> Option<(Member, ClusterInfo)> {
-    let mut urls = [other_urls(config), parse_urls(&layout.peer_urls()), callers.to_vec()].concat();
-    urls.sort_by_key(ToString::to_string);
-    urls.dedup();
+    let urls = other_urls_and(config, [&layout.peer_urls(), callers].concat());
     urls.first()?;
     let fetch = Fetch::new(crate::tls::dialer(config).ok()?, timeout);
     let responses = join_all(urls.iter().map(|url| fetch.members(url))).await;
@@ -63,22 +62,22 @@ async fn find(
     is_here.then(|| (new.clone(), info.clone()))
 }
 
-async fn find_for(
-    config: &Config,
-    layout: &Layout,
-    old: Identity,
-    timeout: Duration,
-) -> Option<(Member, ClusterInfo)> {
-    find(config, layout, &[], timeout)
-        .await
-        .filter(|(new, info)| info.cluster == old.cluster && descends_from(new, old.member.0))
+/// Whether [`find`] has found the successor of `old`.
+fn replaces((new, info): &(Member, ClusterInfo), old: Identity) -> bool {
+    info.cluster == old.cluster && descends_from(new, old.member.0)
+}
+
+/// The successor of a running member.
+async fn find_for(cluster: &Cluster, callers: &[String]) -> Option<(Member, ClusterInfo)> {
+    let found = find(&cluster.config, &cluster.layout, callers, ASK_TIMEOUT).await;
+    found.filter(|found| replaces(found, cluster.identity()))
 }
 
 /// A member that has already set its data aside does not give up after one slow response.
 async fn find_at_startup(
     config: &Config,
     layout: &Layout,
-    callers: &[PeerUrl],
+    callers: &[String],
 ) -> Option<(Member, ClusterInfo)> {
     let Some(note) = layout.rejoining().ok().flatten().filter(|note| note.old.is_none()) else {
         return find(config, layout, callers, QUICK_TIMEOUT).await;
@@ -120,7 +119,7 @@ fn save_peer_urls(layout: &Layout, new: &Member, info: &ClusterInfo) -> anyhow::
 pub(super) async fn take_over(
     config: &Config,
     layout: &Layout,
-    callers: &[PeerUrl],
+    callers: &[String],
 ) -> anyhow::Result<Option<Joining>> {
     let Some((new, info)) = find_at_startup(config, layout, callers).await else { return Ok(None) };
 
@@ -146,53 +145,31 @@ pub(super) fn refuse_if_joining(config: &Config, layout: &Layout) -> anyhow::Res
 
 /// Returns once this member has been replaced. One whose data the others refuse never hears of its removal.
 pub(crate) async fn until_replaced(cluster: &Cluster) {
-    tokio::select! {
-        () = until_replaced_by_known_peers(cluster) => {}
-        () = until_replaced_by_callers(cluster) => {}
-    }
-}
-
-/// For a first member that has bootstrapped its cluster again, because it was cut off when it started.
-async fn until_replaced_by_callers(cluster: &Cluster) {
-    let Cluster { config, layout, .. } = cluster;
-    loop {
+    for round in 1_u64.. {
         tokio::time::sleep(PAUSE).await;
-        if !cluster.is_only_voter() {
+
+        // A first member that was cut off when it started may have bootstrapped its cluster again.
+        let transport = cluster.transport.get().filter(|_| cluster.is_only_voter());
+        let peers = transport.map(Transport::peers).unwrap_or_default();
+        let strangers =
+            peers.iter().filter(|it| !it.is_peer && !cluster.membership().is_removed(it.id));
+        let callers = Vec::from_iter(strangers.flat_map(|it| &it.urls).map(ToString::to_string));
+
+        if callers.is_empty() && (cluster.has_leader() || round % ROUNDS_PER_CHECK != 0) {
             continue;
         }
-        let peers = cluster.transport.get().map(Transport::peers).unwrap_or_default();
-        let is_stranger = |id| !cluster.membership().is_removed(id);
-        let strangers = peers.into_iter().filter(|it| !it.is_peer && is_stranger(it.id));
-        let callers = Vec::from_iter(strangers.flat_map(|it| it.urls));
-
-        if !callers.is_empty()
-            && let Some((new, info)) = find(config, layout, &callers, ASK_TIMEOUT).await
-            && info.cluster == cluster.id
-            && descends_from(&new, cluster.member.0)
-        {
+        let Some((new, info)) = find_for(cluster, &callers).await else { continue };
+        if !callers.is_empty() {
             tracing::error!(
                 "this member was running alone, but its cluster is still running and has replaced \
                  it. It will move its data aside and join. The cluster does not have the writes \
                  that this member accepted alone"
             );
-            if let Err(error) = save_peer_urls(layout, &new, &info) {
+            if let Err(error) = save_peer_urls(&cluster.layout, &new, &info) {
                 tracing::error!(error = format!("{error:#}"), "cannot save the members' peer URLs");
             }
-            return;
         }
-    }
-}
-
-async fn until_replaced_by_known_peers(cluster: &Cluster) {
-    loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        if !cluster.has_leader()
-            && find_for(&cluster.config, &cluster.layout, cluster.identity(), ASK_TIMEOUT)
-                .await
-                .is_some()
-        {
-            return;
-        }
+        return;
     }
 }
 
@@ -203,12 +180,11 @@ pub(crate) async fn wait_for_addition(cluster: &Cluster) {
     let replaced_by = |url| async move {
         Some(Report::decode(fetch.report(url).await.ok()??).ok()?.details?.replacing)
     };
-    let successor = || find_for(&cluster.config, &cluster.layout, cluster.identity(), ASK_TIMEOUT);
 
     // One member may still wait for a proposal that was lost, although a retry on another member has succeeded.
     let added = async {
         while join_all(urls.iter().map(replaced_by)).await.contains(&Some(cluster.member.0))
-            && successor().await.is_none()
+            && find_for(cluster, &[]).await.is_none()
         {
             tokio::time::sleep(PAUSE).await;
         }
@@ -226,7 +202,8 @@ pub(crate) async fn make_way(config: &Config, timeout: Duration) -> anyhow::Resu
     if crate::tls::prepare(&mut config).is_err() {
         return Ok(false);
     }
-    let Some((new, info)) = find_for(&config, &layout, identity.owner, timeout).await else {
+    let found = find(&config, &layout, &[], timeout).await;
+    let Some((new, info)) = found.filter(|found| replaces(found, identity.owner)) else {
         return Ok(false);
     };
 

@@ -1,35 +1,56 @@
-//! Replaces a member that lost its data, on the leader.
+//! Makes the membership changes of `member replace` and `--auto-join`. `drystone_admin::replace` decides them.
 //!
 //! The old id must not be used again, since the member's votes and acknowledgements are lost. So
-//! the old entry is removed, and a learner with a new id and the same peer URLs is added, which
-//! starts with an empty log. It is promoted like any learner once it has caught up.
+//! the old entry is removed, and a learner with a new id is added, which starts with an empty log. It is
+//! promoted like any learner once it has caught up.
 
-use crate::membership::reconfigure::Reconfigurer;
-use crate::membership::reconfigure::contact;
+use crate::membership::reconfigure::{Reconfigurer, contact};
+use crate::survey::Surveyor;
 use drystone_access::Authority;
+use drystone_admin::replace::{Step, next_change, next_step};
+use drystone_api::adminpb as pb;
 use drystone_api::errors::EtcdError;
 use drystone_discovery::same_text;
 use drystone_machine::{Change, Member, Membership};
 use drystone_member::reconfigure::Contact;
 use drystone_peer::{ReplaceRefused, Replacement};
+use drystone_types::MemberId;
+use std::sync::atomic::Ordering;
+use tonic::Status;
 
-/// The steps that remain.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RemainingSteps {
-    /// All steps are done.
-    Nothing,
-    /// The old entry is removed already.
-    Add,
-    /// No step is done yet.
-    RemoveAndAdd,
-}
+const IS_BUSY: &str = "another replacement is in progress";
 
 impl Reconfigurer {
-    /// Replaces a member that lost its data. Retries continue with the remaining steps.
+    /// For an operator. Returns the ID of the learner that takes the place of `old`.
+    pub(crate) async fn appoint_successor(
+        &self,
+        authority: &Authority,
+        surveyor: &Surveyor,
+        old: MemberId,
+        peer_urls: &[String],
+    ) -> Result<u64, Status> {
+        if old == self.cluster.member {
+            return Err(Status::unavailable(
+                "a member cannot replace itself: send the request to another member",
+            ));
+        }
+        let _alone = self.replacing.try_lock().map_err(|_| Status::unavailable(IS_BUSY))?;
+        let survey = surveyor.survey().await;
+        let known = survey.members.iter().chain(&survey.former_members).find(|it| it.id == old.0);
+        let member = known.cloned().ok_or(EtcdError::MemberNotFound)?;
+
+        // This keeps the old member from exiting before its successor is added.
+        surveyor.replacing.store(old.0, Ordering::Release);
+        let decide = |survey: &_| next_step(survey, &member, peer_urls);
+        let outcome = self.take_steps(authority, survey, old, decide).await;
+        surveyor.replacing.store(0, Ordering::Release);
+        outcome
+    }
+
+    /// For a member that lost its data, on the leader. Retries continue with the remaining steps.
     ///
     /// # Errors
-    /// [`ReplaceRefused`] shows whether a retry can succeed. Nothing was changed, unless this
-    /// member lost its leadership between the steps; then a retry continues.
+    /// [`ReplaceRefused`] shows whether a retry can succeed.
     pub(crate) async fn replace_member(
         &self,
         replacement: Replacement,
@@ -37,38 +58,62 @@ impl Reconfigurer {
         if !self.cluster.raft.is_leader() {
             return Err(ReplaceRefused::NotLeader);
         }
-        let _alone =
-            self.replacing.try_lock().map_err(|_| later("another replacement is in progress"))?;
-        // Apply what earlier leaders committed before checking the membership.
+        let _alone = self.replacing.try_lock().map_err(|_| later(IS_BUSY))?;
+
+        // This applies what earlier leaders committed, and proves that the others have a quorum. They need not be
+        // healthy: a quarantined member votes, and may be waiting for this one before it repairs itself.
         self.proposer.reader.confirm_read().await.map_err(refused)?;
         let membership = self.cluster.membership();
-        let left = remaining_steps(&membership, &replacement, self.cluster.config.learners_max)?;
-        if left == RemainingSteps::RemoveAndAdd {
-            let old = replacement.old;
-            if contact(&self.cluster, old) != Contact::None {
-                return Err(later(&format!(
-                    "member {old} is still connected to the cluster; if it is also running on \
-                     another machine, stop one of the two processes"
-                )));
-            }
-            let quorum_check = self.quorum_check(&membership);
-            quorum_check
-                .may_remove(old)
-                .and_then(|()| quorum_check.may_lose(old))
-                .map_err(refused)?;
-            let name = &replacement.name;
-            tracing::warn!(member = %old, name, "removing a member that lost its data");
-            let own = Authority::of_this_member();
-            self.proposer.change_membership(&own, Change::Remove(old)).await.map_err(refused)?;
+        check_requester(&membership, &replacement).map_err(ReplaceRefused::Never)?;
+        let Replacement { name, peer_urls, old, new } = replacement;
+        if let Some(id) =
+            [old, new].into_iter().find(|id| contact(&self.cluster, *id) != Contact::None)
+        {
+            return Err(later(&format!(
+                "member {id} is still connected to the cluster; if it is also running on another \
+                 machine, stop one of the two processes"
+            )));
         }
-        if left != RemainingSteps::Nothing {
-            let Replacement { new, peer_urls, .. } = replacement;
-            let learner = Member { id: new.0, peer_urls, is_learner: true, ..Member::default() };
-            tracing::info!(member = %new, "adding a learner to replace a member");
-            let own = Authority::of_this_member();
-            self.proposer.change_membership(&own, Change::Add(learner)).await.map_err(refused)?;
-        }
+
+        let survey = pb::ClusterSurvey {
+            members: membership.members().map(Into::into).collect(),
+            max_learners: self.cluster.config.learners_max as u64,
+            ..pb::ClusterSurvey::default()
+        };
+        let member = pb::Member { id: old.0, name, peer_urls, ..pb::Member::default() };
+        let decide = |survey: &_| next_change(survey, &member, &member.peer_urls, Some(new.0));
+        let replaced = self.take_steps(&Authority::of_this_member(), survey, old, decide).await;
+        replaced.map_err(|status| later(status.message()))?;
         Ok(self.cluster.members())
+    }
+
+    async fn take_steps(
+        &self,
+        authority: &Authority,
+        mut survey: pb::ClusterSurvey,
+        old: MemberId,
+        decide: impl Fn(&pb::ClusterSurvey) -> Result<Step, String>,
+    ) -> Result<u64, Status> {
+        loop {
+            let (id, change) = match decide(&survey).map_err(Status::failed_precondition)? {
+                Step::Done(id) => return Ok(id),
+                Step::Remove => {
+                    tracing::warn!(member = %old, "removing a member in order to replace it");
+                    self.remove_member(authority, old).await?;
+                    survey.members.retain(|member| member.id != old.0);
+                    continue;
+                }
+                Step::AddLearner(pb::Member { id, name, peer_urls, is_learner, .. }) => (
+                    id,
+                    Change::Add(Member { id, name, peer_urls, is_learner, client_urls: vec![] }),
+                ),
+                Step::Update(pb::Member { id, peer_urls, .. }) => {
+                    (id, Change::Update(Member { id, peer_urls, ..Member::default() }))
+                }
+            };
+            self.proposer.change_membership(authority, change).await?;
+            return Ok(id);
+        }
     }
 
     /// Promotes a learner that replaced a member, once it has caught up. The quorum is checked even
@@ -78,7 +123,7 @@ impl Reconfigurer {
     /// As [`Self::replace_member`].
     pub(crate) async fn promote_replacement(
         &self,
-        id: drystone_types::MemberId,
+        id: MemberId,
     ) -> Result<Vec<Member>, ReplaceRefused> {
         let membership = self.cluster.membership();
         if membership.is_removed(id) {
@@ -104,55 +149,34 @@ fn refused(error: EtcdError) -> ReplaceRefused {
     }
 }
 
-/// The remaining steps of a replacement, or why the membership does not allow it.
-fn remaining_steps(
-    membership: &Membership,
-    replacement: &Replacement,
-    learners_max: usize,
-) -> Result<RemainingSteps, ReplaceRefused> {
+/// A member may only replace itself, and only by an ID that nobody else has had.
+fn check_requester(membership: &Membership, replacement: &Replacement) -> Result<(), String> {
     let Replacement { name, peer_urls, old, new } = replacement;
-    let never = |reason: String| Err(ReplaceRefused::Never(reason));
-    if new.is_none() || new == old || peer_urls.is_empty() {
-        return never("a replacement member needs a new ID and at least one peer URL".to_owned());
+    if new.is_none() || new == old || membership.is_removed(*new) || peer_urls.is_empty() {
+        return Err("a replacement member needs an unused ID and at least one peer URL".to_owned());
     }
-    if membership.is_removed(*new) {
-        return never(format!("the ID {new} belonged to a member that was removed"));
+    if membership.member(*old).is_none() && !membership.is_removed(*old) {
+        return Err(format!("member {old} does not exist"));
     }
-    let same = |member: &Member| same_text(&member.peer_urls, peer_urls);
-    if let Some(member) = membership.member(*new) {
-        return match same(member) {
-            true => Ok(RemainingSteps::Nothing),
-            false => never(format!("the ID {new} belongs to another member")),
-        };
-    }
-    let left = match membership.member(*old) {
-        Some(member) if !same(member) => {
-            return never(format!("member {old} has different peer URLs than its replacement"));
-        }
+
+    let conflicts = |member: &&Member| match [*old, *new].contains(&member.member_id()) {
         // A member that never started has no name.
-        Some(member) if !member.name.is_empty() && member.name != *name => {
-            return never(format!("member {old} is named {:?}, not {name:?}", member.name));
-        }
-        Some(_) => RemainingSteps::RemoveAndAdd,
-        None if membership.is_removed(*old) => RemainingSteps::Add,
-        None => return never(format!("member {old} does not exist")),
+        true => !same_text(&member.peer_urls, peer_urls) || ![name, ""].contains(&&*member.name),
+        false => member.peer_urls.iter().any(|url| peer_urls.contains(url)),
     };
-    let others = || membership.members().filter(|member| member.member_id() != *old);
-    if others().any(|other| other.peer_urls.iter().any(|url| peer_urls.contains(url))) {
-        return never("another member already uses one of the peer URLs".to_owned());
-    }
-    // Checked before the removal, since otherwise the learner could not be added afterwards.
-    if others().filter(|other| other.is_learner).count() >= learners_max {
-        return Err(later(EtcdError::TooManyLearners.message()));
-    }
-    Ok(left)
+    membership.members().find(conflicts).map_or(Ok(()), |other| {
+        let (id, urls) = (other.member_id(), other.peer_urls.join(","));
+        Err(format!(
+            "it conflicts with member {id}, which is named {:?} and is at {urls}",
+            other.name
+        ))
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use drystone_backend::Batch;
-    use drystone_types::MemberId;
 
     fn url(id: u64) -> Vec<String> {
         vec![format!("http://m{id}:1")]
@@ -180,18 +204,22 @@ mod tests {
     }
 
     #[test]
-    fn a_replacement_goes_on_wherever_it_was_interrupted() {
+    fn a_request_stays_valid_until_its_new_id_is_removed() {
         let mut membership = three();
-        let left = |membership: &Membership| remaining_steps(membership, &replacement(), 1);
-        assert_eq!(left(&membership), Ok(RemainingSteps::RemoveAndAdd));
-        membership.apply(Change::Remove(MemberId(3)), &mut Batch::new());
-        assert_eq!(left(&membership), Ok(RemainingSteps::Add));
-        membership.apply(learner(30, url(3)), &mut Batch::new());
-        assert_eq!(left(&membership), Ok(RemainingSteps::Nothing));
-        membership.apply(Change::Promote(MemberId(30)), &mut Batch::new());
-        assert_eq!(left(&membership), Ok(RemainingSteps::Nothing));
-        membership.apply(Change::Remove(MemberId(30)), &mut Batch::new());
-        assert!(matches!(left(&membership), Err(ReplaceRefused::Never(_))));
+        let (old, new) = (MemberId(3), MemberId(30));
+        for change in
+            [Change::Remove(old), learner(30, url(3)), Change::Promote(new), Change::Remove(new)]
+        {
+            assert_eq!(check_requester(&membership, &replacement()), Ok(()));
+            membership.apply(change, &mut Batch::new());
+        }
+        assert!(check_requester(&membership, &replacement()).is_err());
+
+        // An operator has added the member again meanwhile.
+        let mut membership = three();
+        membership.apply(Change::Remove(old), &mut Batch::new());
+        membership.apply(learner(31, url(3)), &mut Batch::new());
+        assert!(check_requester(&membership, &replacement()).is_err());
     }
 
     #[test]
@@ -200,7 +228,7 @@ mod tests {
         let refused = |change: &dyn Fn(&mut Replacement)| {
             let mut replacement = replacement();
             change(&mut replacement);
-            matches!(remaining_steps(&membership, &replacement, 1), Err(ReplaceRefused::Never(_)))
+            check_requester(&membership, &replacement).is_err()
         };
         assert!(refused(&|r| r.name = "other".to_owned()));
         assert!(refused(&|r| r.peer_urls = url(2)));
@@ -211,17 +239,5 @@ mod tests {
         assert!(refused(&|r| r.new = MemberId(0)));
         assert!(refused(&|r| r.peer_urls.clear()));
         assert!(!refused(&|_| {}));
-    }
-
-    #[test]
-    fn nothing_is_removed_that_has_no_room_to_come_back() {
-        let mut membership = three();
-        membership.apply(learner(9, url(9)), &mut Batch::new());
-        let refused = remaining_steps(&membership, &replacement(), 1);
-        assert!(matches!(refused, Err(ReplaceRefused::Later(_))));
-        assert_eq!(
-            remaining_steps(&membership, &replacement(), 2),
-            Ok(RemainingSteps::RemoveAndAdd)
-        );
     }
 }

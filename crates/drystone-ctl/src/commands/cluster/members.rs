@@ -5,7 +5,7 @@ use super::admin::{Admin, POLL_INTERVAL, explain, survey_once, try_survey};
 use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
-use drystone_admin::replace::{Step, next_step, resolve, will_vote};
+use drystone_admin::replace::{Step, join_flags, next_step, resolve, will_vote};
 use drystone_admin::survey::{find, has_urls, label, not_found, problem};
 use drystone_admin::{local, quorum};
 use drystone_api::adminpb::{ClusterSurvey, Member, ReplaceRequest};
@@ -185,22 +185,15 @@ fn plan(old: &Member, step: &Step, peer_urls: &[String]) -> Vec<String> {
 }
 
 fn how_to_start(survey: &ClusterSurvey, name: &str, peer_urls: &[String]) -> String {
-    if peer_urls.is_empty() {
-        return format!(
-            "The cluster is waiting for the new {name}. Start the member with its usual \
-             settings; it will move any old data aside."
-        );
-    }
-
-    let healthy =
-        survey.members.iter().find(|it| it.name != name && !it.is_learner && problem(it).is_none());
-    format!(
-        "The cluster is waiting for the new {name}. Start the member with --name {name} \
-         --initial-advertise-peer-urls {} --join {}, or with the settings from `drystone init \
-         --join {name}=HOST`.",
-        peer_urls.join(","),
-        healthy.map_or("URL".to_owned(), |member| member.client_urls.join(","))
-    )
+    let join = join_flags(survey, name);
+    let how = match peer_urls.join(",").as_str() {
+        "" => format!("its usual settings and {join}; it will move any old data aside"),
+        urls => format!(
+            "--name {name} --initial-advertise-peer-urls {urls} {join}, or with the settings from \
+             `drystone init --join {name}=HOST`"
+        ),
+    };
+    format!("The cluster is waiting for the new {name}. Start the member with {how}.")
 }
 
 async fn has_arrived(admin: &Admin, id: u64) -> Attempt<()> {

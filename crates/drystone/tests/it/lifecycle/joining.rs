@@ -146,7 +146,7 @@ fn an_emptied_majority_returns_as_advised() {
     site.add_learner(3);
     site.lose_disk(2);
     site.start(2, ALL, &[EXISTING, "--auto-join"]);
-    site.wait_for_log(2, "too many learner members");
+    site.wait_for_log(2, "no room for another learner");
 
     // The former leader's reason must not hide the advice.
     site.lose_disk(1);
