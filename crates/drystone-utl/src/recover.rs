@@ -1,12 +1,13 @@
 //! `recover`: makes a survivor a cluster of one. The member does that itself, so it works in a pod too.
 
 use crate::print::lines;
-use anyhow::{Context as _, Error, bail, ensure};
+use anyhow::{Context as _, Error, ensure};
 use drystone_admin::local::{Request, ask};
 use drystone_admin::quorum::has_quorum;
 use drystone_admin::recover::{best_survivor, skips_revisions};
+use drystone_admin::replace::how_to_add;
 use drystone_admin::restore::has_safe_switch;
-use drystone_admin::survey::{details, label, labels};
+use drystone_admin::survey::{details, has_urls, label, labels};
 use drystone_api::adminpb::{Archived, ClusterSurvey, Member};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -49,53 +50,65 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
     }
 
     // The member decides again, from the survey that it returns.
-    require_local(&ask(Request::Recover)?)?;
+    let decided = ask(Request::Recover)?;
+    require_local(&decided)?;
     let began = Instant::now();
     let mut printed = began;
     let recovered = loop {
-        match ask(Request::Survey).ok().filter(has_quorum) {
-            Some(now) if now.members.len() == 1 => break now,
-            Some(_) => {
-                bail!("the cluster regained quorum on its own, so nothing was changed")
-            }
-            None => ensure!(
-                began.elapsed() < RESTART_MAX,
-                "{} did not recover in time; check its log for the reason",
-                label(best)
-            ),
+        if let Some(now) = ask(Request::Survey).ok().filter(has_quorum) {
+            break now;
         }
+        ensure!(
+            began.elapsed() < RESTART_MAX,
+            "{} did not recover in time; check its log for the reason",
+            label(best)
+        );
         if printed.elapsed() >= PROGRESS_INTERVAL {
             eprintln!("Waiting for {} to restart; its log shows the progress.", label(best));
             printed = Instant::now();
         }
         std::thread::sleep(POLL_INTERVAL);
     };
+    ensure!(
+        is_recovered(&decided, &recovered),
+        "the cluster regained quorum on its own, so nothing was changed"
+    );
 
     Ok(lines(&format!(
         "Recovered: {} is now running as a single-member cluster. {}\n\
          {}{backup}",
         label(best),
         effect_on_clients(&survey, &recovered),
-        how_to_regrow(&survey, &recovered, best)
+        how_to_regrow(&survey, &recovered)
     ))?)
 }
 
-/// `member replace` needs the cluster's record of a removed member, which low feature levels do not keep.
-fn how_to_regrow(before: &ClusterSurvey, after: &ClusterSurvey, best: &Member) -> String {
-    let others = before.members.iter().filter(|it| it.id != best.id && !it.name.is_empty());
-    let (known, forgotten): (Vec<_>, Vec<_>) =
-        others.partition(|member| after.former_members.iter().any(|it| it.id == member.id));
-    if !forgotten.is_empty() {
-        return format!(
-            "Add the other members ({}) again, one at a time: start each with an empty data \
-             directory and --join {}, or use `drystone ctl member add`.\n",
-            labels(known.into_iter().chain(forgotten)),
-            best.client_urls.join(",")
-        );
+/// A recovery removes all other members. With `--auto-join` they may be back at once, but under new IDs.
+fn is_recovered(before: &ClusterSurvey, after: &ClusterSurvey) -> bool {
+    let is_old = |id| id != before.surveyor && before.members.iter().any(|it| it.id == id);
+    !after.members.iter().any(|member| is_old(member.id))
+}
+
+fn how_to_regrow(before: &ClusterSurvey, after: &ClusterSurvey) -> String {
+    let is_back = |old: &Member| after.members.iter().any(|it| has_urls(it, &old.peer_urls));
+    let missing =
+        Vec::from_iter(before.members.iter().filter(|it| !it.name.is_empty() && !is_back(it)));
+    if missing.is_empty() {
+        return String::new();
     }
 
-    let commands = String::from_iter(known.into_iter().map(|member| {
-        format!("  drystone ctl member replace {0}    # then start {0}\n", label(member))
+    let is_recorded = |member: &&Member| after.former_members.iter().any(|it| it.id == member.id);
+    if let Some(how) = how_to_add(after, missing.iter().all(is_recorded)) {
+        return format!(
+            "Add the other members ({}) again, one at a time: {how}.\n",
+            labels(missing)
+        );
+    }
+    let commands = String::from_iter(missing.into_iter().map(|member| {
+        format!(
+            "  drystone ctl member replace {0}    # then start {0} with --join\n",
+            label(member)
+        )
     }));
     format!("Replace and start the other members, one at a time:\n{commands}")
 }
@@ -120,21 +133,28 @@ fn compare_with_backup(survey: &ClusterSurvey, best: &Member) -> Option<String> 
         ));
     }
 
-    let (own, cluster) = (details(best)?.revision, best.report.as_ref()?.cluster_id);
+    // Revisions would miss changes to users and leases.
+    let own = details(best).filter(|own| own.applied_index < *index)?;
+    let cluster = best.report.as_ref()?.cluster_id;
     let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let mut source = quote(url);
     if !key_file.is_empty() {
         source += &format!(" --backup-key-file {}", quote(key_file));
     }
-    (*revision > own).then(|| {
-        format!(
-            "Warning: the continuous backup reached revision {revision}, but {name} only reached \
-             revision {own}. To get the later writes back, restore the backup after the recovery \
-             and before clients write again:\n  \
-             drystone ctl cluster restore {source} --backup-cluster {cluster:x} --backup-timeline \
-             {timeline:016x} --to-index {index}\n"
-        )
-    })
+    // An entry in the log that is not known to be committed may differ from the archived one.
+    let advice = if own.last_index < *index {
+        "To get the later writes back"
+    } else {
+        "Its log may have the rest. If `drystone utl backup log` shows writes that the recovery lost"
+    };
+    Some(format!(
+        "Warning: the continuous backup reached revision {revision}, at log index {index}, but \
+         {name} only reached revision {}, at log index {}. {advice}, restore the backup after the \
+         recovery and before clients write again:\n  \
+         drystone ctl cluster restore {source} --backup-cluster {cluster:x} --backup-timeline \
+         {timeline:016x} --to-index {index}\n",
+        own.revision, own.applied_index
+    ))
 }
 
 fn require_local(survey: &ClusterSurvey) -> anyhow::Result<()> {
@@ -211,6 +231,72 @@ fn confirm() -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Members 1, 11 and 21 have the same name and address, and so on.
+    fn survey(ids: &[u64]) -> ClusterSurvey {
+        let member = |id: &u64| Member {
+            id: *id,
+            name: format!("m{}", id % 10),
+            peer_urls: vec![format!("http://m{}:2380", id % 10)],
+            client_urls: vec![format!("http://m{}:2379", id % 10)],
+            ..Member::default()
+        };
+        ClusterSurvey {
+            surveyor: 1,
+            members: ids.iter().map(member).collect(),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn members_that_rejoin_at_once_do_not_hide_a_recovery() {
+        let before = survey(&[1, 2, 3]);
+        for (ids, was_recovered) in [
+            (&[1][..], true),
+            (&[1, 12], true),
+            (&[1, 12, 13], true),
+            (&[1, 2, 3], false),
+            (&[1, 2, 13], false),
+        ] {
+            assert_eq!(is_recovered(&before, &survey(ids)), was_recovered, "{ids:?}");
+        }
+    }
+
+    #[test]
+    fn the_advice_after_a_recovery_names_a_way_that_the_cluster_accepts() {
+        let before = survey(&[1, 2, 3]);
+        let advice = |ids, former_members: &[Member], is_mixed| {
+            let former_members = former_members.to_vec();
+            how_to_regrow(&before, &ClusterSurvey { former_members, is_mixed, ..survey(ids) })
+        };
+        let removed = &before.members[1..];
+
+        let replace = advice(&[1, 12], removed, false);
+        assert!(replace.contains("member replace m3") && !replace.contains("m2"), "{replace}");
+        assert!(advice(&[1], &[], false).contains("--join http://m1:2379"));
+        for mixed in [advice(&[1], removed, true), advice(&[1], &[], true)] {
+            assert!(mixed.contains("member add NAME --learner"), "{mixed}");
+            assert!(!mixed.contains("--join") && !mixed.contains("replace"), "{mixed}");
+        }
+        assert_eq!(advice(&[1, 12, 13], removed, false), "");
+    }
+
+    #[test]
+    fn the_backup_is_compared_by_log_index() {
+        use drystone_api::adminpb::{Details, Report};
+        let own =
+            Details { revision: 7, applied_index: 100, last_index: 110, ..Default::default() };
+        let report = Some(Report { details: Some(own), ..Report::default() });
+        let best = Member { report, ..Member::default() };
+        let warning = |index| {
+            let archived = Some(Archived { revision: 7, index, ..Archived::default() });
+            compare_with_backup(&ClusterSurvey { archived, ..Default::default() }, &best)
+        };
+
+        assert_eq!(warning(100), None);
+        assert!(warning(110).unwrap().contains("Its log may have the rest"));
+        assert!(warning(111).unwrap().contains("To get the later writes back"));
+    }
 
     #[test]
     fn clients_need_a_restart_if_the_level_was_too_low_before_the_recovery() {

@@ -79,6 +79,44 @@ fn a_first_member_without_its_disk_does_not_bootstrap_beside_the_recovered_one()
 }
 
 #[test]
+fn a_first_member_that_follows_the_advice_does_not_bootstrap_while_nobody_calls_it() {
+    let mut site = grown();
+    site.kill(1);
+    site.eventually("rm -rf d1; ctl member replace m1 -y > printed");
+    let join = site.ok("printf %s \"$(grep -o -e '--join [^ ]*' printed)\"");
+    let flags = format!("{join} --join-cert-file $ETCDCTL_CERT --join-key-file $ETCDCTL_KEY");
+
+    (2..=3).for_each(|n| site.kill(n));
+    site.start(1, &flags);
+    site.eventually("grep 'cannot join the cluster' m1.log");
+    site.ok("test ! -e d1/member/identity.json");
+
+    site.kill(1);
+    (2..=3).for_each(|n| site.start(n, ""));
+    site.wait_for_voters(2);
+    site.start(1, &flags);
+    site.eventually("first; ctl get k | grep v");
+}
+
+#[test]
+fn a_recovery_points_to_a_backup_that_has_only_changed_a_user() {
+    let mut site = Site::started(3, BACKUP);
+    site.ok("ctl put k v; ctl user add fired:secret");
+    site.assert_equal_hashes();
+    site.kill(1);
+    site.wait_for_voters(2);
+    site.ok("ctl user delete fired");
+    site.eventually("drystone utl backup log file://$PWD/backup | grep -i 'user.\\?delete'");
+
+    (2..=3).for_each(|n| site.kill(n));
+    site.start(1, BACKUP);
+    site.eventually("drystone utl recover --data-dir d1 --dry-run");
+    let printed = site.ok("drystone utl recover --data-dir d1 -y");
+    assert!(printed.contains("To get the later writes back"), "{printed}");
+    site.ok(&format!("first; {} -y; ! ctl user get fired", printed.lines().last().unwrap()));
+}
+
+#[test]
 fn a_recovery_below_feature_level_8_advises_a_join() {
     let mut site = Site::init(3);
     (1..=2).for_each(|n| site.start(n, ""));
