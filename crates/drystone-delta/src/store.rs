@@ -146,12 +146,23 @@ impl<E: Backend> Backend for DeltaStore<E> {
         self.commit(edit)
     }
 
-    /// Parts are the tombstones of a large delete and a few puts, so they are stored as they are.
+    /// A restore or a recovery may copy the whole store in parts. A new base sorts right after its first delta, so it
+    /// is discarded with the parts after a crash.
     fn write_part(&self, part: &Batch) -> bool {
         let mut writer = self.writer.lock();
         writer.has_parts = true;
-        writer.schedule.written.add(part.bytes(), part.bytes());
-        self.engine.write_part(part)
+
+        let mut edit = self.edit(&mut writer);
+        edit.add(part);
+        let (encoded, deleted) = edit.finish();
+        assert!(deleted.is_none(), "parts only add new records");
+
+        let is_taken = self.engine.write_part(&encoded);
+        if !is_taken {
+            // The records come again with their batch, and must not refer to bases that were never stored.
+            writer.encoder.forget_bases(|_| true);
+        }
+        is_taken
     }
 
     /// With deferred deletes, only collections remove records from the engine.

@@ -103,6 +103,25 @@ fn the_second_similar_value_becomes_the_base_of_its_workload() {
 }
 
 #[test]
+fn the_parts_of_a_large_batch_are_stored_as_deltas() {
+    let store = Store::at_level(FEATURE_LEVEL);
+    let record = [b"\x0a\x01k", &bytes(1, 5_000, 63)[..]].concat();
+    for first in [1, 51] {
+        let mut part = Batch::new();
+        for main in first..first + 50 {
+            part.put(Table::Key, Revision::first(main).to_key(false), record.clone());
+        }
+        assert!(store.layer.write_part(&part));
+    }
+    store.set(OwnRecord::Restores, "", Some("the rest of the batch"));
+
+    let stored = records(store.layer.engine(), Table::Key, b"").unwrap();
+    assert!(stored.iter().map(|(_, value)| value.len()).sum::<usize>() < 3 * record.len());
+    let read = records(&store.layer, Table::Key, b"").unwrap();
+    assert!(read.len() == 100 && read.iter().all(|(_, value)| *value == record));
+}
+
+#[test]
 fn small_random_and_unique_values_and_those_of_earlier_levels_stay_whole() {
     for (level, length, mask, seeds) in
         [(7, 900, 63, 1), (7, 5_000, 255, 1), (7, 5_000, 63, 9), (6, 5_000, 63, 1)]
