@@ -1,10 +1,10 @@
 //! Remembers which keys were deleted while a restore or a rollback was being prepared. Their tombstones would not do,
-//! because a compaction removes those.
+//! because a compaction removes those. See also [`Store::track_lookalikes`](crate::Store::track_lookalikes).
 
 use drystone_backend::{BackendError, Batch, Read, Table};
 
 /// In [`Table::Meta`], among the records of standby states.
-const RECORD: &[u8] = b"drystoneStandby/deleted";
+pub const RECORD: &[u8] = b"drystoneStandby/deleted";
 const BYTES: usize = (1 << u16::BITS) / 8;
 
 /// A Bloom filter, so that an abandoned restore does not make it grow. It is part of the replicated state.

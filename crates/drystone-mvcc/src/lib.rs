@@ -96,6 +96,8 @@ mod view;
 
 pub use codec::{DecodeError, KeyValue};
 pub use config::Config;
+#[doc(hidden)]
+pub use deleted::RECORD as DELETED_KEYS_RECORD;
 pub use digest::DigestMark;
 pub use error::{Error, OpError};
 pub use outcome::{
@@ -109,9 +111,9 @@ pub use request::{
     Txn,
 };
 pub use snapshot::{Reader, Snapshot};
-#[doc(hidden)]
-pub use store::sweep::SweepBacklog;
 pub use store::{Leases, NoLeases, Store};
+#[doc(hidden)]
+pub use store::{open::superseded_records, renumber::RENUMBERED_BYTES_MAX, sweep::SweepBacklog};
 pub use times::RevisionTimes;
 pub use usage::{Space, Usage, UsageCounter};
 

@@ -331,17 +331,13 @@ impl View<'_> {
     pub(crate) fn counts_for(&self, quota: &PrefixQuota) -> Vec<(Bytes, Count)> {
         let mut limited = Vec::<Bytes>::new();
         if quota.is_per_folder {
-            let mut name = Vec::new();
             let all = KeyRange::prefix(&quota.prefix);
-            let _ = self.tree.visit(Span::of(&all), false, &mut |key, _| {
-                name.clear();
-                key.append_to(&mut name, 0);
-                if let Some(folder) = quota.limited_part(&name)
+            self.tree.for_each(Span::of(&all), false, |key, _| {
+                if let Some(folder) = quota.limited_part(key)
                     && limited.last().is_none_or(|last| last != folder)
                 {
                     limited.push(Bytes::copy_from_slice(folder));
                 }
-                ControlFlow::Continue(())
             });
         } else {
             limited.push(quota.prefix.clone());

@@ -25,11 +25,11 @@ use std::sync::Arc;
 use write::Change;
 
 mod copy;
-mod open;
+pub(crate) mod open;
 mod prefixes;
 mod preload;
 mod read;
-mod renumber;
+pub(crate) mod renumber;
 mod room;
 mod standby;
 pub(crate) mod sweep;
@@ -283,12 +283,11 @@ impl Store {
     /// Calls `visit` for every live key that is attached to a lease, in key order, to rebuild the
     /// lessor after a restart.
     pub fn for_each_leased(&self, visit: &mut dyn FnMut(LeaseId, &[u8])) {
-        let _ = self.tree.visit(crate::index::Span::ALL, true, &mut |key, entry| {
+        self.tree.for_each(crate::index::Span::ALL, true, |key, entry| {
             let Numbers { lease, .. } = entry.numbers();
             if lease != 0 {
-                visit(LeaseId(lease), &key.to_vec());
+                visit(LeaseId(lease), key);
             }
-            ControlFlow::Continue(())
         });
     }
 

@@ -240,6 +240,22 @@ impl Tree {
         self.root.visit(span, if live_only { Wanted::Live } else { Wanted::All }, visit)
     }
 
+    /// [`Tree::visit`] to the end of the span, with each key in one piece.
+    pub(crate) fn for_each(
+        &self,
+        span: Span<'_>,
+        live_only: bool,
+        mut visit: impl FnMut(&[u8], &Entry),
+    ) {
+        let mut whole = Vec::new();
+        let _ = self.visit(span, live_only, &mut |key, entry| {
+            whole.clear();
+            key.append_to(&mut whole, 0);
+            visit(&whole, entry);
+            ControlFlow::Continue(())
+        });
+    }
+
     /// [`Tree::visit`] of the entries with a version at the main revision `from` or later.
     pub(crate) fn visit_changed<'a>(
         &'a self,

@@ -38,13 +38,23 @@ impl Snapshot {
         lowest.into_sorted_vec()
     }
 
+    /// Visits the keys that have a lease or were modified after `revision`, with their leases and sizes.
+    #[doc(hidden)]
+    pub fn for_each_leased_or_newer(&self, revision: i64, mut visit: impl FnMut(&[u8], i64, u64)) {
+        self.state.tree.for_each(Span::ALL, true, |key, entry| {
+            let (lease, (newest, length)) = (entry.numbers().lease, entry.newest_pair());
+            if lease != 0 || newest.main > revision {
+                visit(key, lease, length as u64);
+            }
+        });
+    }
+
     /// The IDs of the leases that keys of `range` are attached to.
     #[must_use]
     pub fn leases_in(&self, range: &KeyRange) -> BTreeSet<i64> {
         let mut leases = BTreeSet::new();
-        let _ = self.state.tree.visit(Span::of(range), true, &mut |_, entry| {
+        self.state.tree.for_each(Span::of(range), true, |_, entry| {
             leases.insert(entry.numbers().lease);
-            ControlFlow::Continue(())
         });
         leases.remove(&0);
         leases

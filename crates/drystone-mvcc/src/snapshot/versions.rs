@@ -13,16 +13,12 @@ impl Snapshot {
     #[must_use]
     pub fn usage(&self, selection: &KeySelection) -> Usage {
         let mut counter = UsageCounter::new(selection.prefix());
-        let mut name = Vec::new();
-        let _ = self.state.tree.visit(Span::of(&selection.range()), false, &mut |key, entry| {
-            name.clear();
-            key.append_to(&mut name, 0);
-            if selection.contains(&name) {
+        self.state.tree.for_each(Span::of(&selection.range()), false, |key, entry| {
+            if selection.contains(key) {
                 for (version, bytes) in entry.lengths() {
-                    counter.add(&name, (!version.tombstone).then_some(bytes as u64));
+                    counter.add(key, (!version.tombstone).then_some(bytes as u64));
                 }
             }
-            ControlFlow::Continue(())
         });
         counter.finish()
     }

@@ -12,8 +12,10 @@ use crate::rebuild::{Rebuild, StoredIndex};
 use crate::scope::Scoped;
 use crate::state::{Pin, Shared, State};
 use crate::store::sweep::Sweeper;
-use drystone_backend::{Backend, Table};
+use drystone_backend::{Backend, Read, Table};
 use drystone_types::Revision;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub(super) fn open(
@@ -74,8 +76,30 @@ pub(super) fn open(
     Ok(store)
 }
 
+/// The records that an unfinished compaction has yet to remove, because their keys have later ones that are compacted too.
+///
+/// # Errors
+/// When the store cannot be read, or holds an invalid record.
+pub fn superseded_records(store: &dyn Read) -> Result<BTreeSet<Revision>, Error> {
+    let mut superseded = BTreeSet::new();
+    let scheduled = compact_mark(store, crate::SCHEDULED_COMPACT)?;
+    if scheduled <= compact_mark(store, crate::FINISHED_COMPACT)? {
+        return Ok(superseded);
+    }
+
+    let mut newest = BTreeMap::new();
+    crate::summary::scan_records(store, Revision::default(), |record| {
+        if Some(record.version.main) > scheduled {
+            return ControlFlow::Break(());
+        }
+        superseded.extend(newest.insert(record.key.to_vec(), record.revision()));
+        ControlFlow::Continue(())
+    })?;
+    Ok(superseded)
+}
+
 /// The main revision of a mark, if it was ever set.
-fn compact_mark(backend: &dyn Backend, name: &'static str) -> Result<Option<i64>, Error> {
+fn compact_mark(backend: &dyn Read, name: &'static str) -> Result<Option<i64>, Error> {
     let Some(bytes) = backend.get(Table::Meta, name.as_bytes())? else { return Ok(None) };
     match Revision::from_key(&bytes) {
         Some((revision, _)) if revision.main >= 0 => Ok(Some(revision.main)),

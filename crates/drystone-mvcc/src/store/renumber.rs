@@ -4,12 +4,18 @@ use super::Store;
 use crate::deleted::DeletedKeys;
 use crate::index::Span;
 use crate::{Error, KeyValue};
+use bytes::Bytes;
 use drystone_backend::{Batch, Table};
 use drystone_types::Revision;
 use std::ops::ControlFlow;
 
 /// Without the empty key of a raised revision.
 const CLIENT_KEYS: Span<'static> = Span { start: &[0], end: None };
+
+/// A switch gives new revisions to the keys that it changes if they are no larger than this, because writes wait for it.
+/// Both numbers decide what an entry does, so they must never change.
+pub const RENUMBERED_BYTES_MAX: usize = 32 << 20;
+const BYTES_PER_KEY: usize = 512;
 
 #[doc(hidden)]
 impl Store {
@@ -19,10 +25,7 @@ impl Store {
         let span = Span { start: prefix.max(CLIENT_KEYS.start), end: end.as_deref() };
 
         let mut revisions = Vec::new();
-        let _ = self.tree.visit(span, true, &mut |_, entry| {
-            revisions.push(entry.newest().revision());
-            ControlFlow::Continue(())
-        });
+        self.tree.for_each(span, true, |_, entry| revisions.push(entry.newest().revision()));
         revisions.sort_unstable();
         revisions
     }
@@ -34,6 +37,15 @@ impl Store {
         })
     }
 
+    /// The keys that `is_wanted` selects, in ascending order.
+    pub fn keys_where(&self, is_wanted: impl Fn(&[u8]) -> bool) -> Vec<Bytes> {
+        let mut keys = Vec::new();
+        self.tree.for_each(CLIENT_KEYS, true, |key, _| {
+            keys.extend(is_wanted(key).then(|| Bytes::copy_from_slice(key)));
+        });
+        keys
+    }
+
     /// Starts to remember deleted keys. Without that, [`Store::outdated_revisions`] suspects every missing key.
     pub fn track_deletes(&mut self, out: &mut Batch) {
         self.deleted_keys.insert(DeletedKeys::new()).store_if_changed(out);
@@ -43,6 +55,51 @@ impl Store {
         if self.deleted_keys.take().is_some() {
             DeletedKeys::remove(out);
         }
+    }
+
+    /// Remembers the `pairs` of another state that have the numbers of a live key, but not its value. That happens
+    /// after an earlier restore, and the index alone does not show it. They share the filter of deleted keys.
+    pub fn track_lookalikes(&mut self, out: &mut Batch, pairs: &[KeyValue]) -> Result<(), Error> {
+        for pair in pairs {
+            if self.has_numbers(&pair.key, pair.create_revision, pair.version)
+                && self.pair(&pair.key)?.is_some_and(|it| it.value != pair.value)
+            {
+                self.deleted_keys.iter_mut().for_each(|it| it.insert(&pair.key));
+            }
+        }
+        self.deleted_keys.iter_mut().for_each(|it| it.store_if_changed(out));
+        Ok(())
+    }
+
+    fn has_numbers(&self, key: &[u8], create_revision: i64, version: i64) -> bool {
+        let numbers = self.tree.get(key).filter(|it| it.is_live()).map(|it| it.numbers());
+        numbers.is_some_and(|it| (it.create_revision, it.version) == (create_revision, version))
+    }
+
+    /// The [`Store::key_revisions`] of the keys that are different in `live`, up to [`RENUMBERED_BYTES_MAX`]. Clients
+    /// have read them at revisions above those of this state, so they would look unchanged.
+    pub fn changed_revisions(&self, live: &Self) -> Vec<Revision> {
+        // A full filter suspects every key, so the certain ones come first.
+        let (mut certain, mut suspected) = (Vec::new(), Vec::new());
+        self.tree.for_each(CLIENT_KEYS, true, |key, entry| {
+            let numbers = entry.numbers();
+            if numbers.mod_revision > live.revision {
+                // The switch has already written it.
+            } else if !live.has_numbers(key, numbers.create_revision, numbers.version) {
+                certain.push(entry.newest_pair());
+            } else if live.deleted_keys.as_ref().is_none_or(|it| it.may_contain(key)) {
+                suspected.push(entry.newest_pair());
+            }
+        });
+
+        let mut bytes = 0;
+        let fitting = [certain, suspected].into_iter().take_while(|pairs| {
+            bytes += pairs.iter().map(|(_, length)| length + BYTES_PER_KEY).sum::<usize>();
+            bytes <= RENUMBERED_BYTES_MAX
+        });
+        let mut revisions = Vec::from_iter(fitting.flatten().map(|(revision, _)| revision));
+        revisions.sort_unstable();
+        revisions
     }
 
     /// The [`Store::key_revisions`] that may be lower than what clients have seen in `live`. This state got its
@@ -59,16 +116,12 @@ impl Store {
             ControlFlow::Continue(())
         });
 
-        let mut whole = Vec::new();
-        let _ = self.tree.visit(CLIENT_KEYS, true, &mut |key, entry| {
-            whole.clear();
-            key.append_to(&mut whole, 0);
-            if live.deleted_keys.as_ref().is_none_or(|it| it.may_contain(&whole))
-                && live.tree.get(&whole).is_none_or(|it| !it.is_live())
+        self.tree.for_each(CLIENT_KEYS, true, |key, entry| {
+            if live.deleted_keys.as_ref().is_none_or(|it| it.may_contain(key))
+                && live.tree.get(key).is_none_or(|it| !it.is_live())
             {
                 revisions.push(entry.newest().revision());
             }
-            ControlFlow::Continue(())
         });
 
         // Later ones were written by the switch itself.
@@ -84,6 +137,22 @@ mod tests {
     use crate::{Config, NoLeases, Put};
     use drystone_backend::{Backend as _, MemBackend};
     use std::sync::Arc;
+
+    #[test]
+    fn changed_keys_are_renumbered_only_if_that_is_quick() {
+        for (value_bytes, expected) in
+            [(RENUMBERED_BYTES_MAX / 5, 4), (RENUMBERED_BYTES_MAX / 4, 0)]
+        {
+            let mut live = Store::open(Arc::new(MemBackend::new()), Config::default()).unwrap();
+            let out = &mut Batch::new();
+            live.reserve(out, 2..6);
+            let mut staged = live.open_standby((2..6).into()).unwrap();
+            for key in ["a", "b", "c", "d"] {
+                staged.put(out, &Put::new(key, vec![0; value_bytes]), &NoLeases).unwrap();
+            }
+            assert_eq!(staged.changed_revisions(&live).len(), expected);
+        }
+    }
 
     #[test]
     fn only_changed_keys_are_outdated_after_a_compaction_and_a_restart() {
