@@ -52,8 +52,12 @@ impl FeatureLevel {
     /// tenant is served. A recovery ends all leases.
     #[doc(hidden)]
     pub const SAFE_SWITCH: Self = Self(9);
+    /// A switch keeps the API servers' compaction key, gives the keys that it changes new revisions, and gives no tenant
+    /// the keys of another. The lease ID of a lost lock stays taken. etcd gets no history from before a tenant restore.
+    #[doc(hidden)]
+    pub const CLIENT_SAFE_SWITCH: Self = Self(10);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::SAFE_SWITCH;
+    pub const SUPPORTED: Self = Self::CLIENT_SAFE_SWITCH;
 
     /// The level of a store.
     ///

@@ -1,4 +1,4 @@
-//! The rule that keeps a restore of a cluster or a tenant from giving a lock two holders.
+//! What happens to the keys of running clients when earlier data comes back. Above all, no lock gets two holders.
 //!
 //! Log entries are applied by this rule, so its results must never change.
 
@@ -10,6 +10,30 @@ const LOST_LOCK: i64 = 0x5d1a_86b8;
 #[must_use]
 pub fn lost_lock_lease(salt: u64, number: usize) -> i64 {
     LOST_LOCK << 32 | crate::LeaseId::stand_in(salt, number).0 & i64::from(u32::MAX)
+}
+
+/// From feature level 10, the [`lost_lock_lease`] follows from the lease that has ended, so that a grant can find it.
+/// Two leases may get the same one.
+#[must_use]
+pub fn lost_lock_lease_of(ended: i64) -> i64 {
+    if ended >> 32 == LOST_LOCK {
+        ended
+    } else {
+        LOST_LOCK << 32 | (spread(ended) >> 32).cast_signed()
+    }
+}
+
+/// Spreads a number over all bits.
+#[must_use]
+pub fn spread(number: i64) -> u64 {
+    number.cast_unsigned().wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+/// Whether Kubernetes API servers agree on compactions through this key, which may be below the prefix of a tenant or a
+/// proxy. They panic if it disappears, so nothing that brings back earlier data may delete it.
+#[must_use]
+pub fn is_compactor_key(key: &[u8]) -> bool {
+    key.ends_with(b"compact_rev_key")
 }
 
 /// The name of a lock or an election, if `key` ends with the lease ID that its client knew.

@@ -78,6 +78,13 @@ impl Machine {
         now: Duration,
     ) -> Result<Answer, EtcdError> {
         let id = LeaseId(request.id);
+        if self.has_client_safe_switch()
+            && self.leases.lock().names_lost_lock(id, tenant)
+            && !mutant!("machine.lost_lock_lease_granted_again")
+        {
+            return Err(EtcdError::LeaseExist);
+        }
+
         let granted = self.leases.lock().grant(&mut self.batch, (id, tenant), request.ttl, now);
         let granted = granted.map_err(|e| lease_refusal(&e))?;
         Ok(Answer::LeaseGrant(LeaseGrantResponse {

@@ -29,6 +29,11 @@ impl Machine {
         self.membership.feature_level() >= FeatureLevel::SAFE_SWITCH
     }
 
+    /// See [`FeatureLevel::CLIENT_SAFE_SWITCH`].
+    pub(super) fn has_client_safe_switch(&self) -> bool {
+        self.membership.feature_level() >= FeatureLevel::CLIENT_SAFE_SWITCH
+    }
+
     /// Removes the changes that have no effect from `changes`, so that the audit log leaves them out.
     pub(super) fn publish(
         &mut self,

@@ -10,6 +10,7 @@ use drystone_lease::Lessor;
 use drystone_mvcc::Leases;
 use drystone_probe::mutant;
 use drystone_types::LeaseId;
+use drystone_types::lease_rule::{lost_lock_lease_of, queue_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -133,6 +134,31 @@ impl LeaseTable {
         Ok(granted)
     }
 
+    /// Grants the lease that keeps the locks of the lease `ended` for one more TTL, or extends it.
+    pub(crate) fn grant_for_lost_locks(
+        &mut self,
+        out: &mut Batch,
+        (ended, owner): (LeaseId, Option<i64>),
+        ttl_seconds: i64,
+        now: Duration,
+    ) -> LeaseId {
+        let (id, _) = lost_lock_ids(ended, owner);
+        let earlier = self.lessor.time_to_live(id, now, false).map(|it| it.granted_seconds);
+        let ttl = ttl_seconds.max(earlier.unwrap_or(0)).min(drystone_lease::TTL_SECONDS_MAX);
+
+        let keys = self.revoke(out, id).unwrap_or_default();
+        self.grant(out, (id, owner), ttl, now).expect("the ID is unused");
+        self.lessor.attach_all(keys.into_iter().map(|key| (id, key)));
+        id
+    }
+
+    /// Whether a lock's key is still named after this ID. A client that was granted the ID again would take that key
+    /// for its own, and lose it without noticing.
+    pub(crate) fn names_lost_lock(&self, id: LeaseId, owner: Option<i64>) -> bool {
+        let (lost, known) = lost_lock_ids(id, owner);
+        self.lessor.attached(lost).iter().any(|key| queue_of(key, known).is_some())
+    }
+
     /// Returns the keys of the lease.
     pub(crate) fn revoke(
         &mut self,
@@ -143,6 +169,13 @@ impl LeaseTable {
         self.owners.remove(out, id);
         Ok(keys)
     }
+}
+
+/// The lease that would keep the locks of `ended`, and the ID under which its client knew `ended`.
+fn lost_lock_ids(ended: LeaseId, owner: Option<i64>) -> (LeaseId, i64) {
+    let tenant = Tenant { id: owner.unwrap_or(0), ..Tenant::default() };
+    let known = tenant.translate_lease(ended.0);
+    (LeaseId(tenant.translate_lease(lost_lock_lease_of(known))), known)
 }
 
 /// The leases that exist for a caller: those of its tenant, or else all.

@@ -9,12 +9,9 @@ use crate::tenancy::Tenant;
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::{lost_lock_lease, queue_of};
+use drystone_types::lease_rule::{lost_lock_lease, queue_of, spread};
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// Spreads a revision over all bits of a lease ID.
-const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 impl Machine {
     /// Replaces the live state with a copy above `min_revision`. New versions in the same state would count twice
@@ -31,8 +28,7 @@ impl Machine {
             next.raise_revision(&mut self.batch, min_revision.max(next.revision() + 1));
         }
 
-        let new_leases =
-            self.replace_leases(next.revision().cast_unsigned().wrapping_mul(SPREAD), now);
+        let new_leases = self.replace_leases(spread(next.revision()), now);
         for revision in self.store.key_revisions(b"") {
             let mut pair = self.store.stored_pair(revision)?;
             pair.lease = new_leases.get(&pair.key).map_or(pair.lease, |lease| lease.0);
@@ -48,6 +44,7 @@ impl Machine {
 
     /// Ends all leases, and returns the new lease of each of their keys.
     fn replace_leases(&mut self, salt: u64, now: Duration) -> BTreeMap<Bytes, LeaseId> {
+        let keeps_ids_taken = self.has_client_safe_switch();
         let mut leases = self.leases.lock();
         let mut earlier = leases.lessor.list();
         earlier.retain(|_| !mutant!("machine.recovery_keeps_leases"));
@@ -69,22 +66,27 @@ impl Machine {
                 if keys.is_empty() {
                     continue;
                 }
-                let new = numbers
-                    .by_ref()
-                    .map(|number| match are_locks {
-                        true => lost_lock_lease(salt, number),
-                        false => LeaseId::stand_in(salt, number).0,
-                    })
-                    .map(|id| LeaseId(tenant.translate_lease(id)))
-                    .find(|id| {
-                        !id.is_none()
-                            && !leases.lessor.exists(*id)
-                            && earlier.binary_search(id).is_err()
-                    })
-                    .expect("there are more IDs than leases");
+                let new = if are_locks && keeps_ids_taken {
+                    leases.grant_for_lost_locks(&mut self.batch, (old, owner), ttl, now)
+                } else {
+                    let new = numbers
+                        .by_ref()
+                        .map(|number| match are_locks {
+                            true => lost_lock_lease(salt, number),
+                            false => LeaseId::stand_in(salt, number).0,
+                        })
+                        .map(|id| LeaseId(tenant.translate_lease(id)))
+                        .find(|id| {
+                            !id.is_none()
+                                && !leases.lessor.exists(*id)
+                                && earlier.binary_search(id).is_err()
+                        })
+                        .expect("there are more IDs than leases");
 
-                let ttl = ttl.min(drystone_lease::TTL_SECONDS_MAX);
-                leases.grant(&mut self.batch, (new, owner), ttl, now).expect("the ID is unused");
+                    let ttl = ttl.min(drystone_lease::TTL_SECONDS_MAX);
+                    leases.grant(&mut self.batch, (new, owner), ttl, now).expect("it is unused");
+                    new
+                };
                 leases.lessor.attach_all(keys.iter().map(|key| (new, key.clone())));
                 new_leases.extend(keys.into_iter().map(|key| (key, new)));
             }

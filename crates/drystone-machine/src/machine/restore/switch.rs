@@ -280,7 +280,8 @@ impl Machine {
                 Verdict::Reattach => Some(old),
                 Verdict::Leave | Verdict::Revive => {
                     let entry = revived.entry((old, facts.is_lock));
-                    *entry.or_insert_with(|| self.revive(incoming, old, LeaseId(new), now))
+                    let new = (!facts.is_lock || !self.has_client_safe_switch()).then_some(new);
+                    *entry.or_insert_with(|| self.revive(incoming, old, new.map(LeaseId), now))
                 }
             };
 
@@ -327,18 +328,23 @@ impl Machine {
         keys
     }
 
-    /// Grants a new lease in place of one that has ended.
+    /// Grants a new lease in place of one that has ended. Without `new`, it is the lease for its lost locks.
     fn revive(
         &mut self,
         incoming: &Incoming,
         old: LeaseId,
-        new: LeaseId,
+        new: Option<LeaseId>,
         now: Duration,
     ) -> Option<LeaseId> {
         let ttl = incoming.leases.time_to_live(old, now, false)?.granted_seconds;
-        let lease = Some(new).filter(|lease| !lease.is_none() && *lease != old)?;
         let owner = incoming.owners.get(&old).copied();
-        self.leases.lock().grant(&mut self.batch, (lease, owner), ttl, now).ok()?;
+        let mut leases = self.leases.lock();
+        let Some(new) = new else {
+            return Some(leases.grant_for_lost_locks(&mut self.batch, (old, owner), ttl, now));
+        };
+
+        let lease = Some(new).filter(|lease| !lease.is_none() && *lease != old)?;
+        leases.grant(&mut self.batch, (lease, owner), ttl, now).ok()?;
         Some(lease)
     }
 
