@@ -5,6 +5,8 @@ use drystone_backend::own::OWN_PREFIX;
 use drystone_backend::{
     Backend as _, BackendError, Batch, KeyBounds, MemBackend, Read, Table, Visit,
 };
+use drystone_types::Revision;
+use std::collections::BTreeSet;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -17,6 +19,8 @@ pub(super) const CONF_STATE: &[u8] = b"confState";
 pub(super) struct Overlay {
     base: Arc<dyn Read>,
     small: MemBackend,
+    /// The records of [`Table::Key`] that scans leave out.
+    pub(super) skipped: BTreeSet<Revision>,
 }
 
 impl Overlay {
@@ -39,7 +43,7 @@ impl Overlay {
             })?;
         }
         small.write(&batch)?;
-        Ok(Self { base, small })
+        Ok(Self { base, small, skipped: BTreeSet::new() })
     }
 
     fn of(&self, table: Table) -> &dyn Read {
@@ -58,6 +62,10 @@ impl Read for Overlay {
         bounds: KeyBounds<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
-        self.of(table).scan(table, bounds, visit)
+        self.of(table).scan(table, bounds, &mut |key, value| {
+            let is_skipped = table == Table::Key
+                && Revision::from_key(key).is_some_and(|(it, _)| self.skipped.contains(&it));
+            if is_skipped { ControlFlow::Continue(()) } else { visit(key, value) }
+        })
     }
 }

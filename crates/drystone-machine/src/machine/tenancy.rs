@@ -315,16 +315,22 @@ impl Machine {
 
     /// Removes all that etcd would not apply alike. Keys, users and roles stay.
     pub(super) fn discard_tenancy(&mut self, output: &mut Output) {
+        let mut newest = self.store.newest_compacted();
         for tenant in Vec::from_iter(self.auth.tenants().cloned()) {
+            // etcd derives a key's create revision and version from its history, which a copied key contradicts.
+            if self.has_client_safe_switch() && !mutant!("machine.etcd_gets_restored_history") {
+                let restored_until = tenant.restores.last().map(|(_, end)| *end);
+                let copied_until = tenant.state.import().map(|_| i64::MAX).or(restored_until);
+                newest = newest.max(copied_until.unwrap_or(-1).min(self.store.revision()));
+            }
             self.forget_tenant(&tenant);
             output.auth_changed = true;
         }
         for quota in self.store.reader().quotas() {
             self.store.remove_quota(&mut self.batch, &quota.prefix);
         }
-        let newest = self.store.newest_compacted();
         if newest > self.store.compacted() {
-            self.store.compact(&mut self.batch, newest).expect("a prefix is compacted there");
+            self.store.compact(&mut self.batch, newest).expect("the store has that revision");
         }
     }
 }

@@ -193,8 +193,8 @@ impl MigrationService {
                  but quotas would no longer be enforced. Each tenant's clients would lose their \
                  leases, and would have to add the tenant's prefix to their keys. Frozen and \
                  removed tenants could write again. All history would be compacted up to the \
-                 highest compacted revision of any prefix. Move the tenants out with \
-                 `drystone ctl tenant export`, or accept these effects with \
+                 highest compacted revision of any prefix, or the last tenant restore. Move the \
+                 tenants out with `drystone ctl tenant export`, or accept these effects with \
                  `drystone ctl migrate reopen --discard-tenants`"
             )
         }))
