@@ -10,7 +10,7 @@ use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{Empty, step::Action};
 use drystone_probe::mutant;
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::{LeasedKey, Verdict, queue_of};
+use drystone_types::lease_rule::{LeasedKey, Verdict, is_compactor_key, queue_of};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Up to two passes write, and one verifies. The others absorb leases that were already expiring.
@@ -52,6 +52,7 @@ pub async fn restore<S: Site>(
     let choose = |wanted: Option<KeyValue>, present: Option<&KeyValue>| match wanted {
         // The cluster enforces this too.
         _ if present.is_some_and(|it| it.lease != 0) => Choice::Leave,
+        _ if present.is_some_and(|it| is_compactor_key(&it.key)) => Choice::Leave,
         None => Choice::Delete,
         // Watchers expect a key to be created before it is modified, so it gets its old numbers in the next pass.
         Some(pair) if pair.lease == 0 && present.is_none() => {
@@ -75,8 +76,9 @@ pub async fn restore<S: Site>(
         let mut spared_keys = 0;
         let counting = |wanted: Option<KeyValue>, present: Option<&KeyValue>| {
             let differs = wanted.as_ref().map(|it| &it.value) != present.map(|it| &it.value);
+            let is_counted = differs && !present.is_some_and(|it| is_compactor_key(&it.key));
             let choice = choose(wanted, present);
-            spared_keys += u64::from(differs && matches!(choice, Choice::Leave));
+            spared_keys += u64::from(is_counted && matches!(choice, Choice::Leave));
             choice
         };
         if writer.merge(&snapshot.keys, counting).await? == 0 {
@@ -114,7 +116,11 @@ pub async fn import<S: Site>(
 
     for _ in 0..PASSES_MAX {
         let live = transfer.describe(false).await?.leases;
-        if writer.merge(&snapshot.keys, |wanted, _| Choice::copy(wanted, &live)).await? == 0 {
+        let choose = |wanted, present: Option<&KeyValue>| match wanted {
+            None if present.is_some_and(|it| is_compactor_key(&it.key)) => Choice::Leave,
+            _ => Choice::copy(wanted, &live),
+        };
+        if writer.merge(&snapshot.keys, choose).await? == 0 {
             return Ok(Replaced {
                 keys: finish(&transfer).await?,
                 spared_keys: 0,

@@ -6,6 +6,7 @@ use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUn
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp};
 use drystone_api::mvccpb::KeyValue;
+use drystone_types::lease_rule::is_compactor_key;
 use drystone_values::{is_being_deleted, is_encrypted, stored_as};
 
 /// What happens to a key.
@@ -126,8 +127,7 @@ impl Step {
         current.lease != 0
             || (self.lease() != 0 && !given.is_lease_gone)
             || given.is_lease_object
-            // API servers agree on compactions through this key, which may be below the prefix of a tenant or a proxy.
-            || self.key.ends_with(b"compact_rev_key")
+            || is_compactor_key(&self.key)
     }
 
     /// Of the wanted state; 0 for none.

@@ -157,7 +157,11 @@ impl Machine {
             Err(_) => return Ok(Err(EtcdError::NotCapable)),
         }
 
-        let had_numbered_keys = self.standby.has_numbered_keys();
+        let numbers_keys = matches!(step.action, Some(Action::Begin(_) | Action::Copy(_)));
+        if numbers_keys && !self.standby.has_numbered_keys() && self.has_safe_switch() {
+            self.store.track_deletes(&mut self.batch);
+        }
+
         let state = &mut self.standby.state;
         match step.action.as_mut().expect("it was checked") {
             Action::Begin(begin) => self.begin_restore(step.id, begin)?,
@@ -196,8 +200,6 @@ impl Machine {
         }
         if !self.standby.has_numbered_keys() {
             self.store.forget_deletes(&mut self.batch);
-        } else if !had_numbered_keys && self.has_safe_switch() {
-            self.store.track_deletes(&mut self.batch);
         }
         self.store_restores(output);
         Ok(Ok(Answer::Empty))
@@ -270,8 +272,16 @@ impl Machine {
             } = pair;
             KeyValue { key, create_revision, mod_revision, version, value, lease }
         });
-        store.stage(&mut self.batch, &Vec::from_iter(pairs))?;
+        let pairs = Vec::from_iter(pairs);
+        store.stage(&mut self.batch, &pairs)?;
         assert!(store.revision() < reserved(staged).end, "staged keys stay within their revisions");
+        self.track_lookalikes(&pairs)
+    }
+
+    fn track_lookalikes(&mut self, pairs: &[KeyValue]) -> Result<(), MachineError> {
+        if self.has_client_safe_switch() && !mutant!("machine.lookalikes_not_tracked") {
+            self.store.track_lookalikes(&mut self.batch, pairs)?;
+        }
         Ok(())
     }
 

@@ -63,6 +63,6 @@ impl Machine {
         copy.store.stage(&mut self.batch, &pairs)?;
         copy.originals = Some(originals);
         prepared.copied_keys += pairs.len() as u64;
-        Ok(())
+        self.track_lookalikes(&pairs)
     }
 }

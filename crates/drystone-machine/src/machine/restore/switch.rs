@@ -25,7 +25,7 @@ use drystone_mvcc::scope::Revisions;
 use drystone_mvcc::{KeyValue, Store};
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::{LeasedKey, Verdict, lost_lock_lease, queue_of};
+use drystone_types::lease_rule::{LeasedKey, Verdict, is_compactor_key, lost_lock_lease, queue_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -117,6 +117,15 @@ impl Machine {
         if self.has_safe_switch() && !mutant!("machine.switch_lowers_mod_revisions") {
             for revision in next.outdated_revisions(&self.store, numbered_at) {
                 next.carry_over(&mut self.batch, self.store.stored_pair(revision)?)?;
+            }
+        }
+
+        if self.has_client_safe_switch() {
+            self.keep_compactor_keys(&mut next, staying)?;
+            if !mutant!("machine.restored_keys_look_unchanged") {
+                for revision in next.changed_revisions(&self.store) {
+                    next.carry_over(&mut self.batch, self.store.stored_pair(revision)?)?;
+                }
             }
         }
 
@@ -312,6 +321,26 @@ impl Machine {
             next.carry_over(&mut self.batch, self.store.pair(key)?.expect("the index has it"))?;
         }
         Ok(leased.len() as u64)
+    }
+
+    /// Gives `next` the compaction keys of running API servers, unless their tenants are deleted.
+    fn keep_compactor_keys(
+        &mut self,
+        next: &mut Store,
+        fates: &[(Tenant, Fate)],
+    ) -> Result<(), MachineError> {
+        for key in self.store.keys_where(is_compactor_key) {
+            let is_deleted = |(tenant, fate): &(Tenant, Fate)| {
+                *fate == Fate::Missing && key.starts_with(tenant.prefix.as_bytes())
+            };
+            let is_kept = !fates.iter().any(is_deleted) && !mutant!("machine.compactor_key_lost");
+
+            // The lease rule has decided a key that has a lease in either state.
+            if is_kept && !self.store.is_leased(&key) && !next.is_leased(&key) {
+                next.carry_over(&mut self.batch, self.store.pair(&key)?.expect("it was listed"))?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns their keys, which stay in the state that is being replaced.
