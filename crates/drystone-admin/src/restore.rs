@@ -13,9 +13,10 @@ use drystone_api::adminpb::{
     Switched,
 };
 use drystone_machine::FeatureLevel;
+use drystone_machine::restore::plan::Plan;
 use drystone_machine::restore::{KEPT_MAX, Refusal, check_level, is_copied};
 
-pub use drystone_machine::restore::{tenants, unfinished_rollback};
+pub use drystone_machine::restore::{plan, tenants, unfinished_rollback};
 
 /// Every client write waits behind at most one chunk.
 const CHUNK_BYTES_MAX: u64 = 256 << 10;
@@ -91,7 +92,7 @@ impl Restore<'_> {
     }
 
     /// Finds what would stop the restore, before anything changes. Returns the size of its chunks.
-    pub fn check(&self, survey: &ClusterSurvey) -> Result<usize, String> {
+    pub fn check(&self, survey: &ClusterSurvey, plan: &Plan) -> Result<usize, String> {
         check_level(FeatureLevel(survey.feature_level), survey.is_mixed)
             .map_err(|it| it.to_string())?;
         if self.state.kept.len() >= KEPT_MAX {
@@ -109,13 +110,7 @@ impl Restore<'_> {
         for (name, member) in survey.members.iter().filter_map(|it| Some((label(it), details(it)?)))
         {
             require_space("the restore", disk_bytes, &name, member.free_bytes)?;
-            if (1..source.bytes).contains(&member.quota_bytes) {
-                return Err(format!(
-                    "the source contains {} bytes, which exceeds the quota of {name} ({} bytes). \
-                     Raise --quota-backend-bytes on all members",
-                    source.bytes, member.quota_bytes
-                ));
-            }
+            check_switch("the restore", plan, disk_bytes, survey, (&name, member))?;
             if member.max_request_bytes + drystone_machine::restore::REQUEST_SLACK_BYTES
                 < request_bytes
             {
@@ -186,7 +181,7 @@ fn is_verified(survey: &ClusterSurvey, id: u64) -> Result<bool, String> {
 }
 
 /// Fails if a member has no room for the copy that a rollback makes.
-pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept) -> Result<(), String> {
+pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept, plan: &Plan) -> Result<(), String> {
     let prepared = survey.restores.as_ref().and_then(unfinished_rollback);
     let copied =
         prepared.filter(|it| it.kept_revision == kept.revision).map_or(0, |it| it.copied_keys);
@@ -196,8 +191,34 @@ pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept) -> Result<(), String>
     members.filter_map(|it| Some((label(it), details(it)?))).try_for_each(|(name, member)| {
         // The store's files are compressed, and contain the state.
         let needed_bytes = kept.bytes.min(member.store_bytes) * percent_left / 100;
-        require_space("the rollback", needed_bytes, &name, member.store_room_bytes)
+        check_switch("the rollback", plan, needed_bytes, survey, (&name, member))
     })
+}
+
+/// Fails if the result exceeds a member's quota, or its disk has no room for `earlier_bytes` and the copies of the switch.
+/// A member that runs out of space in the switch cannot restart, because the entry is in its log.
+fn check_switch(
+    task: &str,
+    plan: &Plan,
+    earlier_bytes: u64,
+    survey: &ClusterSurvey,
+    (name, member): (&str, &Details),
+) -> Result<(), String> {
+    if (1..plan.live_bytes).contains(&member.quota_bytes) {
+        return Err(format!(
+            "after {task}, the keys would take {} bytes, which exceeds the quota of {name} ({} \
+             bytes). Raise --quota-backend-bytes on all members",
+            plan.live_bytes, member.quota_bytes
+        ));
+    }
+
+    // Members of 0.3 do not report their room, and those of 0.4 store the copies without deltas.
+    let copied_bytes = match FeatureLevel(survey.feature_level) {
+        level if level < FeatureLevel::SAFE_SWITCH => return Ok(()),
+        FeatureLevel::SAFE_SWITCH => plan.copied_bytes,
+        _ => plan.copied_bytes.min(member.store_bytes + earlier_bytes),
+    };
+    require_space(task, earlier_bytes + copied_bytes, name, member.store_room_bytes)
 }
 
 /// Has the members load a kept state and copy it to new revisions, at most `keys_max` keys per step, so that writes do

@@ -4,10 +4,11 @@ use drystone_api::adminpb::{self as pb, Chunk, Record};
 use drystone_api::mvccpb::KeyValue;
 use drystone_backend::own::records;
 use drystone_backend::{Backend, Table};
+use drystone_machine::restore::plan::Earlier;
 use drystone_machine::restore::{TABLES, fingerprint, is_valid};
-use drystone_machine::tenancy::Tenancy as _;
+use drystone_machine::tenancy::{Tenancy as _, Tenant};
 use drystone_machine::{Auth, FeatureLevel, HistoryId};
-use drystone_mvcc::Store;
+use drystone_mvcc::{Snapshot, Store};
 use drystone_types::lease_rule::queue_of;
 use drystone_types::text::{escape, with_sources};
 use drystone_types::{KeyRange, Revision};
@@ -31,6 +32,8 @@ pub struct Source {
     pub item_bytes_max: usize,
     /// The keys of each lease, except for those of locks and elections.
     pub leased_keys: BTreeMap<i64, Vec<Vec<u8>>>,
+    leased_bytes: u64,
+    keys: Snapshot,
     store: Arc<dyn Backend>,
     records: Vec<Record>,
     /// Where the keys are, in ascending order.
@@ -66,8 +69,11 @@ impl Source {
                 ));
             }
             description.fingerprint = fingerprint(description.fingerprint, &chunk);
-            for pair in chunk.pairs.iter().filter(|pair| pair.lease != 0 && !is_lock(pair)) {
-                source.leased_keys.entry(pair.lease).or_default().push(pair.key.to_vec());
+            for pair in chunk.pairs.iter().filter(|pair| pair.lease != 0) {
+                source.leased_bytes += pair.encoded_len() as u64;
+                if !is_lock(pair) {
+                    source.leased_keys.entry(pair.lease).or_default().push(pair.key.to_vec());
+                }
             }
 
             for bytes in chunk
@@ -123,10 +129,22 @@ impl Source {
             auth,
             item_bytes_max: 0,
             leased_keys: BTreeMap::new(),
+            leased_bytes: 0,
+            keys,
             store,
             records: small,
             revisions,
         })
+    }
+
+    pub fn as_earlier(&self) -> Earlier<'_> {
+        Earlier {
+            tenants: self.auth.tenants().map(|it| Tenant::clone(it)).collect(),
+            records: &self.records,
+            keys: Some(&self.keys),
+            bytes: self.description.bytes,
+            leased_bytes: self.leased_bytes,
+        }
     }
 
     /// The items from `offset` on: as many as fit into `bytes_max`, and at least one. `None` at the end.

@@ -1,6 +1,7 @@
 use crate::findings::{Severity, findings};
 use crate::quorum::{can_stop, failures_tolerated};
 use crate::recover::{Promise, best_survivor};
+use crate::restore::plan::Plan;
 use crate::restore::revision_after_loss;
 use crate::{join, replace};
 use drystone_api::adminpb::{ClusterSurvey, Details, Member, Report};
@@ -176,7 +177,26 @@ fn a_recovery_and_a_rollback_need_room_only_if_they_copy_the_keys() {
             Details { used_bytes: 900, store_bytes: 100, store_room_bytes, ..Details::default() };
 
         assert_eq!(best_survivor(&survey).is_ok(), fits);
-        assert_eq!(crate::restore::check_rollback(&survey, &kept).is_ok(), fits);
+        assert_eq!(crate::restore::check_rollback(&survey, &kept, &Plan::default()).is_ok(), fits);
+    }
+}
+
+#[test]
+fn the_copies_of_a_switch_need_room_and_count_toward_the_quota() {
+    let kept = drystone_api::adminpb::Kept::default();
+    let plan = Plan { copied_bytes: 900, live_bytes: 950, ..Plan::default() };
+    for (feature_level, store_room_bytes, quota_bytes, fits) in [
+        (10, 100, 950, true),
+        (10, 99, 950, false),
+        (10, 100, 949, false),
+        // A member of 0.4 stores them without deltas.
+        (9, 899, 0, false),
+        (9, 900, 0, true),
+    ] {
+        let mut survey = ClusterSurvey { feature_level, ..cluster("hdd") };
+        *details(&mut survey, 0) =
+            Details { store_bytes: 100, store_room_bytes, quota_bytes, ..Details::default() };
+        assert_eq!(crate::restore::check_rollback(&survey, &kept, &plan).is_ok(), fits);
     }
 }
 

@@ -3,11 +3,15 @@
 //! The data travels through the log and lives in the member's one store. So crash recovery, snapshots and members
 //! that were down need no rules of their own.
 
+pub(crate) mod incoming;
+pub mod plan;
 pub mod tenants;
 
 use crate::{FeatureLevel, Membership};
 use drystone_api::adminpb::restore_step::Action;
-use drystone_api::adminpb::{Account, Chunk, Prepared, Record, RestoreStep, Restores, Staged};
+use drystone_api::adminpb::{
+    Account, Chunk, Prepared, Record, RestoreStep, Restores, Staged, Switch,
+};
 use drystone_api::mvccpb::KeyValue;
 use drystone_backend::own::{TENANCY_PREFIX, records, standby_prefix};
 use drystone_backend::{BackendError, Read, Table};
@@ -69,6 +73,22 @@ pub enum Refusal {
     Incomplete,
     #[error("the source has an invalid {0}: use a different snapshot")]
     Invalid(&'static str),
+    #[error(
+        "tenant {0} would get keys that belonged to another tenant or user in the earlier state. \
+         Leave out --keep-users to bring back their owner too, or remove and purge tenant {0} first"
+    )]
+    KeysOfEarlierTenant(String),
+    #[error(
+        "tenant {0} would come back, and would get the leased keys of a later tenant with the same \
+         prefix. Remove and purge the later tenant first. If it is already gone, wait until its \
+         leases have expired"
+    )]
+    KeysOfLaterTenant(String),
+    #[error(
+        "tenant {0} has moved here and must be kept, but the earlier state has authentication \
+         disabled or uses the tenant's name or prefix. Pass --keep-users"
+    )]
+    NoPlace(String),
 }
 
 /// Whether the cluster supports online restores.
@@ -180,6 +200,12 @@ pub fn is_complete(staged: &Staged) -> bool {
     let expected = staged.source.as_ref().map(|it| (it.records + it.keys, it.fingerprint));
     expected == Some((staged.items, staged.fingerprint))
         || mutant!("machine.incomplete_restore_switched")
+}
+
+/// The ID of the state that a switch makes live.
+pub fn standby_id(state: &Restores, switch: &Switch) -> i64 {
+    let staged = state.staged.as_ref().filter(|_| switch.kept_revision == 0);
+    staged.map_or(switch.kept_revision, |it| it.first_revision)
 }
 
 /// The rollback whose copy has begun.

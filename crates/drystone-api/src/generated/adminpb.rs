@@ -320,6 +320,9 @@ pub struct Kept {
     pub replaced_at_ms: u64,
     #[prost(bool, tag = "6")]
     pub is_auth_enabled: bool,
+    /// The size of its keys that have leases. Unset if it was kept below feature level 10.
+    #[prost(uint64, optional, tag = "7")]
+    pub leased_bytes: ::core::option::Option<u64>,
 }
 /// The result of a restore or a rollback.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -350,11 +353,13 @@ pub struct Switched {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DescribeRestoresRequest {
-    /// Optional: a kept state, and a user to look up in it.
+    /// Optional: a kept or staged state, and a user to look up in it.
     #[prost(int64, tag = "1")]
     pub kept_revision: i64,
     #[prost(string, tag = "2")]
     pub user: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub wants_outline: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoresDescription {
@@ -383,6 +388,38 @@ pub struct RestoresDescription {
     pub tenant_records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(bytes = "bytes", repeated, tag = "11")]
     pub kept_tenant_records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Unset for Drystone 0.4 and earlier.
+    #[prost(message, optional, tag = "12")]
+    pub outline: ::core::option::Option<Outline>,
+}
+/// What the plan of a restore or a rollback needs to know besides the tenants.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Outline {
+    #[prost(message, repeated, tag = "1")]
+    pub quotas: ::prost::alloc::vec::Vec<Record>,
+    /// The size of the keys below each prefix that has a quota.
+    #[prost(btree_map = "string, uint64", tag = "2")]
+    pub bytes_by_prefix: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// One leased key for each tenant ID that has any, even if the tenant was deleted.
+    #[prost(btree_map = "int64, bytes", tag = "3")]
+    pub leased_key_by_tenant: ::prost::alloc::collections::BTreeMap<
+        i64,
+        ::prost::bytes::Bytes,
+    >,
+    /// The size of the keys that have leases, or were written after the standby state's keys got their revisions.
+    #[prost(uint64, tag = "4")]
+    pub leased_or_newer_bytes: u64,
+    /// The rest is about the kept or staged state of the request. Its users, roles, tenants and quotas:
+    #[prost(message, repeated, tag = "5")]
+    pub standby_records: ::prost::alloc::vec::Vec<Record>,
+    #[prost(bool, tag = "6")]
+    pub has_leases: bool,
+    /// A switch or a recovery has come after its keys got their revisions, so they all need new ones.
+    #[prost(bool, tag = "7")]
+    pub is_overtaken: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Account {

@@ -99,6 +99,10 @@ pub(crate) fn departure(tenant: &Tenant, revision: i64) -> Option<Whereabouts> {
     Some(Whereabouts { tenant_id: tenant.id, place: place.into(), transfer_id, revision })
 }
 
+pub fn parse(records: &[Bytes]) -> Vec<Tenant> {
+    records.iter().filter_map(|record| serde_json::from_slice(record).ok()).collect()
+}
+
 /// The stored tenants of a kept state, or else of the live one.
 pub fn records(store: &dyn Read, kept: Option<i64>) -> Result<Vec<Bytes>, BackendError> {
     let state = kept.map(|id| standby_prefix(id, Table::Meta)).unwrap_or_default();

@@ -6,11 +6,15 @@ use crate::member::proposer::Proposer;
 use crate::membership::reconfigure::Reconfigurer;
 use crate::survey::Surveyor;
 use drystone_access::{Authority, ClientRequest};
+use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{self as pb, admin_server::Admin};
 use drystone_api::errors::EtcdError;
 use drystone_machine::Privilege;
 use drystone_machine::command::Command;
-use drystone_machine::restore::{REQUEST_SLACK_BYTES, Refusal, check_step, kept_user, tenants};
+use drystone_machine::restore::plan::{Earlier, outline, plan};
+use drystone_machine::restore::{
+    REQUEST_SLACK_BYTES, Refusal, check_step, kept_user, standby_id, tenants,
+};
 use drystone_machine::tenancy::Tenancy as _;
 use drystone_types::MemberId;
 use prost::Message as _;
@@ -48,9 +52,71 @@ impl AdminService {
 
     fn check(&self, step: &pb::RestoreStep) -> Result<bool, Status> {
         let view = self.proposer.cluster.view();
-        check_step(step, &view.restores, &view.membership)
-            .map_err(|refusal| Status::failed_precondition(refusal.to_string()))
+        check_step(step, &view.restores, &view.membership).map_err(refuse)
     }
+
+    /// The tenants may have changed since the command made its plan, and the commands of 0.4 check less.
+    async fn check_switch(&self, step: &pb::RestoreStep, by: &Authority) -> Result<(), Status> {
+        let Some(Action::Switch(switch)) = &step.action else { return Ok(()) };
+        let kept_revision = standby_id(&self.proposer.cluster.view().restores, switch);
+        let request = pb::DescribeRestoresRequest {
+            kept_revision,
+            wants_outline: true,
+            ..Default::default()
+        };
+        let cluster = self.describe(request, by).await?;
+
+        // An earlier attempt may have switched meanwhile.
+        match plan(&cluster, &Earlier::standby(&cluster, &pb::Kept::default()), switch.keeps_users)
+        {
+            Err(refusal) if self.check(step)? => Err(refuse(refusal)),
+            _ => Ok(()),
+        }
+    }
+
+    async fn describe(
+        &self,
+        request: pb::DescribeRestoresRequest,
+        authority: &Authority,
+    ) -> Result<pb::RestoresDescription, Status> {
+        let cluster = &self.proposer.cluster;
+        let keys = self.proposer.reader.snapshot(authority)?;
+        let reader = self.proposer.reader.with_keys(authority, Clone::clone)?;
+        let restores = cluster.view().restores.clone();
+        let state = restores.clone();
+        let read = self.proposer.reader.take_from_store(authority, move |store| {
+            Ok((
+                kept_user(store, request.kept_revision, &request.user)?,
+                tenants::records(store, None)?,
+                tenants::records(store, Some(request.kept_revision))?,
+                request
+                    .wants_outline
+                    .then(|| outline(store, &reader, &state, request.kept_revision))
+                    .transpose()?,
+            ))
+        });
+        let (kept_user, tenant_records, kept_tenant_records, outline) = read.await?;
+
+        let auth = cluster.auth();
+        Ok(pb::RestoresDescription {
+            restores: Some(restores),
+            outline,
+            kept_user,
+            tenant_records,
+            kept_tenant_records,
+            cluster_id: cluster.id.0,
+            history_id: cluster.membership().history().0,
+            revision: keys.revision(),
+            keys: keys.client_keys() as u64,
+            is_auth_enabled: auth.is_enabled(),
+            caller: String::from_utf8_lossy(authority.author_with_user(0).name).into_owned(),
+            tenants: auth.tenants().map(|tenant| tenant.name.clone()).collect(),
+        })
+    }
+}
+
+fn refuse(refusal: Refusal) -> Status {
+    Status::failed_precondition(refusal.to_string())
 }
 
 #[tonic::async_trait]
@@ -85,32 +151,7 @@ impl Admin for AdminService {
         let (request, authority) = self.authorize_linearizably(request).await?;
         crate::membership::level::raise_now(&self.proposer).await;
 
-        let cluster = &self.proposer.cluster;
-        let keys = self.proposer.reader.snapshot(&authority)?;
-        let restores = Some(cluster.view().restores.clone());
-        let read = self.proposer.reader.take_from_store(&authority, move |store| {
-            Ok((
-                kept_user(store, request.kept_revision, &request.user)?,
-                tenants::records(store, None)?,
-                tenants::records(store, Some(request.kept_revision))?,
-            ))
-        });
-        let (kept_user, tenant_records, kept_tenant_records) = read.await?;
-
-        let auth = cluster.auth();
-        Ok(Response::new(pb::RestoresDescription {
-            restores,
-            kept_user,
-            tenant_records,
-            kept_tenant_records,
-            cluster_id: cluster.id.0,
-            history_id: cluster.membership().history().0,
-            revision: keys.revision(),
-            keys: keys.client_keys() as u64,
-            is_auth_enabled: auth.is_enabled(),
-            caller: String::from_utf8_lossy(authority.author_with_user(0).name).into_owned(),
-            tenants: auth.tenants().map(|tenant| tenant.name.clone()).collect(),
-        }))
+        Ok(Response::new(self.describe(request, &authority).await?))
     }
 
     async fn advance_restore(&self, request: Request<pb::RestoreStep>) -> Reply<pb::Restores> {
@@ -122,22 +163,14 @@ impl Admin for AdminService {
         }
 
         if self.check(&step)? {
+            self.check_switch(&step, &authority).await?;
             let outcome =
                 self.proposer.propose(&authority, Command::Restore(Box::new(step.clone()))).await;
+
             // The state machine has only one error for all refusals.
             if matches!(outcome, Err(EtcdError::NotCapable)) {
                 self.check(&step)?;
-                let invalid = Refusal::Invalid("user, role, tenant or lease");
-                let has_arrivals = self.proposer.cluster.auth().tenants().any(|it| it.has_arrived);
-                return Err(Status::failed_precondition(if has_arrivals {
-                    format!(
-                        "a tenant that has moved here cannot be kept, because that state has \
-                         authentication disabled or uses the tenant's name or prefix. Nothing was \
-                         replaced. Pass --keep-users. If that fails too, {invalid}"
-                    )
-                } else {
-                    invalid.to_string()
-                }));
+                return Err(refuse(Refusal::Invalid("user, role, tenant or lease")));
             }
             outcome?;
         }

@@ -73,14 +73,18 @@ impl Admin {
             .map_err(explain)
     }
 
-    /// [`Self::describe`] with the tenants of a kept state, and one of its users.
-    pub(super) async fn describe_kept(
+    /// [`Self::describe`] with all that a plan needs, also about the kept or staged state `kept_revision` and one of
+    /// its users. 0 stands for no such state.
+    pub(super) async fn describe_for_plan(
         &self,
         kept_revision: i64,
         user: &str,
     ) -> Result<pb::RestoresDescription, String> {
-        let request = pb::DescribeRestoresRequest { kept_revision, user: user.to_owned() };
-        call!(self.client, describe_restores, request).await.map_err(explain)
+        let user = user.to_owned();
+        let request = pb::DescribeRestoresRequest { kept_revision, user, wants_outline: true };
+        persistently(|| call!(self.client, describe_restores, request.clone()))
+            .await
+            .map_err(explain)
     }
 
     /// How many keys of `source` have a lease that is still active, and that no longer has them.

@@ -1,21 +1,21 @@
 //! What `cluster restore` tells the operator before it changes anything.
 
 use super::lockout::Caller;
-use super::states::{EFFECT_ON_CLIENTS, describe_staged};
+use super::states::{describe_staged, effects_on_clients};
 use crate::commands::inspect::keys;
+use drystone_admin::restore::plan::Plan as Effects;
 use drystone_admin::restore::{Restore, has_safe_switch};
-use drystone_admin::survey::{label, problem};
 use drystone_api::adminpb::{Account, ClusterSurvey, RestoresDescription};
 use drystone_auth::ROOT;
 use drystone_client::Credentials;
 use drystone_go::format_bytes;
 use drystone_machine::tenancy::Tenancy as _;
-use drystone_machine::tenancy::Tenant;
 
 pub(super) struct Plan<'a> {
     pub(super) restore: &'a Restore<'a>,
     pub(super) cluster: &'a RestoresDescription,
     pub(super) survey: &'a ClusterSurvey,
+    pub(super) effects: &'a Effects,
     pub(super) credentials: &'a Credentials,
     pub(super) keeps_users: bool,
     pub(super) includes_owned: bool,
@@ -64,16 +64,8 @@ impl Plan<'_> {
                 keys(self.released_keys)
             ));
         }
-        lines.push(EFFECT_ON_CLIENTS.to_owned());
+        lines.extend(effects_on_clients(self.effects, self.survey));
 
-        for (member, problem) in
-            self.survey.members.iter().filter_map(|it| Some((label(it), problem(it)?)))
-        {
-            lines.push(format!(
-                "{member} is {problem}. It will catch up later, and will need as much disk space \
-                 as the other members."
-            ));
-        }
         if let Some(staged) = &state.staged {
             let verb = if self.restore.resumed().is_some() { "continues" } else { "cancels" };
             lines.push(format!(
@@ -113,8 +105,8 @@ impl Plan<'_> {
     fn tenants(&self) -> Vec<String> {
         let auth = &self.restore.source.auth;
         if has_safe_switch(self.survey) {
-            let source = Vec::from_iter(auth.tenants().map(|it| Tenant::clone(it)));
-            let mut lines = super::tenants::plan(self.cluster, &source, self.keeps_users);
+            let source = self.restore.source.as_earlier().tenants;
+            let mut lines = super::tenants::lines(&self.effects.tenants, &source, self.keeps_users);
             if self.is_foreign() {
                 lines.extend(super::tenants::missed_moves(self.cluster, &source, self.keeps_users));
             }

@@ -6,9 +6,9 @@ use super::states::conclude;
 use crate::commands::{exact_args, inspect};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
-use drystone_admin::restore::{Restore, Target as _, revision_after_loss, switch};
+use drystone_admin::restore::{Restore, Target as _, plan, revision_after_loss, switch};
 use drystone_admin::source::Source;
-use drystone_api::adminpb::{RestoresDescription, Switch};
+use drystone_api::adminpb::{ClusterSurvey, RestoresDescription, Switch};
 use drystone_inspect::{Backup, Point, Progress, format_time, now_ms, snapshot_records};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     // Reading a backup can take minutes, so the cluster is described again afterwards.
     let cluster = task.wait(admin.describe()).await?;
     let source = task.wait(open(&location, &cluster, admin.progress.clone())).await?;
-    let cluster = task.wait(admin.describe()).await?;
+    let cluster = task.wait(admin.describe_for_plan(0, "")).await?;
     let restore = Restore { source: &source, state: &cluster.restores.clone().unwrap_or_default() };
     let unreported = restore.already_switched();
     if let Some(done) = unreported.filter(|done| cluster.revision == done.revision) {
@@ -75,12 +75,12 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     }
 
     let survey = task.wait(admin.survey()).await?;
-    let chunk_bytes =
-        restore.check(&survey).map_err(|reason| format!("cannot restore: {reason}"))?;
+    let (effects, chunk_bytes) = check(&source, &cluster, &survey, keeps_users)?;
     let plan = Plan {
         restore: &restore,
         cluster: &cluster,
         survey: &survey,
+        effects: &effects,
         credentials: &admin.client.config().credentials,
         keeps_users,
         includes_owned: task.includes_owned(&survey)?,
@@ -103,10 +103,19 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     } else {
         0
     };
-    let staged = task
-        .wait(restore.stage(&admin, rand::random_range(2..u64::MAX), chunk_bytes, min_revision))
-        .await;
-    let id = staged.map_err(|failure| Failure {
+    let staged = async {
+        let new_id = rand::random_range(2..u64::MAX);
+        let id = restore.stage(&admin, new_id, chunk_bytes, min_revision).await?;
+
+        // Staging takes minutes, in which disks fill and tenants change.
+        let state = admin.describe().await?.restores.unwrap_or_default();
+        if let Some(staged) = state.staged.filter(|it| it.id == id) {
+            let cluster = admin.describe_for_plan(staged.first_revision, "").await?;
+            check(&source, &cluster, &admin.survey().await?, keeps_users)?;
+        }
+        Ok::<_, String>(id)
+    };
+    let id = task.wait(staged).await.map_err(|failure| Failure {
         after: format!(
             "The cluster has not been switched to the restored data. {again} to continue, or \
              cancel the restore with `drystone ctl cluster drop staged`.\n"
@@ -133,6 +142,22 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         ..failure
     })?;
     conclude(&mut task, &admin, "Restored", &done, None).await
+}
+
+/// Returns what the switch would do, and the size of the chunks.
+fn check(
+    source: &Source,
+    cluster: &RestoresDescription,
+    survey: &ClusterSurvey,
+    keeps_users: bool,
+) -> Result<(plan::Plan, usize), String> {
+    let refuse = |reason: String| format!("cannot restore: {reason}");
+    let effects = plan::plan(cluster, &source.as_earlier(), keeps_users)
+        .map_err(|it| refuse(it.to_string()))?;
+
+    let restore = Restore { source, state: &cluster.restores.clone().unwrap_or_default() };
+    let chunk_bytes = restore.check(survey, &effects).map_err(refuse)?;
+    Ok((effects, chunk_bytes))
 }
 
 fn locate(context: &Context<'_>) -> Result<Location, Failure> {

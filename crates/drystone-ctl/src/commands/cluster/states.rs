@@ -8,19 +8,47 @@ use crate::commands::exact_args;
 use crate::commands::inspect::keys;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use drystone_admin::restore::plan::{Earlier, Plan, plan};
 use drystone_admin::restore::{
     Target as _, check_rollback, has_safe_switch, prepare_rollback, step, switch,
     unfinished_rollback,
 };
+use drystone_admin::survey::{label, problem};
 use drystone_api::adminpb::restore_step::Action;
-use drystone_api::adminpb::{Empty, Kept, Restores, Staged, Switch, Switched};
+use drystone_api::adminpb::{
+    ClusterSurvey, Empty, Kept, Restores, RestoresDescription, Staged, Switch, Switched,
+};
 use drystone_go::format_bytes;
 use drystone_inspect::{format_time, now_ms};
 use serde_json::json;
 
-pub(super) const EFFECT_ON_CLIENTS: &str = "Watches and pending lock requests will fail with a compaction error. Active leases keep \
+/// A switch copies this much in about two seconds.
+const LONG_PAUSE_BYTES: u64 = 128 << 20;
+
+const EFFECT_ON_CLIENTS: &str = "Watches and pending lock requests will fail with a compaction error. Active leases keep \
      their keys, so locks keep their holders.\n\
      The current state is kept, so you can roll back to it.";
+
+/// The end of the plan of a restore or a rollback.
+pub(super) fn effects_on_clients(effects: &Plan, survey: &ClusterSurvey) -> Vec<String> {
+    let mut lines = vec![EFFECT_ON_CLIENTS.to_owned()];
+    if effects.copied_bytes > LONG_PAUSE_BYTES {
+        lines.push(format!(
+            "Warning: clients will wait while the members copy up to {}, mostly leased keys and \
+             tenants that keep their keys. Clients with short leases may give them up.",
+            format_bytes(effects.copied_bytes)
+        ));
+    }
+
+    let absent = survey.members.iter().filter_map(|it| Some((label(it), problem(it)?)));
+    lines.extend(absent.map(|(member, problem)| {
+        format!(
+            "{member} is {problem}. It will catch up later, and will need as much disk space as \
+             the other members."
+        )
+    }));
+    lines
+}
 
 pub(super) fn describe_kept(kept: &Kept) -> String {
     format!(
@@ -79,10 +107,10 @@ pub(super) async fn conclude(
         keys(*leased_keys)
     );
     if done.omitted_keys > 0 {
-        text += &format!(
-            " Left out {} that active leases no longer had (see --include-owned).",
-            keys(done.omitted_keys)
-        );
+        // A rollback has used up its state, so the flag would come too late.
+        let hint = if done.source.is_some() { " (see --include-owned)" } else { "" };
+        let count = keys(done.omitted_keys);
+        text += &format!(" Left out {count} that active leases no longer had{hint}.");
     }
     if !since.is_some_and(|state| was_dropped(state, &kept.to_string())) {
         text += &format!(
@@ -120,6 +148,15 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let is_repeated = last.source.is_none()
         && given.as_ref().is_none_or(|[name]| *name == last.rolled_back_to.to_string());
     if state.last.is_some() && is_repeated {
+        if last.omitted_keys > 0 && task.context.flags.bool("include-owned") {
+            return Err(format!(
+                "nothing was changed: this rollback has already been done without --include-owned, \
+                 and its state is gone. The {} that it left out must be written again by their \
+                 clients, or restored from a backup",
+                keys(last.omitted_keys)
+            )
+            .into());
+        }
         if cluster.revision > last.revision {
             task.context.err(
                 "Nothing was changed: this rollback has already been done, and the writes made \
@@ -139,10 +176,10 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let [name] = given.unwrap_or_else(|| [last.kept_revision.to_string()]);
     let kept = find_kept(&state, &name)?;
     let survey = task.wait(admin.survey()).await?;
-    check_rollback(&survey, kept).map_err(|reason| format!("cannot roll back: {reason}"))?;
     let includes_owned = task.includes_owned(&survey)?;
     let caller = Caller::new(&admin.client.config().credentials, &cluster);
-    let described = task.wait(admin.describe_kept(kept.revision, caller.name)).await?;
+    let described = task.wait(admin.describe_for_plan(kept.revision, caller.name)).await?;
+    let effects = check(kept, &described, &survey, keeps_users)?;
 
     let users = if keeps_users {
         "are not changed"
@@ -152,14 +189,18 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let mut plan = vec![
         format!("Roll the cluster back to state {}.", describe_kept(kept)),
         format!("Users, passwords, roles and tenants {users}."),
-        EFFECT_ON_CLIENTS.to_owned(),
     ];
+    plan.extend(effects_on_clients(&effects, &survey));
     if has_safe_switch(&survey) {
-        plan.extend(tenants::plan(
-            &described,
-            &tenants::parse(&described.kept_tenant_records),
-            keeps_users,
-        ));
+        let earlier = Earlier::standby(&described, kept).tenants;
+        plan.extend(tenants::lines(&effects.tenants, &earlier, keeps_users));
+        if !includes_owned && described.outline.is_none_or(|it| it.has_leases) {
+            plan.push(
+                "Keys that active leases had in that state, but no longer have, will be lost for \
+                 good unless you pass --include-owned now."
+                    .to_owned(),
+            );
+        }
     } else {
         plan.push("Restart clients that cache keys afterward: until all members are upgraded, a rollback lowers modification revisions.".to_owned());
     }
@@ -176,6 +217,13 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let id = resumed.map_or_else(|| rand::random_range(2..u64::MAX), |it| it.id);
     task.wait(prepare_rollback(&admin, id, kept.revision, u32::MAX)).await?;
 
+    // Copying takes minutes, in which disks fill and tenants change.
+    let described = task.wait(admin.describe_for_plan(kept.revision, "")).await?;
+    let survey = task.wait(admin.survey()).await?;
+    check(kept, &described, &survey, keeps_users).map_err(|reason| {
+        format!("{reason}. To free the copy so far, run `drystone ctl cluster drop staged`")
+    })?;
+
     let request = Switch {
         kept_revision: kept.revision,
         min_revision: 0,
@@ -186,6 +234,18 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     };
     let done = task.wait(switch(&admin, id, request)).await?;
     conclude(&mut task, &admin, "Rolled back", &done, None).await
+}
+
+fn check(
+    kept: &Kept,
+    cluster: &RestoresDescription,
+    survey: &ClusterSurvey,
+    keeps_users: bool,
+) -> Result<Plan, String> {
+    plan(cluster, &Earlier::standby(cluster, kept), keeps_users)
+        .map_err(|refusal| refusal.to_string())
+        .and_then(|plan| check_rollback(survey, kept, &plan).map(|()| plan))
+        .map_err(|reason| format!("cannot roll back: {reason}"))
 }
 
 pub(crate) async fn drop_state(context: &mut Context<'_>) -> Result<Exit, Failure> {

@@ -1,32 +1,21 @@
 //! What the plan of a restore or a rollback says about tenants.
 
-use bytes::Bytes;
-use drystone_admin::restore::tenants::{Fate, fates};
+use drystone_admin::restore::tenants::{Fate, parse};
 use drystone_api::adminpb::RestoresDescription;
 use drystone_machine::tenancy::Tenant;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) fn parse(records: &[Bytes]) -> Vec<Tenant> {
-    records.iter().filter_map(|record| serde_json::from_slice(record).ok()).collect()
-}
-
 /// Names each tenant that does not simply get its keys from `source`.
-pub(super) fn plan(
-    cluster: &RestoresDescription,
-    source: &[Tenant],
-    keeps_users: bool,
-) -> Vec<String> {
-    let state = cluster.restores.clone().unwrap_or_default();
+pub(super) fn lines(fates: &[(Tenant, Fate)], source: &[Tenant], keeps_users: bool) -> Vec<String> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
-    let present = parse(&cluster.tenant_records);
-    let prefixes = BTreeSet::from_iter(present.iter().map(|it| &it.prefix));
+    let prefixes = BTreeSet::from_iter(fates.iter().map(|(it, _)| &it.prefix));
     for gone in source.iter().filter(|it| keeps_users && !prefixes.contains(&it.prefix)) {
         let effect =
             "come back only without --keep-users, which restores their keys but not the tenants";
         groups.entry(effect).or_default().push(gone.name.clone());
     }
 
-    for (tenant, fate) in fates(&present, source, &state, keeps_users) {
+    for (tenant, fate) in fates {
         let effect = match fate {
             Fate::Missing if keeps_users => {
                 "will lose their keys, because they did not exist in that state"
@@ -45,7 +34,7 @@ pub(super) fn plan(
                 "will be restored only as inactive copies, because another cluster may serve them"
             }
         };
-        groups.entry(effect).or_default().push(tenant.name);
+        groups.entry(effect).or_default().push(tenant.name.clone());
     }
 
     let line = |(effect, mut names): (&str, Vec<String>)| {

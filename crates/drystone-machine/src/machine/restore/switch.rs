@@ -11,21 +11,21 @@
 //! another cluster does come back for that long, unless somebody holds it here.
 
 use crate::machine::{Machine, MachineError};
+use crate::restore::incoming::{Incoming, read_standby};
 use crate::restore::tenants::{Fate, fates};
-use crate::restore::{TABLES, is_copied, reserved, reserved_for_copy};
+use crate::restore::{TABLES, is_copied, reserved, reserved_for_copy, standby_id};
 use crate::tenancy::Tenancy as _;
-use crate::tenancy::{Tenant, lease_owners};
-use crate::{Auth, AuthReader, Output, TokenChange};
+use crate::tenancy::Tenant;
+use crate::{AuthReader, Output, TokenChange};
 use bytes::Bytes;
 use drystone_api::adminpb::{Kept, Switch, Switched};
-use drystone_backend::own::{OwnRecord, meta_records, records, standby_prefix};
-use drystone_backend::{Backend as _, BackendError, Batch, MemBackend, Table};
-use drystone_lease::Lessor;
+use drystone_backend::own::{OwnRecord, records, standby_prefix};
+use drystone_backend::{BackendError, Batch, Table};
 use drystone_mvcc::scope::Revisions;
 use drystone_mvcc::{KeyValue, Store};
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::{LeasedKey, Verdict, is_compactor_key, lost_lock_lease, queue_of};
+use drystone_types::lease_rule::{LeasedKey, Verdict, is_compactor_key, lost_lock_lease};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -38,47 +38,6 @@ const ACCOUNTS: [(Table, &[u8]); 5] = [
     (Table::Meta, OwnRecord::Quota.key()),
 ];
 
-/// Everything of a standby state except its keys.
-struct Incoming {
-    records: MemBackend,
-    auth: Auth,
-    leases: Lessor,
-    owners: BTreeMap<LeaseId, i64>,
-}
-
-impl Incoming {
-    /// `None` if a record is invalid. They come from a client, so that must not stop the member.
-    fn parse(tables: &Batch) -> Option<Self> {
-        let store = MemBackend::new();
-        store.write(tables).ok()?;
-        let mut repairs = Batch::new();
-        crate::tenancy::delete_broken_tenants(&store, &mut repairs).ok()?;
-        store.write(&repairs).ok()?;
-
-        Store::check_stored_quotas(&store).ok()?;
-        Some(Self {
-            auth: crate::tenancy::open_auth(&store)
-                .ok()
-                .filter(|auth| auth.revision() < 1 << 62)?,
-            leases: Lessor::open(records(&store, Table::Lease, b"").ok()?, Default::default())
-                .ok()?,
-            owners: lease_owners(&store).ok()?.into_iter().collect(),
-            records: store,
-        })
-    }
-
-    /// The name of the lock or election, if the key ends with the lease ID that its client knew.
-    fn queue_of<'a>(&self, pair: &'a KeyValue) -> Option<&'a [u8]> {
-        let known = self.owner_of(LeaseId(pair.lease)).translate_lease(pair.lease);
-        queue_of(&pair.key, known)
-    }
-
-    /// Only for translating lease IDs.
-    fn owner_of(&self, lease: LeaseId) -> Tenant {
-        Tenant { id: self.owners.get(&lease).copied().unwrap_or(0), ..Tenant::default() }
-    }
-}
-
 impl Machine {
     /// Returns false, and changes nothing, if the state has invalid records or no room for a tenant that must stay.
     pub(super) fn switch(
@@ -90,9 +49,8 @@ impl Machine {
     ) -> Result<bool, MachineError> {
         let staged =
             self.standby.state.staged.as_ref().filter(|_| switch.kept_revision == 0).cloned();
-        let standby_id =
-            staged.as_ref().map_or(switch.kept_revision, |staged| staged.first_revision);
-        let tables = self.read_standby(standby_id)?;
+        let standby_id = standby_id(&self.standby.state, switch);
+        let tables = read_standby(&*self.backend, standby_id)?;
         let Some(incoming) = Incoming::parse(&tables) else { return Ok(false) };
         let fates = self.tenant_fates(&incoming, switch.keeps_users);
         let staying = if switch.keeps_users { &[] } else { &fates[..] };
@@ -104,9 +62,18 @@ impl Machine {
         next.succeed(&mut self.batch, &self.store);
 
         let mut untouched = BTreeSet::new();
-        for (tenant, _) in fates.iter().filter(|(_, fate)| *fate == Fate::Untouched) {
-            self.keep_keys_of(tenant, &mut next)?;
-            untouched.insert(tenant.id);
+        for (tenant, fate) in &fates {
+            if *fate == Fate::Untouched {
+                self.keep_keys_of(tenant, &mut next)?;
+                untouched.insert(tenant.id);
+            } else if *fate == Fate::Missing
+                && switch.keeps_users
+                && self.has_client_safe_switch()
+                && !mutant!("machine.new_tenant_gets_old_keys")
+            {
+                // Whatever the source has below its prefix was somebody else's.
+                self.leave_out_keys_of(tenant, &mut next)?;
+            }
         }
         let unheld = self.revoke_stand_ins(&untouched);
         let omitted_keys =
@@ -163,11 +130,11 @@ impl Machine {
     ) -> Result<Option<Incoming>, BackendError> {
         let mut has_changed = false;
         for (tenant, _) in fates.iter().filter(|(_, fate)| *fate == Fate::Untouched) {
-            let old = source.auth.tenant(&tenant.name);
-            if old.is_none_or(|it| (it.id, &it.prefix) != (tenant.id, &tenant.prefix)) {
-                if !self.add_account_of(tenant, (&source.auth, &source.records), &mut tables)? {
+            if !source.has(tenant) {
+                if !source.has_place_for(tenant, &*self.backend)? {
                     return Ok(None);
                 }
+                self.add_account_of(tenant, &mut tables)?;
                 has_changed = true;
             }
         }
@@ -185,16 +152,6 @@ impl Machine {
             |it: &Tenant| incoming.auth.tenant(&it.name).is_some_and(|old| old.id == it.id);
         let moved = present.filter(|it| !it.confirms_leases() && is_restored(it));
         moved.map(|tenant| (tenant.clone(), Fate::KeepsPlace)).collect()
-    }
-
-    fn read_standby(&self, id: i64) -> Result<Batch, BackendError> {
-        let mut tables = Batch::new();
-        for (table, _) in TABLES {
-            for (key, value) in meta_records(&*self.backend, &standby_prefix(id, table))? {
-                tables.put(table, key, value);
-            }
-        }
-        Ok(tables)
     }
 
     /// Also returns the revision that the live state had when the keys got their revisions.
@@ -232,11 +189,13 @@ impl Machine {
 
         let (keys, bytes) = self.store.count_keys();
         let revisions = self.store.revisions().encode();
+        let leased_bytes = self.has_client_safe_switch().then(|| self.store.leased_bytes());
         self.standby.state.kept.push(Kept {
             revision,
             revisions,
             keys,
             bytes,
+            leased_bytes,
             replaced_at_ms,
             is_auth_enabled: self.auth.is_enabled(),
         });

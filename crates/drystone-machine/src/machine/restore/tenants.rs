@@ -6,53 +6,32 @@ use crate::tenancy::Tenancy as _;
 use crate::tenancy::{Phase, Tenant};
 use crate::{Auth, Output};
 use drystone_api::adminpb::Whereabouts;
-use drystone_backend::own::{OwnRecord, meta_records};
-use drystone_backend::{BackendError, Batch, Read, Table};
+use drystone_backend::own::OwnRecord;
+use drystone_backend::{BackendError, Batch, Table};
 use drystone_mvcc::{KeyValue, Store};
 
 /// The list is stored and sent with every step of a restore. The oldest entries are forgotten.
 const WHEREABOUTS_MAX: usize = 4_096;
 
 impl Machine {
-    /// Adds the user, role and quota of a tenant that the source lacks to the source's `tables`. Returns false if the source
-    /// has no authentication, or uses the tenant's name or prefix for something else.
+    /// Adds the user, role and quota of a tenant that the source lacks to the source's `tables`.
     pub(super) fn add_account_of(
         &self,
         tenant: &Tenant,
-        (auth, records): (&Auth, &dyn Read),
         tables: &mut Batch,
-    ) -> Result<bool, BackendError> {
-        let (name, prefix) = (&tenant.name, tenant.prefix.as_bytes());
-        let is_taken = auth.user(name).is_some()
-            || auth.role(name).is_some()
-            || auth.tenants().any(|it| it.id == tenant.id || it.prefix == tenant.prefix);
-        if is_taken || !auth.is_enabled() {
-            return Ok(false);
-        }
-
-        // An overlapping quota is allowed if the present state has one of the same kind, which is its last byte.
-        let quota_key = |prefix: &[u8]| [OwnRecord::Quota.key(), prefix].concat();
-        for (other, quota) in meta_records(records, OwnRecord::Quota.key())? {
-            if other.starts_with(prefix) || prefix.starts_with(&other) {
-                let present = self.backend.get(Table::Meta, &quota_key(&other))?;
-                if present.is_none_or(|it| it.last() != quota.last()) {
-                    return Ok(false);
-                }
-            }
-        }
-
-        let name = name.as_bytes();
+    ) -> Result<(), BackendError> {
+        let name = tenant.name.as_bytes();
         for (table, key) in [
             (Table::AuthUsers, name.to_vec()),
             (Table::AuthRoles, name.to_vec()),
             (Table::Meta, [OwnRecord::Tenant.key(), name].concat()),
-            (Table::Meta, quota_key(prefix)),
+            (Table::Meta, [OwnRecord::Quota.key(), tenant.prefix.as_bytes()].concat()),
         ] {
             if let Some(record) = self.backend.get(table, &key)? {
                 tables.put(table, key, record);
             }
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Gives `next` the tenant's present keys. The lease rule adds those that have leases.
@@ -61,17 +40,24 @@ impl Machine {
         tenant: &Tenant,
         next: &mut Store,
     ) -> Result<(), MachineError> {
-        let prefix = tenant.prefix.as_bytes();
-        for revision in next.key_revisions(prefix) {
-            let pair = self.store.stored_pair(revision)?;
-            next.carry_over(&mut self.batch, KeyValue { version: 0, ..pair })?;
-        }
-
-        for revision in self.store.key_revisions(prefix) {
+        self.leave_out_keys_of(tenant, next)?;
+        for revision in self.store.key_revisions(tenant.prefix.as_bytes()) {
             let pair = self.store.stored_pair(revision)?;
             if pair.lease == 0 {
                 next.carry_over(&mut self.batch, pair)?;
             }
+        }
+        Ok(())
+    }
+
+    pub(super) fn leave_out_keys_of(
+        &mut self,
+        tenant: &Tenant,
+        next: &mut Store,
+    ) -> Result<(), MachineError> {
+        for revision in next.key_revisions(tenant.prefix.as_bytes()) {
+            let pair = self.store.stored_pair(revision)?;
+            next.carry_over(&mut self.batch, KeyValue { version: 0, ..pair })?;
         }
         Ok(())
     }

@@ -381,7 +381,9 @@ async fn a_tenant_that_moved_in_outlasts_the_restore_of_an_earlier_state() {
         assert_eq!(run(&new, "ctl get other"), format!("other\n{other}\n"));
     }
     for source in ["quota", "name"] {
-        fails(&new, &format!("ctl cluster restore {source}.db -y"), "Pass --keep-users");
+        for mode in ["--dry-run", "-y"] {
+            fails(&new, &format!("ctl cluster restore {source}.db {mode}"), "Pass --keep-users");
+        }
         assert_eq!(run(&new, &state), expected);
     }
 
