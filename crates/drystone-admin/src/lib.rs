@@ -17,6 +17,7 @@ pub mod quorum;
 pub mod recover;
 pub mod replace;
 pub mod restore;
+pub mod revisions;
 pub mod source;
 pub mod survey;
 

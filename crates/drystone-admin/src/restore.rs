@@ -23,11 +23,6 @@ const CHUNK_BYTES_MAX: u64 = 256 << 10;
 /// What an entry adds to its chunk.
 const ENTRY_OVERHEAD_BYTES: u64 = 128;
 
-/// 2026-01-01, and a rate of writes that no cluster sustains.
-const REVISION_EPOCH_MS: u64 = 1_767_225_600_000;
-const REVISIONS_PER_MS: u64 = 20;
-const REVISION_MARGIN: i64 = 1_000_000_000;
-
 /// A cluster. Implementations retry while it is unavailable.
 pub trait Target {
     /// Returns the state after the step.
@@ -39,19 +34,6 @@ pub trait Target {
     async fn pause(&self);
 
     fn progress(&self, step: &'static str, count: u64);
-}
-
-/// A revision above all that the clients of a lost cluster have seen.
-///
-/// A fixed margin would not do: that cluster may have been restored from the same snapshot, with the same margin. So
-/// the revision follows the clock.
-pub fn revision_after_loss(source_revision: i64, now_ms: u64) -> i64 {
-    let by_clock = (now_ms.saturating_sub(REVISION_EPOCH_MS) * REVISIONS_PER_MS).cast_signed();
-    if by_clock > source_revision.max(REVISION_MARGIN) {
-        by_clock
-    } else {
-        source_revision.saturating_add(REVISION_MARGIN)
-    }
 }
 
 /// See [`FeatureLevel::SAFE_SWITCH`].

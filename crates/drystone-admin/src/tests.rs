@@ -2,7 +2,7 @@ use crate::findings::{Severity, findings};
 use crate::quorum::{can_stop, failures_tolerated};
 use crate::recover::{Promise, best_survivor};
 use crate::restore::plan::Plan;
-use crate::restore::revision_after_loss;
+use crate::revisions::{bumped_revision, revision_after_loss};
 use crate::{join, replace};
 use drystone_api::adminpb::{ClusterSurvey, Details, Member, Report};
 
@@ -137,6 +137,25 @@ fn a_second_total_loss_gets_a_higher_revision_from_the_same_snapshot() {
     assert_eq!(revision_after_loss(500, now + hour), first + 72_000_000);
     assert_eq!(revision_after_loss(first + 9, now + hour), first + 72_000_000);
     assert_eq!(revision_after_loss(500, 0), 1_000_000_500);
+}
+
+#[test]
+fn no_default_bump_gets_ahead_of_the_restore_after_a_total_loss() {
+    let (now, minute, bump) = (1_800_000_000_000, 60_000, 2_000_000_000);
+    assert_eq!(bumped_revision(500, bump, now), 2_000_000_500);
+
+    let restored = revision_after_loss(500, now);
+    let resumed = bumped_revision(restored + 9, bump, now + minute);
+    assert!(resumed > restored + 1_000_000);
+    assert!(revision_after_loss(restored, now + 2 * minute) > resumed);
+
+    // A large restore has just put the cluster ahead of the clock.
+    let recovered = revision_after_loss(restored + 1_000_000, now);
+    assert!((restored + 1_000_001..revision_after_loss(500, now + minute)).contains(&recovered));
+
+    // An explicit bump, or a wrong clock.
+    assert_eq!(bumped_revision(restored + bump, bump, now), restored + 2 * bump);
+    assert_eq!(bumped_revision(500, bump, 0), 2_000_000_500);
 }
 
 #[test]

@@ -9,6 +9,7 @@ pub(crate) use relocate::relocate;
 pub(crate) use resume::resume;
 pub(crate) use transfer::{export, import, restore};
 
+use drystone_admin::revisions::bumped_revision;
 use drystone_api::drystonepb::{Tenant, TenantName, TenantSettings, tenancy_change::Change};
 use drystone_api::transferpb::Phase;
 use drystone_go::format_bytes;
@@ -23,6 +24,32 @@ use crate::print::units;
 const RAISED: &str = "Note: the cluster's revision was raised. Take new snapshots and exports of \
                       this cluster, because restoring or importing an older one now requires a \
                       larger --bump-revision.";
+
+/// How far the revision is raised above one that the tenant's clients have seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Bump {
+    Exactly(i64),
+    /// It stops at the clock, or a restore after a total loss would lower the revision.
+    AtMost(i64),
+}
+
+impl Bump {
+    fn of(context: &Context<'_>) -> Self {
+        let amount = context.flags.int("bump-revision");
+        if context.flags.changed("bump-revision") {
+            Self::Exactly(amount)
+        } else {
+            Self::AtMost(amount)
+        }
+    }
+
+    fn above(self, revision: i64) -> i64 {
+        match self {
+            Self::Exactly(amount) => revision.saturating_add(amount),
+            Self::AtMost(amount) => bumped_revision(revision, amount, drystone_inspect::now_ms()),
+        }
+    }
+}
 
 fn name(context: &Context<'_>) -> Result<String, Failure> {
     exact_args(context, "expected one argument: a tenant name").map(|[name]| name)

@@ -4,7 +4,7 @@
 
 use crate::member::transport::parse_urls;
 use anyhow::{Context as _, bail};
-use drystone_admin::restore::revision_after_loss;
+use drystone_admin::revisions::revision_after_loss;
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_machine::command::ClusterChange;

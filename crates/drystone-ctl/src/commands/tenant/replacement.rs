@@ -10,11 +10,11 @@ use drystone_api::transferpb::Phase;
 use drystone_inspect::tenancy::{self, Contents, Import, Method, Purpose, TenantSite};
 use drystone_inspect::text::{escape, shell_word};
 use drystone_inspect::{Inspector, View};
-use drystone_transfer::Replaced;
+use drystone_transfer::{Replaced, Site as _};
 use drystone_types::KeyRange;
 
-use super::RAISED;
 use super::resume::{RECLAIM_BUMP, exported_warning, reclaim};
+use super::{Bump, RAISED};
 use crate::commands::inspect::{Field, Records, Waiter, keys};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -45,7 +45,7 @@ impl Replacement {
         context: &mut Context<'_>,
         file: &Path,
         source: &str,
-        bump: i64,
+        bump: Bump,
     ) -> Result<Exit, Failure> {
         let (tenant, mut import) = self.plan(context, file, bump).await?;
         self.inspector.progress().clear();
@@ -98,7 +98,7 @@ impl Replacement {
         &mut self,
         context: &mut Context<'_>,
         file: &Path,
-        bump: i64,
+        bump: Bump,
     ) -> Result<(Tenant, Import), Failure> {
         let Self { inspector, waiter, name, .. } = self;
         let cluster = inspector.cluster()?;
@@ -117,6 +117,7 @@ impl Replacement {
         let contents =
             waiter.wait(Contents::read(file, folder, &tenant.prefix, inspector.progress())).await?;
         let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
+        let bump = bump.above(contents.revision()) - contents.revision();
         Ok((tenant.clone(), waiter.wait(Import::plan(site, &tenancy, contents, bump)).await?))
     }
 
@@ -124,13 +125,7 @@ impl Replacement {
     async fn count(&mut self, tenant: &Tenant) -> Result<(u64, View), Failure> {
         let prefix = tenant.prefix.as_bytes();
         let now = self.waiter.wait(self.inspector.now(prefix)).await?;
-        if now.may_be_stale {
-            return Err(Failure::new(
-                Exit::ERROR,
-                "the read could not be confirmed by a quorum, so the data may be stale. Check \
-                 the cluster's health and try again",
-            ));
-        }
+        require_current(&now)?;
         let count = self.waiter.wait(now.count(KeyRange::prefix(prefix))).await?;
         Ok((count.cast_unsigned(), now))
     }
@@ -225,6 +220,12 @@ impl Replacement {
     }
 }
 
+pub(super) fn require_current(view: &View) -> Result<(), String> {
+    const STALE: &str = "the read could not be confirmed by a quorum, so the data may be stale. \
+                         Check the cluster's health and try again";
+    if view.may_be_stale { Err(STALE.to_owned()) } else { Ok(()) }
+}
+
 /// Warns about a file that may be the wrong one, and about anything that could give a lock two holders.
 async fn check_risks(
     context: &mut Context<'_>,
@@ -272,7 +273,8 @@ async fn check_risks(
 
     match import.method {
         Method::Restore if import.phase == Phase::Exported => {
-            context.warn_and_ask(&exported_warning(name)).await
+            let revision = import.site.describe(false).await?.revision;
+            context.warn_and_ask(&exported_warning(name, RECLAIM_BUMP, revision)).await
         }
         Method::Rewrite if import.has_leases => {
             context

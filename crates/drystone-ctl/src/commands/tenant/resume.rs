@@ -5,13 +5,14 @@ use drystone_api::transferpb::{Phase, step::Action};
 use drystone_inspect::tenancy::TenantSite;
 use drystone_transfer::{Site as _, Transfer, tenant_of};
 
+use super::Bump;
 use super::{RAISED, name, report};
 use crate::commands::inspect::open;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 
 /// Twice the default bump of an import, which the tenant's clients may have seen elsewhere.
-pub(super) const RECLAIM_BUMP: i64 = 2_000_000_000;
+pub(super) const RECLAIM_BUMP: Bump = Bump::AtMost(2_000_000_000);
 
 pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let name = name(context)?;
@@ -53,14 +54,14 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
     let name = site.name();
     let found = site.describe(false).await?;
     let version = tenant_of(&found).map_or(0, |it| it.version);
-    let bump = context.flags.int("bump-revision");
+    let bump = Bump::of(context);
     let is_forced = context.flags.bool("force");
     let refuse =
         |why| Err(Failure::new(Exit::ERROR, format!("cannot resume tenant {name}: {why}")));
 
     match found.phase() {
         Phase::Done | Phase::Held | Phase::Restoring | Phase::Importing => return Ok(()),
-        Phase::Exported if bump == 0 => return Ok(()),
+        Phase::Exported if bump == Bump::Exactly(0) => return Ok(()),
         Phase::Arriving => {
             return refuse(
                 "an unfinished move has copied only part of the tenant's data. Run the move again, \
@@ -79,7 +80,9 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
                  cluster has lost the tenant",
             );
         }
-        Phase::Exported => context.warn_and_ask(&exported_warning(name)).await?,
+        Phase::Exported => {
+            context.warn_and_ask(&exported_warning(name, bump, found.revision)).await?
+        }
         Phase::Moved | Phase::Ready => {
             context
                 .confirm(&format!(
@@ -95,18 +98,28 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
     Ok(())
 }
 
-pub(super) fn exported_warning(name: &str) -> String {
-    format!(
+/// `revision` is the cluster's.
+pub(super) fn exported_warning(name: &str, bump: Bump, revision: i64) -> String {
+    let warning = format!(
         "tenant {name} was frozen and exported. If the exported copy is running on another \
          cluster, stop it there and restart the tenant's clients. Writes made on the other \
          cluster are not copied back."
-    )
+    );
+    match (bump, bump.above(revision) - revision) {
+        (Bump::AtMost(wanted), raise) if raise < wanted => format!(
+            "{warning} This cluster was recently recovered or restored, so its revision is raised \
+             by only {raise}. Clients of a copy with a larger bump, as from etcdutl, will see it \
+             fall, and must be restarted. To avoid that, run `drystone ctl tenant resume {name} \
+             --bump-revision={wanted}` while the tenant is frozen and exported."
+        ),
+        _ => warning,
+    }
 }
 
 /// Takes back a tenant with this version, above the revisions that its clients saw elsewhere. Returns its new version.
-pub(super) async fn reclaim(site: &TenantSite, version: u64, bump: i64) -> Result<u64, Failure> {
+pub(super) async fn reclaim(site: &TenantSite, version: u64, bump: Bump) -> Result<u64, Failure> {
     let transfer = Transfer::new(site);
-    let seen = site.describe(false).await?.revision.saturating_add(bump);
+    let seen = bump.above(site.describe(false).await?.revision);
     transfer.step_from(version, Action::Reclaim(seen)).await?;
     Ok(tenant_of(&transfer.describe(false).await?).map_or(0, |it| it.version))
 }

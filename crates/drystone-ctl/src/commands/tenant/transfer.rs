@@ -8,7 +8,7 @@ use drystone_inspect::text::shell_word;
 use drystone_inspect::{Inspector, KeySelection, Point, View};
 
 use super::name;
-use super::replacement::{Replacement, import_command};
+use super::replacement::{Replacement, import_command, require_current};
 use crate::commands::exact_args;
 use crate::commands::inspect::{Field, Waiter, keys, open_with_settings, required_point, warn_of};
 use crate::context::{Context, Limit};
@@ -95,13 +95,7 @@ async fn export_at(
         prefix.clone_from(&tenancy.tenant(name)?.prefix);
     }
     let view = waiter.wait(inspector.view(point, &KeySelection::new(prefix, Vec::new()))).await?;
-    if view.may_be_stale {
-        return Err(Failure::new(
-            Exit::ERROR,
-            "the read could not be confirmed by a quorum, so the data may be stale. Check the \
-             cluster's health and try again",
-        ));
-    }
+    require_current(&view)?;
     warn_of(context, &view);
     let exported = waiter.wait(tenancy::export(&view, name, file, purpose)).await?;
     if exported.expired_keys > 0 {
@@ -116,7 +110,7 @@ async fn export_at(
 pub(crate) async fn import(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [name, file] =
         exact_args(context, "expected two arguments: a tenant name and a snapshot file")?;
-    let bump = context.flags.int("bump-revision");
+    let bump = super::Bump::of(context);
     let folder = context.flags.text("folder");
     if !folder.is_empty() && context.flags.bool("all-folders") {
         return Err(Failure::arguments("--folder and --all-folders cannot be used together"));
@@ -160,7 +154,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     // A snapshot or a backup may be from before a restore of the cluster, and have a higher revision.
     let mut replacement =
         Replacement { inspector, waiter, records, name, has_begun: resumed.is_some() };
-    let restored = replacement.run(context, &file, &source?, 0).await;
+    let restored = replacement.run(context, &file, &source?, super::Bump::Exactly(0)).await;
     file.disable_cleanup(restored.is_err() && replacement.has_begun);
     restored
 }

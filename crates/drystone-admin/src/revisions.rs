@@ -1,0 +1,30 @@
+//! How far the revision jumps when clients may have seen revisions that a cluster does not have.
+//!
+//! A fixed margin would not do after a total loss: the lost cluster may have been restored from the same snapshot, with
+//! the same margin. So that jump follows the clock, and no other jump may get ahead of the clock.
+
+/// 2026-01-01, and a rate of writes that no cluster sustains.
+const EPOCH_MS: u64 = 1_767_225_600_000;
+const REVISIONS_PER_MS: u64 = 20;
+/// For a revision that the clock does not bound.
+const MARGIN: i64 = 1_000_000_000;
+/// Each restored key takes a revision, so a cluster is ahead of the clock for some minutes after a large restore.
+const LEAD_MAX: i64 = 10_000_000;
+/// For a revision that has caught up with the clock. The clock passes it five seconds later.
+const MARGIN_MIN: i64 = 100_000;
+
+/// `None` if the clock is wrong, or an explicit bump has taken `revision` beyond it.
+fn clock_above(revision: i64, now_ms: u64) -> Option<i64> {
+    let by_clock = (now_ms.saturating_sub(EPOCH_MS) * REVISIONS_PER_MS).cast_signed();
+    (by_clock > MARGIN.max(revision - LEAD_MAX)).then(|| by_clock.max(revision + MARGIN_MIN))
+}
+
+/// A revision above all that the clients of a lost cluster have seen.
+pub fn revision_after_loss(source_revision: i64, now_ms: u64) -> i64 {
+    clock_above(source_revision, now_ms).unwrap_or(source_revision.saturating_add(MARGIN))
+}
+
+/// `revision` plus `margin`, or less if no cluster can have got that far yet.
+pub fn bumped_revision(revision: i64, margin: i64, now_ms: u64) -> i64 {
+    revision.saturating_add(margin).min(clock_above(revision, now_ms).unwrap_or(i64::MAX))
+}
