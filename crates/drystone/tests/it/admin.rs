@@ -6,6 +6,7 @@ mod members;
 mod recover;
 mod restore;
 mod revocation;
+mod running_clients;
 mod setup;
 
 use crate::DRYSTONE;

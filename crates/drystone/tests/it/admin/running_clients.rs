@@ -1,0 +1,140 @@
+//! What running clients and tenants rely on still holds when earlier data comes back.
+
+use super::{GRANT, Site};
+
+#[test]
+fn the_api_servers_compaction_key_is_never_deleted() {
+    let site = Site::started(1, "");
+    site.ok("drystone init --client shop; ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k v
+        ctl snapshot save s.db; ctl tenant export shop shop.db; ctl tenant add late --quota 1MiB
+        for prefix in '' /tenants/shop/ /tenants/late/; do ctl put ${prefix}compact_rev_key 1; done");
+    let all = site.contents();
+
+    for command in [
+        "tenant restore shop --to 2",
+        "tenant import shop shop.db",
+        "cluster restore s.db --keep-users",
+        "cluster rollback",
+    ] {
+        site.ok(&format!("ctl {command} -y"));
+        assert_eq!(site.contents(), all, "{command}");
+    }
+
+    // The key of a deleted tenant would keep its prefix from being used again.
+    site.ok(
+        "ctl snapshot save with.db; ctl cluster restore s.db -y; ctl tenant add late --quota 1MiB",
+    );
+    assert_eq!(site.contents(), all.replace("/tenants/late/compact_rev_key 1 ", ""));
+
+    // After a total loss, only the source has it.
+    site.ok("ctl del compact_rev_key; ctl cluster restore with.db -y");
+    assert_eq!(site.contents(), all);
+}
+
+#[test]
+fn a_key_that_a_switch_changes_is_newer_than_every_read_before_it() {
+    let site = Site::started(1, "");
+    site.ok("ctl put k one; ctl put gone 1; ctl put same 1; ctl snapshot save s.db; ctl put k two; ctl del gone");
+    let changed_by = |command: &str| {
+        let last_before = site.ok(&format!(
+            "ctl cluster {command} -y -w json | grep -o 'previous_state\":[0-9]*' | cut -d: -f2"
+        ));
+        site.ok(&format!(
+            "ctl get '' --prefix --keys-only --min-mod-rev $(({} + 1)) | xargs",
+            last_before.trim()
+        ))
+    };
+    assert_eq!(changed_by("restore s.db"), "gone k\n");
+
+    // Both states now have the second version of this key.
+    site.ok("ctl put k owt; ctl put other 1");
+    assert_eq!(changed_by("rollback"), "k\n");
+    assert_eq!(site.contents(), "k two same 1");
+}
+
+#[test]
+fn keys_never_pass_to_another_tenant_of_the_same_name() {
+    let site = Site::started(1, "");
+    site.ok(&format!("drystone init --client shop; ctl put /tenants/shop/old 1; ctl snapshot save plain.db; ctl del / --prefix
+        ctl tenant add shop --quota 1MiB; (as shop; ctl put secret 1 --lease {GRANT}); ctl snapshot save s.db
+        ctl tenant remove shop -y; ctl tenant purge shop -y; ctl tenant add shop --quota 1MiB"));
+    let lease = site.ok(&format!("as shop; id={GRANT}; ctl put mine 1 --lease $id >&2; echo $id"));
+    let before = site.revision();
+
+    for (arguments, message) in [
+        ("s.db --keep-users", "belonged to another tenant"),
+        ("plain.db --keep-users", "belonged to another tenant or user"),
+        ("s.db", "the leased keys of a later tenant"),
+    ] {
+        for mode in ["--dry-run", "-y --force"] {
+            site.fails(&format!("ctl cluster restore {arguments} {mode}"), message);
+        }
+    }
+    assert_eq!(site.revision(), before);
+
+    // Nothing passes from one to the other now.
+    site.ok(&format!(
+        "(as shop; ctl lease revoke {}; ctl put mine 2); ctl cluster restore s.db -y",
+        lease.trim()
+    ));
+    assert_eq!(site.contents(), "/tenants/shop/secret 1");
+    site.fails("ctl cluster rollback --keep-users -y", "belonged to another tenant");
+    site.ok("ctl cluster rollback -y");
+    assert_eq!(site.contents(), "/tenants/shop/mine 2");
+}
+
+#[test]
+fn a_resume_says_so_if_the_clock_limits_its_bump() {
+    let mut site = Site::started(2, "");
+    let resume = "first; ctl tenant freeze shop; rm -f shop.db; ctl tenant export shop shop.db
+        ctl tenant resume shop 2>&1";
+    site.ok("ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k v");
+    assert!(!site.ok(resume).contains("--bump-revision=2000000000"));
+
+    site.assert_equal_hashes();
+    site.kill(2);
+    site.eventually("drystone utl recover --data-dir d1 -y");
+    assert!(site.ok(resume).contains("--bump-revision=2000000000"));
+}
+
+#[test]
+fn a_rollback_says_beforehand_that_it_drops_released_keys() {
+    let site = Site::started(1, "");
+    site.ok("ctl put k v; ctl snapshot save s.db; ctl cluster restore s.db -y");
+    assert!(!site.ok("ctl cluster rollback --dry-run").contains("--include-owned"));
+
+    site.ok(&format!("ctl put svc 1 --lease {GRANT}; ctl cluster restore s.db -y; ctl del svc"));
+    assert!(site.ok("ctl cluster rollback --dry-run").contains("--include-owned now"));
+    assert!(!site.ok("ctl cluster rollback -y").contains("--include-owned"));
+    site.fails("ctl cluster rollback -y --include-owned", "its state is gone");
+}
+
+#[test]
+fn the_lease_id_of_a_lost_lock_stays_taken_while_its_key_exists() {
+    let mut site = Site::started(2, "");
+    let grant = |id: u32| {
+        format!(
+            r#"first; curl -s --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY \
+                $ETCDCTL_ENDPOINTS/v3/lease/grant -d '{{"ID": {id}, "TTL": 600}}'"#
+        )
+    };
+    let is_granted = |site: &Site, id| {
+        let response = site.ok(&grant(id));
+        assert!(response.contains("TTL") || response.contains("already exists"), "{response}");
+        response.contains("TTL")
+    };
+    site.ok("ctl auth disable");
+    assert!(is_granted(&site, 0x4d) && is_granted(&site, 0x4e));
+    site.ok("ctl put lock/4d 1 --lease 4d; ctl put plain 1 --lease 4e; ctl snapshot save s.db");
+    site.assert_equal_hashes();
+
+    site.kill(2);
+    site.eventually("drystone utl recover --data-dir d1 -y");
+    assert!(!is_granted(&site, 0x4d) && is_granted(&site, 0x4e));
+
+    // The snapshot is now from a lost cluster, so its lock comes back.
+    site.ok("first; ctl del lock/4d; ctl cluster restore s.db -y");
+    assert!(!is_granted(&site, 0x4d));
+    site.ok("first; ctl del lock/4d");
+    assert!(is_granted(&site, 0x4d));
+}
