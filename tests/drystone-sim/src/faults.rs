@@ -196,6 +196,16 @@ pub const MUTANTS: &[Mutant] = &[
         "store",
         "Leases keep their remaining times when the cluster is opened to etcd.",
     ),
+    mutant(
+        "machine.compactor_key_lost",
+        "restores",
+        "A switch replaces or deletes the API servers' compaction key.",
+    ),
+    mutant(
+        "machine.etcd_gets_restored_history",
+        "transfers",
+        "A cluster opens to etcd with the history from before a tenant restore.",
+    ),
     mutant("machine.frozen_tenant_writes", "tenants", "A frozen tenant can still write."),
     mutant(
         "machine.import_after_resume",
@@ -251,9 +261,24 @@ pub const MUTANTS: &[Mutant] = &[
         "The limit of learners is that of the member that applies an entry.",
     ),
     mutant(
+        "machine.lookalikes_not_tracked",
+        "restores",
+        "A restored key with the live key's version keeps a low revision.",
+    ),
+    mutant(
+        "machine.lost_lock_lease_granted_again",
+        "restores",
+        "A lease ID is granted while a lost lock is named after it.",
+    ),
+    mutant(
         "machine.move_without_proof",
         "transfers",
         "The source gives up a tenant without comparing fingerprints.",
+    ),
+    mutant(
+        "machine.new_tenant_gets_old_keys",
+        "transfers",
+        "A switch that keeps the users gives a new tenant the old keys below its prefix.",
     ),
     mutant(
         "machine.permission_asked_of_one_branch",
@@ -304,6 +329,11 @@ pub const MUTANTS: &[Mutant] = &[
         "machine.restore_spares_unheld_keys",
         "restores",
         "A restore or a rollback treats the leases that an earlier restore granted as live.",
+    ),
+    mutant(
+        "machine.restored_keys_look_unchanged",
+        "restores",
+        "A switch leaves the keys that it changes below revisions that clients have read.",
     ),
     mutant(
         "machine.revoke_in_many_revisions",

@@ -71,7 +71,8 @@ pub(crate) fn run(cluster: &mut World, other: &mut World) -> Result<(), Broken> 
 /// `sources` has what each fingerprint must give. Returns the last revision before each switch or recovery.
 fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>, Broken> {
     // Level 8 may lower modification revisions, and must do so again when its entries are replayed.
-    let is_level_8 = cluster.knobs.feature_level.is_some();
+    let is_level_8 = cluster.knobs.feature_level == Some(8);
+    let is_newest = cluster.knobs.feature_level.is_none();
     let mut seen = SeenKeys::default();
     let mut replaced = BTreeMap::new();
     for (previous, record) in cluster.log().iter().zip(&cluster.log()[1..]) {
@@ -91,7 +92,10 @@ fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>
                     let source = last.source.as_ref().map(|it| &sources[&it.fingerprint]);
                     let wanted = source.unwrap_or_else(|| &replaced[&last.rolled_back_to]);
                     request.includes_owned &= !is_level_8;
-                    checks::switched(&before, wanted, &after, request)?;
+                    checks::switched(&before, wanted, &after, request, is_newest)?;
+                    if is_newest {
+                        checks::changes_are_newer(&previous.state, &record.state)?;
+                    }
                     relists(revision)?;
                     replaced.insert(revision, before);
                 } else {
@@ -113,6 +117,9 @@ fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>
         if !is_level_8 {
             seen.read(&record.state)?;
         }
+        if is_newest {
+            checks::locks_end_with_their_leases(&record.state)?;
+        }
     }
     Ok(replaced.into_keys().collect())
 }
@@ -121,7 +128,7 @@ impl Script<'_> {
     /// What happens between two steps.
     fn live(&mut self) -> Result<(), Broken> {
         clients::act(self.cluster, &mut self.random)?;
-        if self.random.percent(1) && self.cluster.knobs.feature_level.is_none() {
+        if self.random.percent(1) && self.cluster.knobs.feature_level != Some(8) {
             self.recover()?;
         }
 

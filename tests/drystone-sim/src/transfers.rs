@@ -4,6 +4,7 @@
 //! requests arrive again. The command may die at any request, and is then run again.
 
 mod clients;
+mod ending;
 mod site;
 
 use crate::random::{Draw, Purpose, stream};
@@ -90,7 +91,11 @@ pub(crate) fn run(clusters: [&mut World; 2]) -> Result<(), Broken> {
         )?;
         script.restore_and_roll_back(home)?;
     }
-    script.into_inner().pass_time()
+
+    let mut script = script.into_inner();
+    script.pass_time()?;
+    ending::new_tenant_gets_no_old_keys(script.on(1 - home)?)?;
+    ending::return_to_etcd(script.on(home)?)
 }
 
 async fn execute(

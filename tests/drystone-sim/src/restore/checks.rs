@@ -1,6 +1,6 @@
 //! What must hold after a switch or a recovery, and after all standby states are dropped.
 
-use super::clients::LOCK;
+use super::clients::{COMPACTOR_KEY, LEASES, LOCK};
 use crate::checkers::replay;
 use crate::rule::{Broken, ensure, equal, failed};
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use drystone_machine::{Machine, MachineConfig};
 use drystone_mvcc::scope::{Revisions, Scoped};
 use drystone_mvcc::{KeyValue, PrefixQuota};
 use drystone_types::LeaseId;
+use drystone_types::lease_rule::lost_lock_lease_of;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -74,8 +75,31 @@ impl SeenKeys {
     }
 }
 
+/// A client that finds the key of its lease ID takes the lock for its own.
+pub(super) fn locks_end_with_their_leases(state: &replay::State) -> Result<(), Broken> {
+    for id in LEASES.filter(|id| state.leases.contains_key(id)) {
+        let lease = state.keys.get(format!("{LOCK}{id:x}").as_bytes()).map_or(id, |it| it.lease);
+        equal("a lock's key belongs to the lease that it names", &(), lease, id)?;
+    }
+    Ok(())
+}
+
+pub(super) fn changes_are_newer(
+    before: &replay::State,
+    after: &replay::State,
+) -> Result<(), Broken> {
+    for pair in after.keys.values() {
+        let is_unchanged = before.keys.get(&pair.key).is_some_and(|it| it.value == pair.value);
+        let rule = "a key that a switch changes is newer than every read before it";
+        ensure(is_unchanged || pair.mod_revision > before.revision, rule, pair)?;
+    }
+    Ok(())
+}
+
 pub(super) fn recovered(before: &State, after: &State) -> Result<(), Broken> {
-    let renewable = before.leases.keys().find(|id| after.leases.contains_key(id));
+    // No client knows the lease of a lost lock.
+    let is_held = |id: i64| lost_lock_lease_of(id) != id;
+    let renewable = before.leases.keys().find(|id| is_held(**id) && after.leases.contains_key(id));
     equal("a recovery ends every lease", &(), renewable, None)?;
 
     let mut expected = before.keys.clone();
@@ -96,6 +120,7 @@ pub(super) fn switched(
     wanted: &State,
     after: &State,
     Switch { keeps_users, includes_owned, .. }: Switch,
+    keeps_compactor_key: bool,
 ) -> Result<(), Broken> {
     // Nobody holds the leases of an earlier restore, so they protect no key.
     let mut before = before.clone();
@@ -126,6 +151,9 @@ pub(super) fn switched(
     for key in [before, wanted, after].into_iter().flat_map(|state| state.keys.keys()) {
         let [old, source, new] = [before, wanted, after].map(|state| state.keys.get(key));
         match source.filter(|pair| pair.lease != 0) {
+            _ if key == COMPACTOR_KEY && old.is_some() && keeps_compactor_key => {
+                equal("API servers keep their compaction key", key, new, old)?
+            }
             _ if is_lock(key) => equal("a lock keeps its holder and its queue", key, new, old)?,
             _ if old.is_some_and(|pair| pair.lease != 0) => {
                 equal("a live lease keeps its keys", key, new, old)?

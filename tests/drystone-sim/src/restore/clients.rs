@@ -11,8 +11,10 @@ use rand::Rng as _;
 use rand::rngs::StdRng;
 
 pub(super) const LOCK: &str = "lock/";
+/// As kube-apiserver has it.
+pub(super) const COMPACTOR_KEY: &str = "compact_rev_key";
 /// The leases that clients hold. All others are from a restore.
-const LEASES: std::ops::Range<i64> = 0xa0..0xa4;
+pub(super) const LEASES: std::ops::Range<i64> = 0xa0..0xa4;
 
 /// Many of the requests are refused, for example for a lease that does not exist.
 pub(super) fn act(cluster: &mut World, random: &mut StdRng) -> Result<(), Broken> {
@@ -63,6 +65,7 @@ pub(super) fn act(cluster: &mut World, random: &mut StdRng) -> Result<(), Broken
             bytes: random.pick(&[1_000, 1 << 20]),
             per_folder: false,
         })),
+        19 if random.percent(50) => put(COMPACTOR_KEY.to_owned(), 0),
         _ => put(key, 0),
     };
     cluster.command("root", command).map(drop)
