@@ -164,15 +164,20 @@ fn the_tenants_priorities_and_backup_of_0_2_open_whole() {
 
 #[test]
 fn the_deltas_and_the_previous_state_of_0_3_open_whole() {
-    let (server, folder) = opens_whole_and_goes_on(&Release {
-        commit: "a53ac09a",
-        revision: 203,
-        hash: 2542699313,
-        lease: "05eaa2d4a08d4902",
-        users: "bob\ncold\nroot\nshop\n",
-    });
+    opens_whole_and_rolls_back("a53ac09a", 2542699313, "05eaa2d4a08d4902");
+}
+
+#[test]
+fn the_deltas_and_the_previous_state_of_0_4_open_whole() {
+    opens_whole_and_rolls_back("dcd89fef", 512456654, "05eaa2e106099402");
+}
+
+fn opens_whole_and_rolls_back(commit: &'static str, hash: u32, lease: &'static str) {
+    let users = "bob\ncold\nroot\nshop\n";
+    let (server, folder) =
+        opens_whole_and_goes_on(&Release { commit, revision: 203, hash, lease, users });
     let verified = backup(folder.path(), "verify --all").unwrap();
-    assert!(verified.contains("complete: revision 203, hash 2542699313\n"), "{verified}");
+    assert!(verified.contains(&format!("complete: revision 203, hash {hash}\n")), "{verified}");
 
     let before = server.ask_json(&["get", "k/1", ROOT])["header"]["revision"].as_i64();
     let rollback = server.ctl(&["cluster", "rollback", "--keep-users", "--yes", ROOT]).output();
@@ -194,4 +199,27 @@ fn the_restores_rollbacks_and_moves_of_0_3_replay_to_the_same_state() {
     backup(folder, "restore --data-dir data").unwrap();
     let all: Value = serde_json::from_reader(File::open(folder.join("all.json")).unwrap()).unwrap();
     assert_eq!(start(folder).ask_json(&["get", "", "--prefix", ROOT])["kvs"], all["kvs"]);
+}
+
+#[test]
+fn every_command_of_0_4_replays_to_the_same_state() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    unpack("dcd89fef/commands.tar.gz", folder);
+    for (timeline, end) in [
+        ("000001a2e512953b", "revision 638277700864, hash 3237995063"),
+        ("000001a2e51314f9", "revision 638278116596, hash 157613145"),
+    ] {
+        let verified = backup(folder, &format!("verify --timeline {timeline}")).unwrap();
+        assert!(verified.contains(&format!("complete: {end}\n")), "{verified}");
+    }
+
+    let server = start(folder);
+    let all: Value = serde_json::from_reader(File::open(folder.join("all.json")).unwrap()).unwrap();
+    assert_eq!(server.ask_json(&["get", "", "--prefix", ROOT])["kvs"], all["kvs"]);
+    let hash = &server.ask_json(&["endpoint", "hashkv", ROOT])[0]["HashKV"];
+    assert_eq!(
+        (&hash["hash"], &hash["compact_revision"]),
+        (&json!(157613145), &json!(638278116592_i64))
+    );
 }
