@@ -130,19 +130,19 @@ fn may_succeed(own: &[Listing], other: &[Listing], target: Target) -> bool {
     let end = |listings: &[Listing]| listings.iter().map(Listing::last).max_by_key(|it| it.time_ms);
     let began = own.iter().map(Listing::first).min_by_key(|it| it.time_ms);
     let (Some(began), Some(now), Some(ended)) = (began, end(own), end(other)) else { return false };
-    let came_first = ended.time_ms <= began.time_ms + CLOCK_SKEW_MS;
 
-    let is_own_point = match target {
-        Target::Newest => false,
-        Target::Time(time_ms) => time_ms >= began.time_ms,
-        Target::Revision(revision) => revision >= began.revision,
-        Target::Index(_) => true,
-    };
-    if is_own_point {
-        return came_first && ended.revision > began.revision;
+    // A standby starts before the loss.
+    let came_first = ended.time_ms <= began.time_ms + CLOCK_SKEW_MS;
+    let is_lost = came_first || ended.time_ms + STOPPED_MS < now.time_ms;
+    match target {
+        _ if ended.revision <= 1 => false,
+        // Restoring its own newest state would change nothing.
+        Target::Newest => true,
+        _ if came_first && now.revision < ended.revision => true,
+        Target::Time(time_ms) => is_lost && time_ms <= ended.time_ms.max(began.time_ms),
+        Target::Revision(revision) => is_lost && revision <= ended.revision,
+        Target::Index(_) => is_lost,
     }
-    // A restore raises the revision, so a higher one proves nothing here. A standby starts before the loss.
-    ended.revision > 1 && (came_first || ended.time_ms + STOPPED_MS < now.time_ms)
 }
 
 fn hex(id: u64) -> String {
@@ -266,21 +266,24 @@ mod tests {
     #[test]
     fn the_cluster_must_be_named_only_if_a_lost_one_may_be_meant() {
         let (before, after) = (Target::Time(4 * HOUR_MS), Target::Time(7 * HOUR_MS));
-        let (empty, restored) = (state(6, 1), state(6, 9_000));
-        let standby = [state(1, 1), state(6, 9_000)].concat();
+        let empty = state(6, 1);
+        let restored = [state(6, 1), state(7, 9_000)].concat();
+        let standby = [state(1, 1), state(8, 9_000)].concat();
         for (own, other, target, is_ambiguous) in [
             (&empty, state(5, 50), Target::Newest, true),
-            (&standby, state(5, 50), Target::Newest, true),
-            (&standby, state(6, 50), Target::Newest, false),
             (&empty, state(5, 50), after, true),
+            (&standby, state(8, 50), Target::Newest, true),
+            (&standby, state(5, 50), before, true),
+            (&standby, state(5, 50), after, false),
             (&restored, state(5, 50), Target::Newest, true),
             (&restored, state(5, 50), before, true),
             (&restored, state(5, 50), Target::Revision(40), true),
             (&restored, state(5, 50), after, false),
             (&restored, state(5, 50), Target::Revision(9_001), false),
             // It never had a key, or it runs beside this one.
+            (&restored, state(5, 1), Target::Newest, false),
             (&empty, state(5, 1), Target::Newest, false),
-            (&empty, state(8, 50), Target::Newest, false),
+            (&standby, state(8, 50), before, false),
         ] {
             assert_eq!(may_succeed(own, &other, target), is_ambiguous, "{own:?} {target:?}");
         }
