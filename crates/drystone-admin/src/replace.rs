@@ -189,7 +189,7 @@ pub fn next_change(
 /// nobody bootstraps the cluster again, and any member may know only addresses that are gone.
 pub fn join_flags(survey: &ClusterSurvey, name: &str) -> String {
     let others = voters(survey).filter(|voter| voter.name != name);
-    let best = others.min_by_key(|voter| problem(voter).is_some());
+    let best = others.min_by_key(|voter| (problem(voter).is_some(), &voter.name));
     format!(
         "--join {} (if authentication is enabled, also --join-user or --join-cert-file)",
         best.map_or("URL".to_owned(), |voter| voter.client_urls.join(","))

@@ -133,6 +133,10 @@ impl Error {
         matches!(self, Self::Store(object_store::Error::NotFound { .. }))
     }
 
+    pub(crate) fn is_denied(&self) -> bool {
+        matches!(self, Self::Store(object_store::Error::PermissionDenied { .. }))
+    }
+
     /// Whether this is how a bucket refuses to replace an object: Google's with 403, Azure's with 409.
     pub(crate) fn may_be_refused_replacement(&self) -> bool {
         use object_store::Error::{AlreadyExists, PermissionDenied};

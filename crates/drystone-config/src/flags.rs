@@ -618,7 +618,7 @@ const FEATURES: &[Flag] = &[
         Kind::Text,
         "",
         "Path to a YAML configuration file; if set, other flags and environment variables are \
-         ignored",
+         ignored, except those for --join",
     ),
     used(
         "settings-dir",

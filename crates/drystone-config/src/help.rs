@@ -42,7 +42,8 @@ To check or restore a cluster, see `drystone ctl cluster`. To replace a member, 
 `drystone ctl member replace`. To recover from quorum loss, see `drystone utl recover`.
 
 You can also set each server flag with an environment variable, such as ETCD_DATA_DIR for
---data-dir. With --config-file, all other flags and environment variables are ignored.
+--data-dir. With --config-file, all other flags and environment variables are ignored,
+except those for --join.
 ";
 
 /// The output of `config check --help`.

@@ -142,10 +142,12 @@ fn compare_with_backup(survey: &ClusterSurvey, best: &Member) -> Option<String> 
         source += &format!(" --backup-key-file {}", quote(key_file));
     }
     // An entry in the log that is not known to be committed may differ from the archived one.
-    let advice = if own.last_index < *index {
-        "To get the later writes back"
-    } else {
+    let advice = if own.last_index >= *index {
         "Its log may have the rest. If `drystone utl backup log` shows writes that the recovery lost"
+    } else if own.revision == *revision {
+        "No key differs, but users or leases may. If `drystone utl backup log` shows such changes"
+    } else {
+        "To get the later writes back"
     };
     Some(format!(
         "Warning: the continuous backup reached revision {revision}, at log index {index}, but \
@@ -288,14 +290,15 @@ mod tests {
             Details { revision: 7, applied_index: 100, last_index: 110, ..Default::default() };
         let report = Some(Report { details: Some(own), ..Report::default() });
         let best = Member { report, ..Member::default() };
-        let warning = |index| {
-            let archived = Some(Archived { revision: 7, index, ..Archived::default() });
+        let warning = |revision, index| {
+            let archived = Some(Archived { revision, index, ..Archived::default() });
             compare_with_backup(&ClusterSurvey { archived, ..Default::default() }, &best)
         };
 
-        assert_eq!(warning(100), None);
-        assert!(warning(110).unwrap().contains("Its log may have the rest"));
-        assert!(warning(111).unwrap().contains("To get the later writes back"));
+        assert_eq!(warning(7, 100), None);
+        assert!(warning(8, 110).unwrap().contains("Its log may have the rest"));
+        assert!(warning(7, 111).unwrap().contains("users or leases may"));
+        assert!(warning(8, 111).unwrap().contains("To get the later writes back"));
     }
 
     #[test]

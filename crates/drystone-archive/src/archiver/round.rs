@@ -155,7 +155,13 @@ impl<S: Source> Archiver<S> {
         };
         self.is_failing = done.is_err();
         if let Err(error) = done {
-            self.fail(&error, "the backup failed; retrying");
+            let message = if self.position.is_none() && error.is_denied() {
+                "the backup failed; retrying. If the archived objects will stay unreadable, set \
+                 --backup-url to a new location"
+            } else {
+                "the backup failed; retrying"
+            };
+            self.fail(&error, message);
         }
         // Also after a failure: the archive's disk may be full.
         if occasion == Occasion::Regular {

@@ -81,6 +81,19 @@ fn allowed_common_names_of_clients_are_honored_as_in_etcd() {
 }
 
 #[test]
+fn a_configuration_file_does_not_displace_the_flags_for_joining() {
+    let flags = ["--join=http://a:2379", "--join-user=root:pw", "--name=other"];
+    let (text, code) = check("--config-file", "name: a", &flags, &[]);
+    assert_eq!(code, 0, "{text}");
+    assert!(text.contains("join = http://a:2379"), "{text}");
+    assert!(text.contains("ignored because of --config-file: --name\n"), "{text}");
+
+    let (text, _) =
+        check("--config-file", "name: a", &["--join="], &[("ETCD_JOIN", "http://a:2379")]);
+    assert!(text.contains("join = http://a:2379"), "{text}");
+}
+
+#[test]
 fn a_configuration_file_does_not_displace_drystones_own_security_settings() {
     for name in ["initial-auth-file", "settings-dir", "audit-log-path", "backup-key-file"] {
         let flag = format!("--{name}");

@@ -187,7 +187,10 @@ fn plan(old: &Member, step: &Step, peer_urls: &[String]) -> Vec<String> {
 fn how_to_start(survey: &ClusterSurvey, name: &str, peer_urls: &[String]) -> String {
     let join = join_flags(survey, name);
     let how = match peer_urls.join(",").as_str() {
-        "" => format!("its usual settings and {join}; it will move any old data aside"),
+        "" => format!(
+            "its usual settings and {join}; it will move any old data aside, unless all other \
+             members have changed their peer URLs since it stopped"
+        ),
         urls => format!(
             "--name {name} --initial-advertise-peer-urls {urls} {join}, or with the settings from \
              `drystone init --join {name}=HOST`"

@@ -112,7 +112,7 @@ fn a_recovery_points_to_a_backup_that_has_only_changed_a_user() {
     site.start(1, BACKUP);
     site.eventually("drystone utl recover --data-dir d1 --dry-run");
     let printed = site.ok("drystone utl recover --data-dir d1 -y");
-    assert!(printed.contains("To get the later writes back"), "{printed}");
+    assert!(printed.contains("No key differs, but users or leases may"), "{printed}");
     site.ok(&format!("first; {} -y; ! ctl user get fired", printed.lines().last().unwrap()));
 }
 
