@@ -14,13 +14,14 @@
 //! `clients` show each response to the judge. `manual` has etcd's procedures. `presets` are
 //! fixed sequences of the same steps. `machine` and `relocation` have the steps for disk speeds, addresses
 //! and directory moves. `availability` runs a plan on etcd too, and compares where each serves.
-//! `tasks` uses Drystone's operator commands, such as `cluster restore` and `member replace`. `gray` combines faults
-//! of disks and of the `network`, and times the requests of its own clients.
+//! `tasks` uses Drystone's operator commands, such as `cluster restore` and `member replace`. `faults` injects faults
+//! of processes, disks and the `network`, also during those commands. `gray` times requests under such faults.
 
 mod availability;
 mod backups;
 mod clients;
 mod cluster;
+mod faults;
 mod files;
 mod gray;
 mod machine;
@@ -43,14 +44,12 @@ pub use presets::{Preset, archive, chaos, mixed, rejoin, rotation, torture};
 use crate::options::{Server, or_random};
 use crate::report::Run;
 use crate::tools;
-use crate::volume;
 use anyhow::Context as _;
 use availability::Baseline;
 use cluster::{Operator, Setup, VOLUME_BYTES};
-use drystone_cluster::{Program, until_signalled};
+use drystone_cluster::Program;
 use parking_lot::Mutex;
 use std::time::Duration;
-use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// Stores have files soon.
@@ -101,8 +100,7 @@ impl Config {
     }
 }
 
-/// Does the plan of one seed after the other, and reports each when it is over. Blocks its thread,
-/// which must be one of a runtime's blocking threads.
+/// Does the plan of one seed after the other, and reports each when it is over. Blocks its thread.
 ///
 /// # Errors
 /// What it needs and is not there (root, loop devices, programs), a signal, and those of `report`.
@@ -111,9 +109,8 @@ pub fn run(
     config: &Config,
     report: impl Fn(&Run) -> anyhow::Result<()> + Sync,
 ) -> anyhow::Result<Vec<Run>> {
-    tools::check_for(&[&volume::PROGRAMS[..], &["rsync", "unshare"]].concat())?;
-    let dir = tempfile::tempdir().context("cannot make a temporary directory")?;
-    machine::compile_injectors(dir.path())?;
+    tools::check()?;
+    let injectors = machine::compile_injectors()?;
 
     let has_commands = tasks::are_supported_by(program)?;
     let selection = if has_commands || config.steps == Selection::Gray {
@@ -128,7 +125,7 @@ pub fn run(
     let common = Setup {
         etcd,
         volume_bytes: Some(VOLUME_BYTES),
-        injectors: Some(dir.path().to_owned()),
+        injectors: Some(injectors.path().to_owned()),
         ..Setup::new(program, 0, &[EARLY_SNAPSHOTS.to_owned()])
     };
 
@@ -141,30 +138,25 @@ pub fn run(
         let goes_on = Instant::now() < until && (config.keep_going || !has_failed);
         if goes_on { seeds.lock().next() } else { None }
     };
-    let one_after_the_other = async || {
+    let one_after_the_other = || {
         while let Some(seed) = next_seed() {
             let mut plan = Plan::select(seed, selection);
             if !has_commands {
                 plan.options = plan.options.without_commands();
             }
-            let run = if selection == Selection::Gray {
-                network::inside(plan.members, async |network| {
-                    let common = Setup { network: Some(network), ..common.clone() };
-                    Ok(Box::pin(follow(&common, config, seed, plan)).await)
-                })?
-            } else {
-                Box::pin(follow(&common, config, seed, plan)).await
-            };
+            let run = network::inside(plan.members, async |network| {
+                let common = Setup { network: Some(network), ..common.clone() };
+                Ok(Box::pin(follow(&common, config, seed, plan)).await)
+            })?;
             report(&run)?;
             runs.lock().push(run);
         }
-        Ok(())
+        anyhow::Ok(())
     };
     // A thread for each cluster: mounting and copying block, and must not use up the time of another.
-    let runtime = Handle::current();
     std::thread::scope(|scope| {
-        let work = || runtime.block_on(until_signalled(one_after_the_other()));
-        let threads: Vec<_> = (0..config.clusters).map(|_| scope.spawn(work)).collect();
+        let threads: Vec<_> =
+            (0..config.clusters).map(|_| scope.spawn(one_after_the_other)).collect();
         threads.into_iter().try_for_each(|thread| thread.join().ok().context("a run panicked")?)
     })?;
     Ok(runs.into_inner())
@@ -201,7 +193,10 @@ async fn follow(common: &Setup, config: &Config, seed: u64, plan: Plan) -> Run {
     }
 
     setup.flags.extend_from_slice(&config.server.flags);
-    let run = Operator::run(setup.with_load(), seed, async |operator| {
+    let mut setup = setup.with_load();
+    // The backup job never pauses on a member that is cut off, which would starve the timed clients.
+    setup.load.saves_snapshots &= config.steps != Selection::Gray;
+    let run = Operator::run(setup, seed, async |operator| {
         operator.prepare().await?;
         let mut seen = vec![format!("{} steps on {} member(s)", plan.steps.len(), plan.members)];
         match &baseline {

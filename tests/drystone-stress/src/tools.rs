@@ -17,7 +17,6 @@ const NEEDED: &[(&str, &str)] = &[
     ("mount", "mount"),
     ("umount", "mount"),
     ("mkfs.ext4", "e2fsprogs"),
-    ("dumpe2fs", "e2fsprogs"),
     ("e2fsck", "e2fsprogs"),
     ("findmnt", "util-linux"),
     ("fsfreeze", "util-linux"),

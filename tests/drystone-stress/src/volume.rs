@@ -3,14 +3,13 @@
 
 use crate::tools;
 use anyhow::{Context as _, ensure};
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use rustix::fs::{FallocateFlags, fallocate, statvfs, syncfs};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// The programs that making and freezing file systems needs.
-pub(crate) const PROGRAMS: [&str; 6] =
-    ["timeout", "mount", "umount", "mkfs.ext4", "dumpe2fs", "fsfreeze"];
+pub(crate) const PROGRAMS: [&str; 5] = ["timeout", "mount", "umount", "mkfs.ext4", "fsfreeze"];
 /// Usual size of a file system. Its file is sparse.
 pub(crate) const BYTES: u64 = 2 << 30;
 /// Less free space than this counts as none.
@@ -56,15 +55,13 @@ impl Volume {
         &self.root
     }
 
-    /// Mounts it; whether its journal had something to recover.
-    pub(crate) fn mount(&mut self) -> anyhow::Result<bool> {
+    pub(crate) fn mount(&mut self) -> anyhow::Result<()> {
         let image = tools::path_arg(&self.image)?;
         let root = tools::path_arg(&self.root)?;
-        let features = tools::run(["dumpe2fs", "-h", image])?;
         fs::create_dir_all(root).with_context(|| format!("cannot make {root}"))?;
         tools::run(["mount", "-o", "loop,errors=remount-ro", image, root])?;
         self.mounted = true;
-        Ok(features.contains("needs_recovery"))
+        Ok(())
     }
 
     /// Unmounts it, once no process uses it any more.
@@ -114,9 +111,16 @@ impl Volume {
 
     /// Frees the space again, and syncs that, so that no power cut reverts it.
     pub(crate) fn drain(&self) -> anyhow::Result<()> {
-        fs::remove_file(self.ballast()).context("cannot remove the ballast file")?;
+        // A power cut may have taken the file.
+        if self.ballast().exists() {
+            fs::remove_file(self.ballast()).context("cannot remove the ballast file")?;
+        }
         let root = File::open(&self.root).context("cannot open the volume")?;
         root.sync_all().context("cannot sync the volume's folder")
+    }
+
+    pub(crate) fn sync(&self) -> anyhow::Result<()> {
+        syncfs(File::open(&self.root)?).context("cannot sync the volume")
     }
 
     fn ballast(&self) -> PathBuf {
@@ -138,15 +142,16 @@ impl Volume {
         Freeze::begin(&self.root)
     }
 
-    /// Checks and repairs it while it is not mounted.
-    pub(crate) fn repair(&self) -> anyhow::Result<()> {
+    /// Checks and repairs it, once no process uses it any more.
+    pub(crate) fn repair(&mut self) -> anyhow::Result<()> {
+        self.unmount()?;
         let image = tools::path_arg(&self.image)?;
         let output = tools::output(&["e2fsck", "-fy", image], "")?;
         // e2fsck(8): 0 found nothing, 1 mended what it found.
         let mended = output.status.code().is_some_and(|code| code <= 1);
         let printed = String::from_utf8_lossy(&output.stdout);
         ensure!(mended, "{image} cannot be repaired: {}: {printed}", output.status);
-        Ok(())
+        self.mount()
     }
 }
 
@@ -225,9 +230,7 @@ mod tests {
         volume.refuse_writes().unwrap();
         assert!(fs::write(volume.root().join("file"), "data").is_err());
 
-        volume.unmount().unwrap();
         volume.repair().unwrap();
-        volume.mount().unwrap();
         fs::write(volume.root().join("file"), "data").unwrap();
         other.wait().unwrap();
     }

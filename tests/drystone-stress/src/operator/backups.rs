@@ -24,8 +24,11 @@ impl Operator {
             _ => (program, args),
         };
 
-        let mut command = Command::new(program);
-        command.args(rest);
+        // A member's local socket is in its network namespace.
+        let host = (0..self.nodes.len()).find(|n| args.contains(&&*self.data_dir_flag(*n)));
+        let enter = host.zip(self.network().ok()).map(|(n, network)| network.launcher(n));
+        let mut command = Command::new("env");
+        command.args(enter.unwrap_or_default()).arg(program).args(rest);
         if args[0] == "ctl" {
             command.args(["--dial-timeout=5s", "--command-timeout=15s"]);
             command.args(self.certificates.flags(CTL_FILES));

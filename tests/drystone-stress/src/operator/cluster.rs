@@ -6,7 +6,7 @@ use super::gray::Observation;
 use super::network::Network;
 use super::node::{Data, Membership, Node, free_address};
 use super::patience;
-use super::plan::{Mistake, Options, Security, Source, Who};
+use super::plan::{Mistake, Options, Overlap, Security, Source, Who};
 use super::property::Property;
 use super::security::{Certificates, ROOT, SERVER_FILES};
 use super::tasks::Tenant;
@@ -76,8 +76,7 @@ impl Setup {
         // A deposed etcd ends leases early, and a native snapshot is not a database file.
         let locks = self.program.kind() != "etcd";
         let is_native = self.flags.iter().any(|it| it.contains("native-snapshot"));
-        // The backup job never pauses on a member that is cut off, which would starve the timed clients.
-        let saves_snapshots = locks && !is_native && self.network.is_none();
+        let saves_snapshots = locks && !is_native;
         let pause = Duration::from_millis(150);
         let load =
             Load { writers: 1, pause, first_writes: 200, locks, watches: true, saves_snapshots };
@@ -130,6 +129,8 @@ pub(super) struct Operator {
     pub(super) just_damaged: Option<usize>,
     /// Whether an online restore or `utl recover` was run, so that history may be compacted and other states kept.
     pub(super) has_skipped_revisions: bool,
+    /// What will happen during the main command of the current task.
+    pub(super) overlap: Option<Overlap>,
     pub(super) observation: Option<Observation>,
     /// The `liveness` rules that the etcd of a comparison has broken.
     pub(super) broken_rules: BTreeSet<&'static str>,
@@ -159,6 +160,7 @@ impl Operator {
             history: 0,
             just_damaged: None,
             has_skipped_revisions: false,
+            overlap: None,
             observation: None,
             broken_rules: BTreeSet::new(),
             begun,
@@ -256,11 +258,20 @@ impl Operator {
     }
 
     /// Without a leader, the first member stands in for it.
-    pub(super) async fn find(&self, who: Who) -> usize {
+    pub(super) async fn find_all(&self, who: Who) -> Vec<usize> {
+        let members = self.members();
         match who {
-            Who::Member(n) => n,
-            Who::Leader => self.leader().await.unwrap_or(self.members()[0]),
+            Who::Member(n) => vec![n],
+            Who::Leader => vec![self.leader().await.unwrap_or(members[0])],
+            Who::Majority(first) => {
+                members.iter().copied().cycle().skip(first).take(members.len() / 2 + 1).collect()
+            }
+            Who::All => members,
         }
+    }
+
+    pub(super) async fn find(&self, who: Who) -> usize {
+        self.find_all(who).await[0]
     }
 
     pub(super) fn initial_cluster(&self) -> String {
@@ -409,7 +420,7 @@ impl Operator {
 
         let node = &self.nodes[n];
         let has_excuse = node.data != Data::Intact
-            || node.had_disk_fault
+            || node.had_disk_fault && status.code() > Some(0)
             || node.mistake.is_some()
             || node.membership == Membership::Joining;
         if has_intact_majority && !has_excuse {

@@ -1,6 +1,6 @@
 //! The files of a data directory (`docs/internals/formats/data-directory.md`), and their faults.
 
-use super::plan::{Damage, Fault, File};
+use super::plan::{Damage, File, FileFault};
 use crate::tools;
 use anyhow::Context as _;
 use rand::Rng as _;
@@ -124,12 +124,12 @@ pub(super) fn damage(path: &Path, damage: Damage, aside: &Path) -> io::Result<()
     let offset = place as u64;
     let file = fs::OpenOptions::new().write(true).open(path)?;
     match damage.fault {
-        Fault::Flipped => file.write_all_at(&[!bytes.get(place).copied().unwrap_or(0)], offset),
-        Fault::BadSector => {
+        FileFault::Flipped => file.write_all_at(&[!bytes.get(place).copied().unwrap_or(0)], offset),
+        FileFault::BadSector => {
             Ok(fsetxattr(&file, "user.bad-sector", &offset.to_ne_bytes(), XattrFlags::empty())?)
         }
-        Fault::Cut => file.set_len(offset),
-        Fault::Missing => fs::rename(path, aside),
+        FileFault::Cut => file.set_len(offset),
+        FileFault::Missing => fs::rename(path, aside),
     }
 }
 

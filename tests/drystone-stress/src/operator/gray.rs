@@ -1,4 +1,4 @@
-//! Injects gray failures, and tells the judge's `liveness` rules which faults are active at what time.
+//! Times requests during gray failures, and tells the judge's `liveness` rules which faults are active at what time.
 
 mod expensive;
 mod observer;
@@ -39,11 +39,6 @@ impl Operator {
     pub(super) async fn gray(&mut self, step: Gray) -> anyhow::Result<()> {
         match step {
             Gray::Observe => self.begin_observation().await,
-            Gray::Cut(cut) => self.network()?.cut(cut),
-            Gray::PauseAll => self.nodes.iter_mut().try_for_each(Node::pause),
-            Gray::SlowDisks(delay) => {
-                self.members().into_iter().try_for_each(|n| self.set_sync_delay(n, delay))
-            }
             Gray::Busy(n) => {
                 let client = self.clients.patient(n, expensive::CALL_MAX);
                 let observation = self.observation()?;
@@ -60,10 +55,6 @@ impl Operator {
             Gray::Heal => self.heal().await,
             Gray::Judge => self.judge_observation(),
         }
-    }
-
-    fn network(&self) -> anyhow::Result<&Network> {
-        self.setup.network.as_deref().context("the members have no network of their own")
     }
 
     fn observation(&mut self) -> anyhow::Result<&mut Observation> {

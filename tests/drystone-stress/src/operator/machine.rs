@@ -1,27 +1,31 @@
 //! The machine as a member sees it: the speed of its disk, its IP address, and its `/etc/hosts`.
 
 use super::cluster::Operator;
+use super::network::Network;
+use super::node::free_address;
 use crate::tools;
 use anyhow::Context as _;
 use drystone_cluster::Stop;
 use std::fs;
 use std::io::Write as _;
 use std::net::Ipv4Addr;
-use std::path::Path;
 use std::time::Duration;
+use tempfile::TempDir;
 
 /// Runs a command with the file `$0` as its `/etc/hosts`. It needs a mount namespace of its own.
 const WITH_HOSTS: &str = r#"mount --bind "$0" /etc/hosts && exec "$@""#;
 
-/// Compiles the fault injectors into `dir`.
-pub(super) fn compile_injectors(dir: &Path) -> anyhow::Result<()> {
+/// Compiles the fault injectors into a new directory.
+pub(super) fn compile_injectors() -> anyhow::Result<TempDir> {
+    let dir = tempfile::tempdir().context("cannot make a temporary directory")?;
     let compile = |name: &str, flags: &[&str], source: &str| {
-        let output = dir.join(name);
+        let output = dir.path().join(name);
         let args = [&["cc", "-x", "c", "-o", tools::path_arg(&output)?, "-"], flags].concat();
         tools::feed(args, source).map(drop)
     };
     compile("bad_sector.so", &["-shared", "-fPIC"], include_str!("bad_sector.c"))?;
-    compile("slow_disk", &["-pthread"], include_str!("slow_disk.c"))
+    compile("slow_disk", &["-pthread"], include_str!("slow_disk.c"))?;
+    Ok(dir)
 }
 
 fn host_name(n: usize) -> String {
@@ -31,10 +35,14 @@ fn host_name(n: usize) -> String {
 impl Operator {
     /// The command that goes before member `n`'s own, and its IP address.
     pub(super) fn host(&self, n: usize) -> (Vec<String>, Ipv4Addr) {
-        match &self.setup.network {
-            Some(network) => ([network.launcher(n), self.launcher(n)].concat(), network.ip(n)),
+        match self.setup.network.as_ref().and_then(|it| Some((it.launcher(n), it.ip(n)?))) {
+            Some((enter, ip)) => ([enter, self.launcher(n)].concat(), ip),
             None => (self.launcher(n), Ipv4Addr::LOCALHOST),
         }
+    }
+
+    pub(super) fn network(&self) -> anyhow::Result<&Network> {
+        self.setup.network.as_deref().context("the members have no network of their own")
     }
 
     fn launcher(&self, n: usize) -> Vec<String> {
@@ -63,6 +71,11 @@ impl Operator {
         }
     }
 
+    /// A peer URL of member `n` with another port.
+    pub(super) fn new_peer_url(&self, n: usize) -> anyhow::Result<String> {
+        Ok(self.peer_url(n, &free_address()?.replace("127.0.0.1", &self.nodes[n].ip.to_string())))
+    }
+
     fn delay_path(&self, n: usize) -> String {
         self.path(&format!("sync-delay{n}"))
     }
@@ -79,9 +92,8 @@ impl Operator {
 
     /// Restarts a member at a new IP address, like a pod. Its name still resolves to the old one.
     pub(super) async fn change_ip(&mut self, n: usize) -> anyhow::Result<()> {
-        let node = &mut self.nodes[n];
-        node.stop(Stop::Terminate).await?;
-        node.ip = Ipv4Addr::from_bits(node.ip.to_bits() + 1);
+        self.nodes[n].stop(Stop::Terminate).await?;
+        self.nodes[n].ip = self.network()?.add_ip(n, self.nodes[n].ip)?;
         self.start(n)
     }
 

@@ -2,7 +2,7 @@
 
 use super::cluster::Operator;
 use super::files;
-use super::node::{Data, Membership, free_address};
+use super::node::{Data, Membership};
 use super::plan::Source;
 use super::property::Property;
 use crate::members::metric;
@@ -70,7 +70,10 @@ impl Operator {
         if !self.setup.is_baseline {
             self.until_feature_level(REPAIR_LEVEL).await?;
         }
-        self.nodes.iter_mut().for_each(|node| node.had_disk_fault = false);
+        for node in &mut self.nodes {
+            node.had_disk_fault = false;
+            node.sync()?;
+        }
         self.back_up(revision).await
     }
 
@@ -85,20 +88,6 @@ impl Operator {
             .await?;
         }
         Ok(())
-    }
-
-    /// Ends the faults of a member's process, disk and address and the mistakes of its flags, and starts it.
-    pub(super) async fn resume(&mut self, n: usize) -> anyhow::Result<()> {
-        self.set_sync_delay(n, Duration::ZERO)?;
-        self.publish_ip(n)?;
-
-        let node = &mut self.nodes[n];
-        node.thaw()?;
-        node.drain()?;
-        if node.mistake.take().is_some() {
-            node.stop(Stop::Kill).await?;
-        }
-        self.start(n)
     }
 
     /// Gets a working cluster again, whatever was done to it.
@@ -376,7 +365,7 @@ impl Operator {
     }
 
     pub(super) async fn change_peer_url(&mut self, n: usize) -> anyhow::Result<()> {
-        let url = self.peer_url(n, &free_address()?);
+        let url = self.new_peer_url(n)?;
         let id = self.until("its id", async |operator| operator.id(n).await).await?;
         let asked = self.others(n).first().copied().unwrap_or(n);
         let request = pb::MemberUpdateRequest { id, peer_ur_ls: vec![url.clone()] };

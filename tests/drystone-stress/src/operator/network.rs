@@ -24,6 +24,7 @@ const SUBNET: [u8; 3] = [10, 101, 7];
 /// The clients' last number; members' begin with [`FIRST_MEMBER`].
 const CLIENTS: u8 = 2;
 const FIRST_MEMBER: u8 = 11;
+const MEMBERS_MAX: u8 = 8;
 /// Threads of the clients' runtime.
 const CLIENT_THREADS: usize = 2;
 
@@ -51,6 +52,11 @@ pub(super) fn inside<T: Send>(
     std::thread::scope(|scope| scope.spawn(run).join()).ok().context("the run panicked")?
 }
 
+/// The addresses that members begin with.
+pub(super) fn member_addresses() -> impl Iterator<Item = Ipv4Addr> {
+    (FIRST_MEMBER..FIRST_MEMBER + MEMBERS_MAX).map(address)
+}
+
 fn address(last: u8) -> Ipv4Addr {
     Ipv4Addr::new(SUBNET[0], SUBNET[1], SUBNET[2], last)
 }
@@ -69,7 +75,7 @@ impl Network {
     /// Creates the namespaces and connects them. `prefix` is unique to this run.
     fn create(prefix: String, members: usize) -> anyhow::Result<Network> {
         let addresses = Addresses {
-            members: (FIRST_MEMBER..).take(members).map(address).collect(),
+            members: member_addresses().take(members).collect(),
             clients: address(CLIENTS),
         };
         let mut network = Network { prefix, made: Vec::new(), addresses, cuts: Mutex::default() };
@@ -85,7 +91,7 @@ impl Network {
         plug(&bridge, &clients, "clients", self.addresses.clients)?;
         for n in 0..members {
             let member = self.add(&n.to_string())?;
-            plug(&bridge, &member, &format!("member{n}"), self.ip(n))?;
+            plug(&bridge, &member, &format!("member{n}"), self.addresses.members[n])?;
             self.filter(n)?;
         }
         Ok(())
@@ -102,8 +108,16 @@ impl Network {
         format!("{}-{what}", self.prefix)
     }
 
-    pub(crate) fn ip(&self, host: usize) -> Ipv4Addr {
-        self.addresses.members[host]
+    /// `None` if the host has no namespace.
+    pub(crate) fn ip(&self, host: usize) -> Option<Ipv4Addr> {
+        self.addresses.members.get(host).copied()
+    }
+
+    /// Gives a host one more address, after the `last` that it got.
+    pub(crate) fn add_ip(&self, host: usize, last: Ipv4Addr) -> anyhow::Result<Ipv4Addr> {
+        let ip = Ipv4Addr::from_bits(last.to_bits() + u32::from(MEMBERS_MAX));
+        let (namespace, address) = (self.name(&host.to_string()), format!("{ip}/24"));
+        tools::run(["ip", "-n", &namespace, "addr", "add", &address, "dev", "eth0"]).map(|_| ip)
     }
 
     /// The command prefix that runs a program in a member's namespace, with the caller's mounts.
@@ -126,12 +140,10 @@ impl Network {
         self.filter_all()
     }
 
-    /// Ends a fault.
-    pub(crate) fn restore(&self, cut: Cut) -> anyhow::Result<()> {
-        if let Some(n) = self.cuts().iter().position(|other| *other == cut) {
-            self.cuts.lock().remove(n);
-        }
-        self.filter_all()
+    /// Ends the faults whose first member is `host`.
+    pub(crate) fn restore(&self, host: usize) -> anyhow::Result<()> {
+        let ended = self.cuts.lock().extract_if(.., |cut| cut.member() == host).count();
+        if ended > 0 { self.filter_all() } else { Ok(()) }
     }
 
     /// Ends all faults.

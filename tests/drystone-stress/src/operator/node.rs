@@ -83,7 +83,8 @@ pub(super) struct Node {
     pub(super) is_paused: bool,
     pub(super) sync_delay: Duration,
     pub(super) is_full: bool,
-    /// Whether its disk was full or hung since all members were last checked.
+    pub(super) is_read_only: bool,
+    /// Whether its disk has failed since all members were last checked.
     pub(super) had_disk_fault: bool,
 
     pub(super) data: Data,
@@ -136,6 +137,7 @@ impl Node {
             is_paused: false,
             sync_delay: Duration::ZERO,
             is_full: false,
+            is_read_only: false,
             had_disk_fault: false,
             data: Data::Intact,
             store_bytes: 0,
@@ -171,6 +173,26 @@ impl Node {
         self.freeze.take().map(Freeze::thaw).transpose()?;
         self.is_paused = false;
         Ok(self.process.signal(Signal::CONT)?)
+    }
+
+    /// Ends a pause, and whatever keeps it from writing. Repairing a read-only disk stops the member.
+    pub(super) async fn mend_disk(&mut self) -> anyhow::Result<()> {
+        self.thaw()?;
+        if std::mem::take(&mut self.is_read_only) {
+            self.stop(Stop::Kill).await?;
+            self.volume.iter_mut().try_for_each(Volume::repair)?;
+        }
+        self.drain()
+    }
+
+    /// Makes the operator's own changes to its files survive a power cut.
+    pub(super) fn sync(&self) -> anyhow::Result<()> {
+        self.volume.iter().try_for_each(Volume::sync)
+    }
+
+    pub(super) fn fill_but(&mut self, free_bytes: u64) -> anyhow::Result<()> {
+        self.is_full = true;
+        self.volume()?.fill_but(free_bytes)
     }
 
     /// Frees the space that was taken from its disk.

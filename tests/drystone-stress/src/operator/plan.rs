@@ -1,10 +1,12 @@
 //! The steps of an operator, and which of them a seed gives.
 
+mod faults;
 mod gray;
 mod tasks;
 
+pub(super) use faults::{Fault, chaos_rounds};
 pub(super) use gray::Gray;
-pub(super) use tasks::{Condition, Dropped, Kill, Move, Recovery, Task, TenantSource, Victim};
+pub(super) use tasks::{Condition, Dropped, Move, Order, Overlap, Recovery, Task, TenantSource};
 
 use drystone_cluster::Stop;
 use rand::rngs::StdRng;
@@ -19,6 +21,9 @@ pub(super) enum Who {
     Member(usize),
     /// Whoever leads at that moment.
     Leader,
+    /// The smallest majority that begins with this member.
+    Majority(usize),
+    All,
 }
 
 /// What a restore is made from. Each means the moment of the last backup.
@@ -43,7 +48,7 @@ pub(super) enum File {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(super) enum FileFault {
     Flipped,
     /// Reads of one place give EIO.
     BadSector,
@@ -55,7 +60,7 @@ pub(super) enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Damage {
     pub(super) file: File,
-    pub(super) fault: Fault,
+    pub(super) fault: FileFault,
     /// Chooses among the files of that kind, and the place in the file: 0 to 99.
     pub(super) percent: u8,
     /// How the member is stopped for it, if it is.
@@ -81,7 +86,7 @@ pub(super) enum Moment {
     AfterExit,
 }
 
-/// One thing that is done. A member that a step stops is started again, unless the step is `Stop`.
+/// One thing that is done. A member that a step stops is started again, unless the step is a `Fault`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Wait(Duration),
@@ -103,17 +108,10 @@ pub(super) enum Step {
     RestoreVolumeSnapshots(Who),
 
     // Faults of processes, addresses and disks.
-    Stop(Who, Stop),
+    Fault(Who, Fault),
     Restart(Who, Stop),
-    KillAll,
-    Pause(Who),
     /// Restarts at a new IP address, while its name still resolves to the old one.
     ChangeIp(Who),
-    /// Delays every sync.
-    SlowDisk(Who, Duration),
-    HangDisk(Who),
-    /// Leaves so many MiB free.
-    FillDisk(Who, u64),
     /// The other members write more than their logs keep.
     Outrun(Who),
     /// Ends the faults of this group and the mistakes of the command line, and starts the member.
@@ -136,9 +134,9 @@ pub(super) enum Step {
     Drill(Duration),
 
     /// Uses Drystone's operator commands, rightly or wrongly.
-    Task(Task),
+    Task(Order),
     /// The same on the second cluster, which has one member.
-    OnSecond(Task),
+    OnSecond(Order),
 
     Gray(Gray),
 
@@ -147,7 +145,7 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// Whom it hits, if that is one member.
+    /// Whom it hits.
     pub(super) fn who(mut self) -> Option<Who> {
         self.who_mut().copied()
     }
@@ -158,7 +156,6 @@ impl Step {
             | Step::RestoreAll(_)
             | Step::Probe
             | Step::SwapDirectories(_)
-            | Step::KillAll
             | Step::Drill(_)
             | Step::Task(_)
             | Step::OnSecond(_)
@@ -172,12 +169,8 @@ impl Step {
             | Step::CopyInTwoPasses(who)
             | Step::RestoreVolumeSnapshots(who)
             | Step::ChangeIp(who)
-            | Step::SlowDisk(who, _)
-            | Step::Stop(who, _)
+            | Step::Fault(who, _)
             | Step::Restart(who, _)
-            | Step::Pause(who)
-            | Step::HangDisk(who)
-            | Step::FillDisk(who, _)
             | Step::Resume(who)
             | Step::Outrun(who)
             | Step::Damage(who, _)
@@ -220,7 +213,7 @@ pub(super) struct Options {
     pub(super) has_key: bool,
     /// Whether peer URLs have names, which [`Step::ChangeIp`] needs.
     pub(super) has_host_names: bool,
-    /// Whether syncs are intercepted, which [`Step::SlowDisk`] needs.
+    /// Whether syncs are intercepted, which [`Fault::SlowDisk`] needs.
     pub(super) has_slow_disks: bool,
 }
 
@@ -302,7 +295,8 @@ impl Plan {
             );
         }
         for _ in 0..draw.random.random_range(1..=2) {
-            let rounds: [(Round, u32); 4] = [
+            let rounds: [(Round, u32); 5] = [
+                (Draw::chaos_round, 3),
                 (Draw::lag_round, 2),
                 (Draw::harmful_round, 5),
                 (Draw::slow_round, 2),
@@ -320,7 +314,8 @@ impl Plan {
             options.security = options.security.min(Security::Auth);
         }
         options.has_host_names = steps.iter().any(|step| matches!(step, Step::ChangeIp(_)));
-        options.has_slow_disks = steps.iter().any(|step| matches!(step, Step::SlowDisk(..)));
+        options.has_slow_disks =
+            steps.iter().any(|step| matches!(step, Step::Fault(_, Fault::SlowDisk(_))));
         Plan { members: draw.members, options, steps }
     }
 }
@@ -441,8 +436,11 @@ impl Draw {
     fn slow_round(&mut self) -> Vec<Step> {
         let delay =
             Duration::from_millis(self.weighted(&[(300, 1), (700, 1), (1_300, 4), (2_000, 1)]));
-        let mut steps: Vec<Step> =
-            self.some_members().into_iter().map(|who| Step::SlowDisk(who, delay)).collect();
+        let mut steps: Vec<Step> = self
+            .some_members()
+            .into_iter()
+            .map(|who| Step::Fault(who, Fault::SlowDisk(delay)))
+            .collect();
         steps.extend([Step::Wait(self.seconds(3, 6)), Step::Probe]);
         if self.random.random_bool(0.5) {
             steps.extend([self.disturbance(), Step::Wait(self.seconds(1, 5)), Step::Probe]);
@@ -453,10 +451,17 @@ impl Draw {
     /// A member falls so far behind that it needs a snapshot.
     fn lag_round(&mut self) -> Vec<Step> {
         let who = self.member();
-        let stop = Step::Stop(who, self.stop());
-        let fault = self.weighted(&[(Step::Pause(who), 3), (Step::HangDisk(who), 1), (stop, 1)]);
+        let stop = Fault::Stop(self.stop());
+        let fault = self.weighted(&[(Fault::Pause, 3), (Fault::HungDisk, 1), (stop, 1)]);
         let [before, after] = [self.seconds(5, 15), self.seconds(1, 5)].map(Step::Wait);
-        vec![fault, before, Step::Outrun(who), Step::Resume(who), after, Step::Probe]
+        vec![
+            Step::Fault(who, fault),
+            before,
+            Step::Outrun(who),
+            Step::Resume(who),
+            after,
+            Step::Probe,
+        ]
     }
 
     /// A rolling restart of pods. A DNS cache may keep a pod's old address while the next one restarts.
@@ -484,12 +489,12 @@ impl Draw {
         ];
         let choices = [
             (Step::MoveLeader(who), 2),
-            (Step::Stop(who, self.stop()), 2),
+            (Step::Fault(who, Fault::Stop(self.stop())), 2),
             (Step::Restart(who, Stop::Kill), 3),
-            (Step::KillAll, 1),
-            (Step::Pause(who), 1),
-            (Step::HangDisk(who), 5),
-            (Step::FillDisk(who, self.weighted(&[(0, 1), (8, 2), (40, 1)])), 5),
+            (Step::Restart(Who::All, Stop::Kill), 1),
+            (Step::Fault(who, Fault::Pause), 1),
+            (Step::Fault(who, Fault::HungDisk), 5),
+            (Step::Fault(who, Fault::FullDisk(self.weighted(&[(0, 1), (8, 2), (40, 1)]))), 5),
             (Step::Resume(who), 1),
             (Step::Mistake(who, self.weighted(&mistakes)), 3),
             (Step::Drill(self.seconds(4, 10)), 3 * archive),
@@ -526,13 +531,14 @@ impl Draw {
         let (place, loss) =
             if matches!(file, File::Catalogue | File::Other) { (1, 2) } else { (3, 1) };
         let fault = self.weighted(&[
-            (Fault::Flipped, 2 * place),
-            (Fault::BadSector, place),
-            (Fault::Cut, loss),
-            (Fault::Missing, 2 * loss),
+            (FileFault::Flipped, 2 * place),
+            (FileFault::BadSector, place),
+            (FileFault::Cut, loss),
+            (FileFault::Missing, 2 * loss),
         ]);
         let stop = self.stop();
-        let is_stopped = matches!(fault, Fault::Cut | Fault::Missing) && file != File::Table
+        let is_stopped = matches!(fault, FileFault::Cut | FileFault::Missing)
+            && file != File::Table
             || self.random.random_bool(0.4);
         let percent = self.random.random_range(0..100);
         Damage { file, fault, percent, stop: is_stopped.then_some(stop) }

@@ -12,6 +12,7 @@ pub mod rejoin;
 mod rolling_restart;
 pub mod rotation;
 mod round_trip;
+mod rounds;
 pub mod torture;
 mod turnover;
 mod upgrade;

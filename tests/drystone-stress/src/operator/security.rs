@@ -1,5 +1,6 @@
 //! Mutual TLS on every connection. Users log in with their certificates.
 
+use super::network::member_addresses;
 use drystone_client::{Pair, TlsSettings};
 use drystone_tls::testing::{Authority, Order, write};
 use std::path::{Path, PathBuf};
@@ -55,7 +56,9 @@ impl Certificates {
 }
 
 pub(super) fn issue(authority: &Authority, common_name: &str, dir: &Path) {
-    let hosts = &["127.0.0.1", "*.members.test"];
+    let addresses = Vec::from_iter(member_addresses().map(|it| it.to_string()));
+    let hosts = addresses.iter().map(String::as_str).chain(["127.0.0.1", "*.members.test"]);
+    let hosts = &Vec::from_iter(hosts);
     let order = Order { common_name, hosts, serial: rand::random(), ..Order::default() };
     let _ = authority.issue(&order).write(dir, common_name);
 }

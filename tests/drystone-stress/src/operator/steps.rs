@@ -8,11 +8,10 @@ use super::clients::CALL_MAX;
 use super::cluster::Operator;
 use super::files;
 use super::node::{Data, MissingFile};
-use super::plan::{Damage, Fault, File, Mistake, Source, Step, Task, Who};
+use super::plan::{Damage, Fault, File, FileFault, Mistake, Order, Source, Step, Task, Who};
 use super::property::Property;
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::Stop;
-use rustix::process::Signal;
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -46,12 +45,9 @@ impl Operator {
         Ok(())
     }
 
-    /// Without supervising the members first.
-    pub(super) async fn perform(&mut self, step: Step) -> anyhow::Result<()> {
-        let n = match step.who() {
-            Some(who) => self.find(who).await,
-            None => 0,
-        };
+    async fn perform(&mut self, step: Step) -> anyhow::Result<()> {
+        let victims = self.find_all(step.who().unwrap_or(Who::Member(0))).await;
+        let n = victims[0];
         if step.who() == Some(Who::Leader) {
             self.note(format!("that is member {n}"));
         }
@@ -83,21 +79,18 @@ impl Operator {
             Step::SwapDirectories(moment) => self.swap_directories(moment).await,
             Step::CopyInTwoPasses(_) => self.copy_in_two_passes(n).await,
             Step::RestoreVolumeSnapshots(_) => self.restore_volume_snapshots(n).await,
-            Step::Stop(_, how) => self.nodes[n].stop(how).await,
+            Step::Fault(_, fault) => self.inject(&victims, fault).await,
             Step::Restart(_, how) => {
-                self.nodes[n].stop(how).await?;
-                self.start(n)
+                self.inject(&victims, Fault::Stop(how)).await?;
+                victims.into_iter().try_for_each(|n| self.start(n))
             }
-            Step::KillAll => {
-                self.kill_at_once(&self.members()).await?;
-                self.members().into_iter().try_for_each(|n| self.start(n))
-            }
-            Step::Pause(_) => self.nodes[n].pause(),
             Step::ChangeIp(_) => self.change_ip(n).await,
-            Step::SlowDisk(_, delay) => self.set_sync_delay(n, delay),
-            Step::HangDisk(_) => self.hang_disk(n),
-            Step::FillDisk(_, free_mib) => self.fill_disk(n, free_mib << 20),
-            Step::Resume(_) => self.resume(n).await,
+            Step::Resume(_) => {
+                for n in victims {
+                    self.resume(n).await?;
+                }
+                Ok(())
+            }
             Step::Damage(_, damage) => self.damage(n, damage).await,
             Step::Mistake(_, mistake) => self.mistake(n, mistake).await,
             Step::Wipe(_) => self.roll_back(n, Operator::wipe).await,
@@ -107,8 +100,8 @@ impl Operator {
             Step::ForeignDirectory(_) => self.foreign_directory(n).await,
             Step::RestoreSome(_, count, source) => self.restore_some(n, count, source).await,
             Step::Drill(time) => self.drill(time).await,
-            Step::Task(task) => Box::pin(self.task(task)).await,
-            Step::OnSecond(task) => Box::pin(self.on_second(task)).await,
+            Step::Task(order) => Box::pin(self.task(order)).await,
+            Step::OnSecond(order) => Box::pin(self.on_second(order)).await,
             Step::Gray(step) => Box::pin(self.gray(step)).await,
             Step::Outrun(_) => self.fill_log(self.others(n)[0]).await,
             Step::Recover => self.recover().await,
@@ -128,9 +121,11 @@ impl Operator {
             }
             Step::Outrun(_)
             | Step::Replace(_)
-            | Step::Task(
-                Task::Join(..) | Task::Replace(..) | Task::RiskQuorum(_) | Task::LoseQuorum(..),
-            ) if is_alone => Some("there is no other member"),
+            | Step::Task(Order {
+                task:
+                    Task::Join(..) | Task::Replace(..) | Task::RiskQuorum(_) | Task::LoseQuorum(..),
+                ..
+            }) if is_alone => Some("there is no other member"),
             Step::ForkByCopies(_) if self.intact() != self.members() => Some("a member is harmed"),
             Step::Damage(..) | Step::Wipe(_) | Step::CopyDirectory(_) | Step::PutCopyBack(_)
                 if self.nodes[n].data != Data::Intact =>
@@ -150,34 +145,6 @@ impl Operator {
                 self.clients.set_restored_from(n, Some(self.backup.oldest));
             }
         }
-    }
-
-    pub(super) async fn kill_at_once(&mut self, members: &[usize]) -> anyhow::Result<()> {
-        for n in members {
-            self.nodes[*n].process.signal(Signal::KILL)?;
-        }
-        for n in members {
-            self.nodes[*n].stop(Stop::Kill).await?;
-        }
-        Ok(())
-    }
-
-    fn hang_disk(&mut self, n: usize) -> anyhow::Result<()> {
-        let node = &mut self.nodes[n];
-        node.had_disk_fault = true;
-        if node.freeze.is_none() {
-            node.freeze = Some(node.volume()?.freeze()?);
-        }
-        Ok(())
-    }
-
-    fn fill_disk(&mut self, n: usize, free_bytes: u64) -> anyhow::Result<()> {
-        let node = &mut self.nodes[n];
-        node.thaw()?;
-        node.drain()?;
-        node.had_disk_fault = true;
-        node.is_full = true;
-        node.volume()?.fill_but(free_bytes)
     }
 
     async fn mistake(&mut self, n: usize, mistake: Mistake) -> anyhow::Result<()> {
@@ -221,8 +188,8 @@ impl Operator {
             self.nodes[n].stop(how).await?;
         }
         let shortens_log = damage.file == File::Log
-            && (damage.fault == Fault::Cut
-                || damage.fault == Fault::Missing && self.members().len() > 1);
+            && (damage.fault == FileFault::Cut
+                || damage.fault == FileFault::Missing && self.members().len() > 1);
         if !shortens_log || self.others_have_all(n).await? {
             self.damage_file(n, damage)?;
         }
@@ -249,15 +216,15 @@ impl Operator {
         }
         self.note(format!("that is {}", path.strip_prefix(&self.dir)?.display()));
         let is_repairable = match damage.file {
-            File::Log => damage.fault == Fault::Flipped,
+            File::Log => damage.fault == FileFault::Flipped,
             File::LargestTable | File::Table => {
-                matches!(damage.fault, Fault::Flipped | Fault::BadSector)
+                matches!(damage.fault, FileFault::Flipped | FileFault::BadSector)
             }
             File::Catalogue | File::Other => false,
         };
         self.harm(n, if is_repairable { Data::Repairable } else { Data::Harmed });
         self.nodes[n].store_bytes = files::store_bytes(&data_dir);
-        if damage.fault == Fault::Missing && damage.stop.is_some() {
+        if damage.fault == FileFault::Missing && damage.stop.is_some() {
             self.nodes[n].missing = Some(MissingFile { path, answers: self.clients.answers(n) });
         }
         self.just_damaged = Some(n);

@@ -10,7 +10,7 @@ mod upkeep;
 pub(super) use tenants::Tenant;
 
 use super::cluster::Operator;
-use super::plan::{Security, Task};
+use super::plan::{Order, Security, Task};
 use super::property::Property;
 use super::security::ROOT;
 use crate::tools;
@@ -58,28 +58,27 @@ impl Operator {
             .map(drop)
     }
 
-    pub(super) async fn task(&mut self, task: Task) -> anyhow::Result<()> {
+    pub(super) async fn task(&mut self, order: Order) -> anyhow::Result<()> {
         self.until_feature_level(TASK_LEVEL).await?;
         self.expect_status(0).await?;
+        self.overlap = order.overlap;
 
         let of_restore = |error: anyhow::Error| Property::RightRestore.broken_by(error);
-        match task {
+        match order.task {
             Task::Join(who, life) => self.join_by_flag(who, life).await,
-            Task::Replace(who, condition, kill) => self.replace_member(who, condition, kill).await,
+            Task::Replace(who, condition) => self.replace_member(who, condition).await,
             Task::RollingRestart => self.rolling_restart().await,
             Task::RiskQuorum(who) => self.risk_quorum(who).await,
             Task::LoseQuorum(who, condition, how) => self.lose_quorum(who, condition, how).await,
-            Task::MoveTenant(how, kill) => self.move_tenant(how, kill).await,
-            Task::RestoreTenant(source, kill) => self.restore_tenant(source, kill).await,
+            Task::MoveTenant(how) => self.move_tenant(how).await,
+            Task::RestoreTenant(source) => self.restore_tenant(source).await,
             Task::SuspendTenant(verb) => self.suspend_tenant(verb).await,
-            Task::Revert(kill) => self.revert(kill).await,
+            Task::Revert => self.revert().await,
             Task::Defragment => self.defragment().await,
-            Task::Restore(source, kill) => {
-                self.restore_online(source, kill).await.map_err(of_restore)
-            }
-            Task::AbandonRestore(delay) => self.abandon_restore(delay).await.map_err(of_restore),
-            Task::Rollback(kill) => self.roll_back_online(kill).await.map_err(of_restore),
-            Task::Drop(dropped, kill) => self.drop_states(dropped, kill).await.map_err(of_restore),
+            Task::Restore(source) => self.restore_online(source).await.map_err(of_restore),
+            Task::AbandonRestore => self.abandon_restore().await.map_err(of_restore),
+            Task::Rollback => self.roll_back_online().await.map_err(of_restore),
+            Task::Drop(dropped) => self.drop_states(dropped).await.map_err(of_restore),
             Task::BadInput(who) => self.give_bad_input(who).await,
         }
     }
@@ -88,7 +87,7 @@ impl Operator {
         self.nodes[n].process.name().to_owned()
     }
 
-    fn data_dir_flag(&self, n: usize) -> String {
+    pub(super) fn data_dir_flag(&self, n: usize) -> String {
         format!("--data-dir={}", self.nodes[n].data_dir().display())
     }
 

@@ -29,7 +29,7 @@ fn an_exemption_covers_the_others_only_if_they_need_that_vote() {
 #[test]
 fn a_round_in_which_etcd_served_wrong_data_requires_nothing() {
     for (broken, steps_left) in [(Property::RightAnswers, 2), (Property::ManualWorks, 4)] {
-        let observations = [Step::Probe, Step::Recover, Step::KillAll, Step::Probe]
+        let observations = [Step::Probe, Step::Recover, Step::Resume(Who::All), Step::Probe]
             .map(|step| Observation { step, leader: None, faults: Vec::new(), serving: vec![0] });
         let mut baseline = Baseline { observations: observations.into(), ..Baseline::default() };
 

@@ -24,6 +24,34 @@ pub(crate) enum Cut {
 }
 
 impl Cut {
+    /// The first member that it names.
+    pub(crate) fn member(self) -> usize {
+        let (Cut::Isolated(n)
+        | Cut::Inbound(n)
+        | Cut::Outbound(n)
+        | Cut::Between(n, _)
+        | Cut::Refused(n, _)
+        | Cut::LargePackets(n, _)
+        | Cut::Lossy(n, _)
+        | Cut::Clients(n)) = self;
+        n
+    }
+
+    /// The same fault, with member `n` and its first member swapped.
+    pub(crate) fn moved_to(self, n: usize) -> Cut {
+        let peer = |peer| if peer == n { self.member() } else { peer };
+        match self {
+            Cut::Isolated(_) => Cut::Isolated(n),
+            Cut::Inbound(_) => Cut::Inbound(n),
+            Cut::Outbound(_) => Cut::Outbound(n),
+            Cut::Between(_, other) => Cut::Between(n, peer(other)),
+            Cut::Refused(_, other) => Cut::Refused(n, peer(other)),
+            Cut::LargePackets(_, other) => Cut::LargePackets(n, peer(other)),
+            Cut::Lossy(_, percent) => Cut::Lossy(n, percent),
+            Cut::Clients(_) => Cut::Clients(n),
+        }
+    }
+
     /// The pairs of members that it keeps from exchanging full-size messages reliably.
     pub(crate) fn links(self, members: usize) -> Vec<(usize, usize)> {
         match self {

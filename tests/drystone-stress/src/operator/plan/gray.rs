@@ -1,8 +1,7 @@
 //! Gray failures, and which combinations of them a seed gives.
 
-use super::{Draw, Options, Plan, Step, Who};
+use super::{Draw, Fault, Options, Plan, Step, Who};
 use crate::operator::network::Cut;
-use drystone_cluster::Stop;
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 use std::time::Duration;
@@ -20,10 +19,6 @@ const HOLD_SYNCS: u32 = 8;
 pub(in crate::operator) enum Gray {
     /// Starts the clients whose requests are timed.
     Observe,
-    Cut(Cut),
-    PauseAll,
-    /// Delays every sync of every member.
-    SlowDisks(Duration),
     /// Sends transactions that take several seconds to apply, through this member.
     Busy(usize),
     /// Writes as fast as the cluster can.
@@ -60,7 +55,7 @@ impl Draw {
 
         let mut steps = vec![Step::MoveLeader(Who::Member(members[0])), Step::Gray(Gray::Observe)];
         steps.push(Step::Wait(CALM));
-        steps.extend(cuts.iter().map(|cut| Step::Gray(Gray::Cut(*cut))));
+        steps.extend(cuts.iter().copied().map(cut_step));
         if !cuts.is_empty() && !faults.is_empty() {
             steps.push(Step::Wait(self.seconds(0, 5)));
         }
@@ -110,31 +105,38 @@ impl Draw {
         let victim = self.victim(members);
         let who = Who::Member(victim);
         let delay = Duration::from_millis(self.weighted(&[(700, 1), (1_300, 2)]));
-        let kill = Step::Stop(who, Stop::Kill);
+        let kill = Step::Fault(who, Fault::KILL);
         let mut steps = self.weighted(&[
-            (vec![Step::HangDisk(who)], 9),
-            (vec![Step::SlowDisk(who, delay)], 2),
-            (vec![Step::Gray(Gray::SlowDisks(delay))], 3),
-            (vec![Step::Pause(who)], 1),
-            (vec![Step::Gray(Gray::PauseAll)], 2),
+            (vec![Step::Fault(who, Fault::HungDisk)], 9),
+            (vec![Step::Fault(who, Fault::SlowDisk(delay))], 2),
+            (vec![Step::Fault(Who::All, Fault::SlowDisk(delay))], 3),
+            (vec![Step::Fault(who, Fault::Pause)], 1),
+            (vec![Step::Fault(Who::All, Fault::Pause)], 2),
             // A host that refuses connections, and a silent one.
             (vec![kill], 1),
-            (vec![Step::Gray(Gray::Cut(Cut::Isolated(victim))), kill], 1),
+            (vec![cut_step(Cut::Isolated(victim)), kill], 1),
         ]);
 
         // Five members can lose another one.
         let last = members[members.len() - 1];
         if members.len() > 3 && last != victim && self.random.random_bool(0.3) {
             let who = Who::Member(last);
-            steps.push(self.weighted(&[(Step::HangDisk(who), 1), (Step::Pause(who), 1)]));
+            steps.push(self.weighted(&[
+                (Step::Fault(who, Fault::HungDisk), 1),
+                (Step::Fault(who, Fault::Pause), 1),
+            ]));
         }
         steps
     }
 }
 
+fn cut_step(cut: Cut) -> Step {
+    Step::Fault(Who::Member(cut.member()), Fault::Cut(cut))
+}
+
 fn sync_delay(step: &Step) -> Option<Duration> {
     match step {
-        Step::SlowDisk(_, delay) | Step::Gray(Gray::SlowDisks(delay)) => Some(*delay),
+        Step::Fault(_, Fault::SlowDisk(delay)) => Some(*delay),
         _ => None,
     }
 }

@@ -1,6 +1,6 @@
 //! The steps that use Drystone's operator commands, and which of them a seed gives.
 
-use super::{Draw, Round, Security, Source, Step, Who};
+use super::{Draw, Fault, Round, Security, Source, Step, Who};
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 use std::time::Duration;
@@ -9,25 +9,23 @@ use std::time::Duration;
 const SLOW_COMMAND_MS: u64 = 1_500;
 const FAST_COMMAND_MS: u64 = 100;
 
+/// What happens while a command runs. A `delay` counts from when the command prints its plan, which is right
+/// before its first change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::operator) enum Victim {
-    Command,
-    /// It is restarted at once.
-    Member(Who),
-    /// It stays down until the command has exited.
-    AbsentMember(Who),
-    /// The command and all members, as in a power failure.
-    Everything,
-    /// Instead, another machine runs the same command at the same time.
-    Nobody,
+pub(in crate::operator) enum Overlap {
+    /// Another machine runs the same command at the same time.
+    Twice,
+    /// The command gets a SIGKILL.
+    Abort { delay: Duration },
+    /// It ends when the command exits, or else after `lasts`.
+    Fault { delay: Duration, who: Who, fault: Fault, lasts: Duration, aborts: bool },
 }
 
-/// A SIGKILL in the middle of a command.
+/// A task, and the circumstances of its main command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::operator) struct Kill {
-    pub(in crate::operator) victim: Victim,
-    /// Counts from when the command prints its plan, which is right before its first change.
-    pub(in crate::operator) delay: Duration,
+pub(in crate::operator) struct Order {
+    pub(in crate::operator) task: Task,
+    pub(in crate::operator) overlap: Option<Overlap>,
 }
 
 /// The state of a member when it is replaced.
@@ -75,7 +73,7 @@ pub(in crate::operator) enum TenantSource {
 pub(in crate::operator) enum Task {
     /// Removes a member, and starts it with `--join`. It may be killed that long after its start.
     Join(Who, Option<Duration>),
-    Replace(Who, Condition, Option<Kill>),
+    Replace(Who, Condition),
     /// Restarts each member as soon as `member can-stop` allows it.
     RollingRestart,
     /// Stops this member and as many more as the quorum allows, and tries to take out another.
@@ -83,19 +81,19 @@ pub(in crate::operator) enum Task {
     /// Loses a majority that excludes this member, runs `utl recover`, and brings the others back.
     LoseQuorum(Who, Condition, Recovery),
     /// To the cluster that does not serve it.
-    MoveTenant(Move, Option<Kill>),
-    RestoreTenant(TenantSource, Option<Kill>),
+    MoveTenant(Move),
+    RestoreTenant(TenantSource),
     /// Runs this verb of `tenant`, and then `tenant resume`.
     SuspendTenant(&'static str),
     /// Deletes keys, and reverts that.
-    Revert(Option<Kill>),
+    Revert,
     /// Compacts, and defragments all members.
     Defragment,
-    Restore(Source, Option<Kill>),
-    /// Kills `cluster restore` after that time, and leaves behind what it has staged.
-    AbandonRestore(Duration),
-    Rollback(Option<Kill>),
-    Drop(Dropped, Option<Kill>),
+    Restore(Source),
+    /// Kills `cluster restore`, and leaves behind what it has staged.
+    AbandonRestore,
+    Rollback,
+    Drop(Dropped),
     /// Gives bad sources, names and states to the commands.
     BadInput(Who),
 }
@@ -110,10 +108,6 @@ const ROUNDS: [(Round, u32); 8] = [
     (Draw::quorum_loss_round, 2),
     (Draw::bad_input_round, 1),
 ];
-
-fn checked(tasks: impl IntoIterator<Item = Task>) -> Vec<Step> {
-    tasks.into_iter().map(Step::Task).chain([Step::Recover]).collect()
-}
 
 impl Draw {
     /// Every kind of round, in random order.
@@ -138,19 +132,37 @@ impl Draw {
         Duration::from_millis(self.random.random_range(0..max_ms))
     }
 
-    fn kill(&mut self, max_ms: u64, can_spare_member: bool) -> Option<Kill> {
-        let member = self.member();
-        let who = self.weighted(&[(member, 1), (Who::Leader, 1)]);
-        let absent = u32::from(can_spare_member && self.members > 1);
-        let victim = self.weighted(&[
+    fn checked(&mut self, tasks: impl IntoIterator<Item = Task>) -> Vec<Step> {
+        tasks.into_iter().map(|it| Step::Task(self.order(it))).chain([Step::Recover]).collect()
+    }
+
+    fn order(&mut self, task: Task) -> Order {
+        let overlap = match task {
+            Task::Join(..) | Task::RollingRestart | Task::RiskQuorum(_) | Task::BadInput(_) => None,
+            Task::AbandonRestore => Some(Overlap::Abort { delay: self.delay(SLOW_COMMAND_MS / 2) }),
+            Task::LoseQuorum(.., how) if how.runs_everywhere => None,
+            Task::LoseQuorum(..) => {
+                self.overlap(SLOW_COMMAND_MS).filter(|it| *it != Overlap::Twice)
+            }
+            Task::Replace(..) | Task::Restore(..) => self.overlap(SLOW_COMMAND_MS),
+            Task::MoveTenant(_) => self.overlap(SLOW_COMMAND_MS / 4),
+            _ => self.overlap(FAST_COMMAND_MS),
+        };
+        Order { task, overlap }
+    }
+
+    fn overlap(&mut self, max_ms: u64) -> Option<Overlap> {
+        let delay = self.delay(max_ms);
+        let (who, fault) = self.fault();
+        let long = self.seconds(1, 12);
+        let lasts = self.weighted(&[(long, 3), (Duration::ZERO, 1)]);
+        let aborts = self.random.random_bool(0.2);
+        self.weighted(&[
             (None, 3),
-            (Some(Victim::Command), 3),
-            (Some(Victim::Member(who)), 2),
-            (Some(Victim::AbsentMember(who)), 2 * absent),
-            (Some(Victim::Everything), 1),
-            (Some(Victim::Nobody), 2),
-        ])?;
-        Some(Kill { victim, delay: self.delay(max_ms) })
+            (Some(Overlap::Twice), 1),
+            (Some(Overlap::Abort { delay }), 2),
+            (Some(Overlap::Fault { delay, who, fault, lasts, aborts }), 8),
+        ])
     }
 
     fn has_tenant(&self) -> bool {
@@ -161,7 +173,7 @@ impl Draw {
         let count = if self.has_tenant() { self.random.random_range(0..=max) } else { 0 };
         let one = |_| {
             let how = Move { backs_up: self.random.random(), purges_source: self.random.random() };
-            Task::MoveTenant(how, self.kill(SLOW_COMMAND_MS / 4, true))
+            Task::MoveTenant(how)
         };
         (0..count).map(one).collect()
     }
@@ -173,33 +185,34 @@ impl Draw {
         let sources = [TenantSource::History, TenantSource::Snapshot, TenantSource::Export];
         let source = self.weighted(&sources.map(|it| (it, 1)));
         let mut tasks = self.moves(3);
-        tasks.push(Task::RestoreTenant(source, self.kill(FAST_COMMAND_MS, true)));
+        tasks.push(Task::RestoreTenant(source));
         tasks.push(Task::SuspendTenant(self.weighted(&[("freeze", 1), ("remove", 1)])));
         tasks.shuffle(&mut self.random);
-        checked(tasks)
+        self.checked(tasks)
     }
 
     fn upkeep_round(&mut self) -> Vec<Step> {
-        checked([Task::Revert(self.kill(FAST_COMMAND_MS, true)), Task::Defragment])
+        self.checked([Task::Revert, Task::Defragment])
     }
 
     /// Restores either cluster, while the tenant moves between them.
     fn restore_round(&mut self) -> Vec<Step> {
         let is_second = self.has_tenant() && self.random.random_bool(0.4);
         let members = self.members;
-        self.members = if is_second { 1 } else { members };
-        let tasks = self.restores();
-        self.members = members;
 
         let mut steps = Vec::new();
-        for task in tasks {
+        for task in self.restores() {
             let moves = match task {
                 Task::Restore(..) => self.moves(2),
-                Task::Rollback(_) => self.moves(1),
+                Task::Rollback => self.moves(1),
                 _ => Vec::new(),
             };
-            steps.extend(moves.into_iter().map(Step::Task));
-            steps.push(if is_second { Step::OnSecond(task) } else { Step::Task(task) });
+            steps.extend(moves.into_iter().map(|it| Step::Task(self.order(it))));
+
+            self.members = if is_second { 1 } else { members };
+            let order = self.order(task);
+            self.members = members;
+            steps.push(if is_second { Step::OnSecond(order) } else { Step::Task(order) });
         }
         [steps, vec![Step::Recover]].concat()
     }
@@ -207,20 +220,20 @@ impl Draw {
     fn restores(&mut self) -> Vec<Task> {
         let mut tasks = Vec::new();
         if self.random.random_bool(0.3) {
-            tasks.push(Task::AbandonRestore(self.delay(SLOW_COMMAND_MS / 2)));
+            tasks.push(Task::AbandonRestore);
         }
-        tasks.push(Task::Restore(self.source(), self.kill(SLOW_COMMAND_MS, true)));
+        tasks.push(Task::Restore(self.source()));
         for _ in 0..self.weighted(&[(0, 1), (1, 3), (2, 1)]) {
-            tasks.push(Task::Rollback(self.kill(FAST_COMMAND_MS, true)));
+            tasks.push(Task::Rollback);
         }
         let leaves_staged = self.random.random_bool(0.3);
         if leaves_staged {
-            tasks.push(Task::AbandonRestore(self.delay(SLOW_COMMAND_MS / 2)));
+            tasks.push(Task::AbandonRestore);
         }
         if self.random.random_bool(0.7) {
             let staged = (Dropped::Staged, 2 * u32::from(leaves_staged));
             let dropped = self.weighted(&[(Dropped::Oldest, 1), staged, (Dropped::All, 2)]);
-            tasks.push(Task::Drop(dropped, self.kill(FAST_COMMAND_MS, true)));
+            tasks.push(Task::Drop(dropped));
         }
 
         tasks
@@ -236,25 +249,30 @@ impl Draw {
     }
 
     fn replace_round(&mut self) -> Vec<Step> {
-        checked([Task::Replace(self.who(), self.condition(4), self.kill(SLOW_COMMAND_MS, false))])
+        let task = Task::Replace(self.who(), self.condition(4));
+        self.checked([task])
     }
 
     fn join_round(&mut self) -> Vec<Step> {
         let life = self.moment();
-        checked([Task::Join(self.who(), self.random.random_bool(0.5).then_some(life))])
+        let task = Task::Join(self.who(), self.random.random_bool(0.5).then_some(life));
+        self.checked([task])
     }
 
     fn restart_round(&mut self) -> Vec<Step> {
-        checked([Task::RiskQuorum(self.who()), Task::RollingRestart])
+        let who = self.who();
+        self.checked([Task::RiskQuorum(who), Task::RollingRestart])
     }
 
     fn quorum_loss_round(&mut self) -> Vec<Step> {
         let how =
             Recovery { survivors_lag: self.random.random(), runs_everywhere: self.random.random() };
-        checked([Task::LoseQuorum(self.who(), self.condition(0), how)])
+        let task = Task::LoseQuorum(self.who(), self.condition(0), how);
+        self.checked([task])
     }
 
     fn bad_input_round(&mut self) -> Vec<Step> {
-        checked([Task::BadInput(self.who())])
+        let who = self.who();
+        self.checked([Task::BadInput(who)])
     }
 }

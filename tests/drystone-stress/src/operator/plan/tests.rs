@@ -22,7 +22,7 @@ fn plans_have_every_step_and_every_fault_of_every_file_and_end_with_a_recovery()
             }
         }
     }
-    assert_eq!((steps.len(), damages.len()), (31, 5 * 4));
+    assert_eq!((steps.len(), damages.len()), (26, 5 * 4));
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn every_subset_of_three_members_gets_slow_disks() {
             let is_slow = |n| {
                 round
                     .iter()
-                    .any(|step| matches!(step, Step::SlowDisk(who, _) if *who == Who::Member(n)))
+                    .any(|step| matches!(step, Step::Fault(who, Fault::SlowDisk(_)) if *who == Who::Member(n)))
             };
             subsets.insert([0, 1, 2].map(is_slow));
         }
@@ -62,8 +62,8 @@ fn gray_plans_often_hang_a_partly_cut_leader_and_keep_a_healthy_cluster_busy() {
         for round in plan.steps.split_inclusive(|step| *step == Step::Recover) {
             let Step::MoveLeader(Who::Member(leader)) = round[0] else { panic!("{round:?}") };
             let is_cut =
-                matches!(round[3], Step::Gray(Gray::Cut(Cut::Between(n, _))) if n == leader);
-            if is_cut && round.contains(&Step::HangDisk(Who::Member(leader))) {
+                matches!(round[3], Step::Fault(_, Fault::Cut(Cut::Between(n, _))) if n == leader);
+            if is_cut && round.contains(&Step::Fault(Who::Member(leader), Fault::HungDisk)) {
                 hung.push(plan.members);
             }
             if round[3] == Step::Gray(Gray::Busy(leader)) {
@@ -77,22 +77,34 @@ fn gray_plans_often_hang_a_partly_cut_leader_and_keep_a_healthy_cluster_busy() {
 }
 
 #[test]
-fn plans_have_every_task_and_kill_every_victim() {
+fn chaos_rounds_have_every_fault_and_end_them_all() {
+    let mut faults = HashSet::new();
+    for round in chaos_rounds(0, 3).take(200) {
+        assert_eq!(round.last(), Some(&Step::Resume(Who::All)));
+        faults.extend(round.iter().filter_map(|step| match step {
+            Step::Fault(_, fault) => Some(fault.name()),
+            _ => None,
+        }));
+    }
+    assert_eq!(faults.len(), 9, "{faults:?}");
+}
+
+#[test]
+fn every_command_meets_partitions_and_power_cuts() {
     for selection in [Selection::All, Selection::Commands] {
         let mut tasks = HashSet::new();
-        let mut kills = HashSet::new();
+        let mut met = HashSet::new();
         for step in (0..1_000).flat_map(|seed| Plan::select(seed, selection).steps) {
-            let Step::Task(task) = step else { continue };
-            tasks.insert(discriminant(&task));
-            if let Task::Replace(_, _, Some(kill))
-            | Task::Restore(_, Some(kill))
-            | Task::Rollback(Some(kill))
-            | Task::Drop(_, Some(kill)) = task
+            let Step::Task(order) = step else { continue };
+            tasks.insert(discriminant(&order.task));
+            if let Some(Overlap::Fault {
+                fault: fault @ (Fault::Cut(_) | Fault::PowerCut), ..
+            }) = order.overlap
             {
-                kills.insert((discriminant(&task), discriminant(&kill.victim)));
+                met.insert((discriminant(&order.task), discriminant(&fault)));
             }
         }
-        // A replacement needs the other members, so none of them stays down.
-        assert_eq!((tasks.len(), kills.len()), (15, 4 * 5 - 1));
+        // The other five tasks are sequences of faults and checks.
+        assert_eq!((tasks.len(), met.len()), (15, 2 * 10));
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! # The model
 //! Every member is a real process in a network namespace of its own, with its data on a file system
-//! of its own. Clients are in another namespace and reach members over a bridge. A [`Schedule`] from
-//! a seed has the faults and their times. After each round all faults are undone, and the cluster
-//! must serve again within a limit. All answers and events are recorded, and checked at the end by the
+//! of its own. Clients are in another namespace and reach members over a bridge. The plan's chaos
+//! rounds have the faults. After each round all faults are undone, and the cluster must serve again.
+//! All answers and events are recorded, and checked at the end by the
 //! log that the members wrote.
 //!
 //! # What it touches
@@ -12,26 +12,20 @@
 //! killed. The namespace that it is started in gets no link and no address.
 
 mod client;
-mod figures;
-mod injector;
-mod schedule;
 
 pub use client::run_client;
-pub use schedule::{Fault, FaultTarget, Kind, Round, Schedule};
 
-use crate::load::{self, RecordedWorkload};
+use super::rounds;
+use crate::load;
 use crate::operator::cluster::{Operator, Setup};
-use crate::operator::network::{self, Network};
+use crate::operator::plan::chaos_rounds;
+use crate::operator::{machine, network};
 use crate::options::{Server, or_random};
 use crate::report::{self, Report};
+use crate::state::RunState;
 use crate::{commit_log, tools, volume};
-use anyhow::Context as _;
 use drystone_cluster::Stop;
-use figures::Figures;
-use indicatif::{ProgressBar, ProgressStyle};
-use injector::FaultInjector;
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Rounds begin no later than this before the end of a run: one takes about this long.
 const ROUND_USUAL: Duration = Duration::from_secs(10);
@@ -87,37 +81,34 @@ impl Config {
 /// What kept it from being done; what it found is in the [`Report`].
 pub fn run(config: &Config) -> anyhow::Result<Report> {
     let flags = config.server.flags_after(&FLAGS);
-    let setup = Setup::new(&config.server.program()?, config.members.into(), &flags);
-    in_network(setup, async |operator, network, report| {
-        run_inside(config, operator, network, report).await
-    })
+    let mut setup = Setup::new(&config.server.program()?, config.members.into(), &flags);
+    let injectors = machine::compile_injectors()?;
+    setup.injectors = Some(injectors.path().to_owned());
+    setup.options.has_slow_disks = true;
+    in_network(setup, async |operator, report| run_inside(config, operator, report).await)
 }
 
 /// Gives each member a namespace and a file system, and runs `work` among the clients.
 fn in_network(
     setup: Setup,
-    work: impl AsyncFnOnce(&mut Operator, &Network, &mut Report) -> anyhow::Result<()> + Send,
+    work: impl AsyncFnOnce(&mut Operator, &mut Report) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<Report> {
     tools::check()?;
     network::inside(setup.members, async |network| {
-        let setup =
-            Setup { network: Some(network.clone()), volume_bytes: Some(volume::BYTES), ..setup };
-        Operator::report(setup, async |it, report| work(it, &network, report).await).await
+        let setup = Setup { network: Some(network), volume_bytes: Some(volume::BYTES), ..setup };
+        Operator::report(setup, work).await
     })
 }
 
 async fn run_inside(
     config: &Config,
     operator: &mut Operator,
-    network: &Network,
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let seed = or_random(config.seed);
     eprintln!("chaos: {} with seed {seed}", operator.setup.program.title());
-    report.figure("server", operator.setup.program.title());
     report.figure("seed", seed);
 
-    let recorder = operator.recorder().await?;
     let load = load::Config {
         seed,
         writers: WRITERS,
@@ -128,22 +119,21 @@ async fn run_inside(
         sort_ties: true,
         watch_pause: WATCH_PAUSE,
     };
-    let load = RecordedWorkload::start(&recorder, &load);
-    let mut figures = Figures::default();
-    let injector = FaultInjector::new(operator, network, &recorder.state, &mut figures);
-    let injected = inject(injector, seed, config.minutes.saturating_mul(60)).await;
-
-    eprintln!("chaos: the load ends, leases expire, watches catch up");
-    let mut done = load.finish(injected, report).await;
+    let time = Duration::from_secs(config.minutes.saturating_mul(60));
+    let mut plan = chaos_rounds(seed, operator.nodes.len());
+    let next = |state: &RunState| {
+        let has_time = state.epoch.elapsed() + ROUND_USUAL < time;
+        Ok(plan.next().filter(|_| has_time && state.acknowledged() <= WRITES_MAX))
+    };
+    let mut done = rounds::run(operator, &load, report, next).await.map(drop);
     if done.is_ok() {
         done = collect_log(operator, report).await;
     }
 
     eprintln!("chaos: checking {} calls", report.history.operations.len());
-    let (took, begun) = (recorder.state.epoch.elapsed(), Instant::now());
     report.faults.extend(report::violations(&commit_log::check(&mut report.history)));
-    report.figure("time", format!("{took:.1?}, and {:.1?} to check", begun.elapsed()));
-    figures.add_to(report);
+    report.figure("entries of the log", report.history.log.len());
+    operator.clients.state().counts.iter().for_each(|(what, count)| report.figure(what, count));
     done
 }
 
@@ -164,29 +154,6 @@ async fn collect_log(operator: &mut Operator, report: &mut Report) -> anyhow::Re
     }
     let commit = statuses.iter().map(|it| it.raft_applied_index).max().unwrap_or(0);
     report.history.log = commit_log::agree(&logs, commit, &mut report.faults);
-    Ok(())
-}
-
-/// Injects faults until the time is over or the log is full.
-async fn inject(mut injector: FaultInjector<'_>, seed: u64, seconds: u64) -> anyhow::Result<()> {
-    let style = ProgressStyle::with_template("{wide_bar} {pos}/{len} s, {msg}")
-        .context("the progress bar's template is wrong")?;
-    let bar = ProgressBar::new(seconds).with_style(style);
-    let begun = Instant::now();
-    injector.bar = bar.clone();
-    for round in Schedule::new(seed) {
-        let elapsed = begun.elapsed();
-        if elapsed + ROUND_USUAL > Duration::from_secs(seconds)
-            || injector.state.acknowledged() > WRITES_MAX
-        {
-            break;
-        }
-        bar.set_position(elapsed.as_secs());
-        let injected: u64 = injector.figures.faults.values().sum();
-        bar.set_message(format!("{injected} faults, {} writes", injector.state.acknowledged()));
-        injector.round(&round).await?;
-    }
-    bar.finish_and_clear();
     Ok(())
 }
 

@@ -6,8 +6,8 @@
 
 use crate::members::with_timeout;
 use crate::operator::cluster::Operator;
-use crate::operator::plan::Step;
 use crate::operator::plan::Who::Member;
+use crate::operator::plan::{Fault, Step};
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
@@ -39,7 +39,7 @@ pub(super) async fn run(operator: &mut Operator, time: Duration) -> anyhow::Resu
             Lease::grant(with_timeout(operator.clients.config(&others), CALL_MAX), ttl).await?;
         leases.spawn(lease.follow(renews));
     }
-    operator.steps(&[Step::Wait(BEFORE), Step::HangDisk(Member(leader))]).await?;
+    operator.steps(&[Step::Wait(BEFORE), Step::Fault(Member(leader), Fault::HungDisk)]).await?;
 
     let frozen = Instant::now();
     let before = operator.clients.acknowledged();

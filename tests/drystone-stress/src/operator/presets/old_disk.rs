@@ -3,8 +3,8 @@
 
 use super::EXITS_MAX;
 use crate::operator::cluster::Operator;
-use crate::operator::plan::Step;
 use crate::operator::plan::Who::Member;
+use crate::operator::plan::{Fault, Step};
 use anyhow::ensure;
 use drystone_cluster::Stop;
 use rand::Rng as _;
@@ -28,12 +28,12 @@ pub(super) async fn run(operator: &mut Operator, mut random: SmallRng) -> anyhow
     let mut order = [0, 1, 2];
     order.shuffle(&mut random);
     let [complete, away, old] = order;
-    operator.step(Step::Stop(Member(away), Stop::Terminate)).await?;
+    operator.step(Step::Fault(Member(away), Fault::Stop(Stop::Terminate))).await?;
     operator.step(Step::CopyDirectory(Member(old))).await?;
     operator.until_it_serves(old).await?;
     operator.until_acknowledged(operator.clients.acknowledged() + WRITES).await?;
 
-    operator.step(Step::Stop(Member(old), Stop::Kill)).await?;
+    operator.step(Step::Fault(Member(old), Fault::KILL)).await?;
     operator.put_copy_back(old)?;
     let log = operator.nodes[old].process.log_path().to_owned();
     let known = std::fs::read(&log)?.len();
@@ -48,7 +48,7 @@ pub(super) async fn run(operator: &mut Operator, mut random: SmallRng) -> anyhow
     let life = random.random_range(Duration::ZERO..LIFE_MAX);
     let steps = [
         Step::Wait(life),
-        Step::Stop(Member(complete), Stop::Kill),
+        Step::Fault(Member(complete), Fault::KILL),
         Step::Resume(Member(away)),
         Step::Wait(WITHOUT),
         Step::Resume(Member(complete)),

@@ -11,14 +11,23 @@
 //! Lost syncs: SIGKILL leaves the kernel's buffers intact. [`chaos`](crate::chaos) cuts the power.
 
 mod final_state;
-mod kills;
 
-use crate::load::{self, KEYS_MAX, RecordedWorkload};
+use super::rounds;
+use crate::counts::spread;
+use crate::load::{self, KEYS_MAX};
 use crate::operator::cluster::{Operator, Setup};
+use crate::operator::plan::{Fault, Step, Who};
 use crate::options::Server;
 use crate::report::{self, Report};
-use anyhow::Context as _;
+use crate::state::RunState;
+use anyhow::ensure;
+use std::iter::repeat_n;
 use std::time::Duration;
+
+/// From a kill until the member is started again.
+const DOWN: Duration = Duration::from_millis(500);
+/// From a recovery until the next kill.
+const PAUSE: Duration = Duration::from_millis(1500);
 
 /// The options of the subcommand.
 #[derive(Clone, Debug, clap::Parser)]
@@ -27,10 +36,10 @@ pub struct Config {
     server: Server,
     /// How often the leader is killed.
     #[arg(long, default_value_t = 20)]
-    kills: u32,
+    kills: usize,
     /// How often all members are killed at once.
     #[arg(long, default_value_t = 5)]
-    all_kills: u32,
+    all_kills: usize,
     /// Minutes after which to give up.
     #[arg(long, default_value_t = 15)]
     minutes_max: u64,
@@ -66,11 +75,6 @@ async fn kill_under_load(
     config: &Config,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let program = operator.setup.program.clone();
-    let recorder = operator.recorder().await?;
-    let state = recorder.state.clone();
-    eprintln!("torture: {} on {:?}", program.title(), state.endpoints);
-
     let load = load::Config {
         seed: config.seed,
         writers: 8,
@@ -79,21 +83,28 @@ async fn kill_under_load(
         keys: config.keys.clamp(1, KEYS_MAX),
         // The log is rebuilt from events, which do not show leases and compactions.
         leases_and_compactions: false,
-        sort_ties: program.kind() != "etcd",
+        sort_ties: operator.setup.program.kind() != "etcd",
         watch_pause: Duration::from_secs(1),
     };
-    let load = RecordedWorkload::start(&recorder, &load);
 
-    let mut kills = kills::Figures::default();
     let limit = Duration::from_secs(config.minutes_max.saturating_mul(60));
-    let killed = tokio::time::timeout(limit, kills::run(operator, &state, config, &mut kills));
-    let killed = killed.await.with_context(|| format!("not done within {limit:?}")).flatten();
-    let finished = load.finish(killed, report).await;
+    let mut plan = repeat_n(Who::Leader, config.kills).chain(repeat_n(Who::All, config.all_kills));
+    let next = |state: &RunState| {
+        ensure!(state.epoch.elapsed() < limit, "not done within {limit:?}");
+        Ok(plan.next().map(|who| {
+            let kill = Step::Fault(who, Fault::KILL);
+            vec![Step::Wait(PAUSE), kill, Step::Wait(DOWN), Step::Resume(Who::All)]
+        }))
+    };
+    let gaps = rounds::run(operator, &load, report, next).await?;
 
-    report.figure("server", program.title());
-    report.figure("time", format!("{:.1?}", state.epoch.elapsed()));
-    kills.add_to(report);
-    finished
+    let (leader_gaps, all_gaps) = gaps.split_at(config.kills);
+    report.figure("kills of the leader", leader_gaps.len());
+    report.figure("kills of all members", all_gaps.len());
+    report.figure("processes killed", operator.clients.count(Fault::KILL.name()));
+    report.figure("no write acknowledged, leader killed", spread(leader_gaps));
+    report.figure("no write acknowledged, all killed", spread(all_gaps));
+    Ok(())
 }
 
 /// Checks the members' final state and the recorded history.

@@ -2,8 +2,8 @@
 //! members whose disks were wiped rejoin by themselves.
 
 use crate::operator::cluster::Operator;
-use crate::operator::plan::Step;
 use crate::operator::plan::Who::Member;
+use crate::operator::plan::{Fault, Step};
 use anyhow::{Context as _, ensure};
 use drystone_cluster::Stop;
 use rand::Rng as _;
@@ -59,7 +59,7 @@ async fn wipe_one(
     random: &mut SmallRng,
 ) -> anyhow::Result<()> {
     let old = operator.until("its id", async |it| it.id(n).await).await?;
-    operator.step(Step::Stop(Member(n), Stop::Kill)).await?;
+    operator.step(Step::Fault(Member(n), Fault::KILL)).await?;
     operator.wipe(n)?;
     operator.nodes[n].flags.clear();
     operator.spawn(n)?;

@@ -4,7 +4,7 @@ use crate::members::metric;
 use crate::operator::cluster::Operator;
 use crate::operator::files;
 use crate::operator::plan::Who::Member;
-use crate::operator::plan::{Damage, Fault, File, Step};
+use crate::operator::plan::{Damage, Fault, File, FileFault, Step};
 use anyhow::ensure;
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, Stop};
@@ -68,7 +68,7 @@ async fn quarantine(operator: &mut Operator, n: usize) -> anyhow::Result<()> {
     operator.step(Step::Restart(Member(n), Stop::Terminate)).await?;
     operator.until_it_serves(n).await?;
     let damage =
-        Damage { file: File::LargestTable, fault: Fault::Flipped, percent: 30, stop: None };
+        Damage { file: File::LargestTable, fault: FileFault::Flipped, percent: 30, stop: None };
     operator.step(Step::Damage(Member(n), damage)).await?;
     until_quarantined(operator, n).await
 }
@@ -99,7 +99,7 @@ async fn pause_in_repair(
     };
     operator.until("a repair to begin", has_begun).await?;
     operator.wait(life).await?;
-    operator.step(Step::Pause(Member(n))).await?;
+    operator.step(Step::Fault(Member(n), Fault::Pause)).await?;
     Ok(operator.clients.answers(n) > answers)
 }
 

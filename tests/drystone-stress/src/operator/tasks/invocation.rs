@@ -1,8 +1,8 @@
-//! Runs a command while the members stay supervised, and kills processes in the middle of it.
+//! Runs a command while the members stay supervised, and injects a fault in the middle of it.
 
 use crate::operator::cluster::Operator;
 use crate::operator::patience;
-use crate::operator::plan::{Kill, Victim};
+use crate::operator::plan::Overlap;
 use anyhow::{Context as _, ensure};
 use std::fmt;
 use std::process::{ExitStatus, Stdio};
@@ -16,6 +16,9 @@ const POLL: Duration = Duration::from_millis(50);
 const PLAN_POLL: Duration = Duration::from_millis(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const PANIC_EXIT_CODE: i32 = 101;
+/// These print a plan even with `--yes`. The others print nothing before their first change.
+const PLANNING_COMMANDS: [&[&str]; 4] =
+    [&["ctl", "cluster"], &["ctl", "member"], &["ctl", "revert"], &["utl", "recover"]];
 
 /// A command that has been started. Dropping it kills it.
 pub(super) struct Invocation {
@@ -28,6 +31,10 @@ pub(super) struct Invocation {
 impl Invocation {
     pub(super) fn is_running(&mut self) -> anyhow::Result<bool> {
         Ok(self.child.try_wait()?.is_none())
+    }
+
+    fn is_silent(&self) -> anyhow::Result<bool> {
+        Ok(self.stdout.as_file().metadata()?.len() + self.stderr.as_file().metadata()?.len() == 0)
     }
 }
 
@@ -89,53 +96,78 @@ impl Operator {
         Ok(outcome)
     }
 
-    /// Runs a command once. Members that were killed have been started again when this returns.
-    pub(super) async fn invoke(
+    pub(super) async fn invoke(&mut self, args: &[&str]) -> anyhow::Result<Outcome> {
+        let running = self.launch(args)?;
+        self.outcome(running).await
+    }
+
+    /// Runs the main command of a task once. The first run meets the task's overlap, which has ended when this returns.
+    pub(super) async fn execute(&mut self, args: &[&str]) -> anyhow::Result<Outcome> {
+        let outcome = match self.overlap.take() {
+            None => self.invoke(args).await?,
+            Some(Overlap::Twice) => return self.invoke_twice(args).await,
+            Some(Overlap::Abort { delay }) => {
+                let running = self.launch_until(args, delay, true).await?;
+                self.outcome(running).await?
+            }
+            Some(Overlap::Fault { delay, who, fault, lasts, aborts }) => {
+                let mut victims = self.find_all(who).await;
+                victims.retain(|n| self.nodes[*n].next_start.is_some());
+                let mut running = self.launch_until(args, delay, aborts).await?;
+                self.inject(&victims, fault).await?;
+                self.note(format!("members {victims:?} have the fault"));
+
+                let until = Instant::now() + lasts;
+                while running.is_running()? && Instant::now() < until {
+                    self.wait(POLL).await?;
+                }
+                for n in victims {
+                    self.resume(n).await?;
+                }
+                self.outcome(running).await?
+            }
+        };
+        self.note(outcome.to_string());
+        Ok(outcome)
+    }
+
+    /// The same, but reruns the command until it succeeds, or its error shows that an earlier run `has_done` it.
+    pub(super) async fn accomplish(
         &mut self,
         args: &[&str],
-        kill: Option<Kill>,
-    ) -> anyhow::Result<Outcome> {
-        let Some(Kill { victim, delay }) = kill else {
-            let running = self.launch(args)?;
-            return self.outcome(running).await;
+        has_done: Option<&str>,
+    ) -> anyhow::Result<()> {
+        let is_done = |it: &Outcome| {
+            it.status.success() || has_done.is_some_and(|text| it.stderr.contains(text))
         };
-        let mut victims = self.started();
-        match victim {
-            Victim::Command => victims.clear(),
-            Victim::Member(who) | Victim::AbsentMember(who) => {
-                let chosen = self.find(who).await;
-                victims.retain(|n| *n == chosen);
-            }
-            Victim::Everything => {}
-            Victim::Nobody => return self.invoke_twice(args).await,
+        if !is_done(&self.execute(args).await?) {
+            self.invoke_until(args, is_done).await?;
         }
+        Ok(())
+    }
 
+    /// Starts a command, and returns `delay` after it has printed its plan.
+    async fn launch_until(
+        &mut self,
+        args: &[&str],
+        delay: Duration,
+        aborts: bool,
+    ) -> anyhow::Result<Invocation> {
         let mut running = self.launch(args)?;
         let until = Instant::now() + patience::current();
-        let prints_plan = !args.starts_with(&["ctl", "tenant", "move"]);
-        while prints_plan
-            && running.stderr.as_file().metadata()?.len() == 0
-            && running.is_running()?
-        {
+        let prints_plan = PLANNING_COMMANDS.iter().any(|it| args.starts_with(it));
+        while prints_plan && running.is_silent()? && running.is_running()? {
             ensure!(Instant::now() < until, "`{}` prints no plan", running.line);
             self.wait(PLAN_POLL).await?;
         }
         self.wait(delay).await?;
 
         if !running.is_running()? {
-            self.note("the command has exited before the kill");
-        } else if matches!(victim, Victim::Command | Victim::Everything) {
+            self.note("the command has exited before the fault");
+        } else if aborts {
             running.child.start_kill()?;
         }
-        self.kill_at_once(&victims).await?;
-        if !matches!(victim, Victim::AbsentMember(_)) {
-            victims.iter().try_for_each(|n| self.start(*n))?;
-        }
-
-        let outcome = self.outcome(running).await?;
-        self.note(format!("with members {victims:?} killed: {outcome}"));
-        victims.into_iter().try_for_each(|n| self.start(n))?;
-        Ok(outcome)
+        Ok(running)
     }
 
     /// Returns the better outcome of two simultaneous runs.
@@ -154,7 +186,7 @@ impl Operator {
     ) -> anyhow::Result<Outcome> {
         let begun = Instant::now();
         loop {
-            let outcome = self.invoke(args, None).await?;
+            let outcome = self.invoke(args).await?;
             if is_final(&outcome) {
                 return Ok(outcome);
             }

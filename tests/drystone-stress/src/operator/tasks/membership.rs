@@ -2,8 +2,8 @@
 
 use crate::operator::cluster::Operator;
 use crate::operator::files;
-use crate::operator::node::{Membership, free_address};
-use crate::operator::plan::{Condition, Kill, Recovery, Victim, Who};
+use crate::operator::node::Membership;
+use crate::operator::plan::{Condition, Overlap, Recovery, Who};
 use crate::operator::property::Property;
 use crate::operator::security::JOIN_FILES;
 use anyhow::{Context as _, anyhow, bail, ensure};
@@ -88,11 +88,10 @@ impl Operator {
         &mut self,
         who: Who,
         condition: Condition,
-        kill: Option<Kill>,
     ) -> anyhow::Result<()> {
         let n = self.find(who).await;
         let old = self.until("its ID", async |it| it.id(n).await).await?;
-        self.replace_by_command(n, old, condition, kill).await
+        self.replace_by_command(n, old, condition).await
     }
 
     /// Replaces member `n`, whose ID is `old`. The cluster may have removed it already.
@@ -101,7 +100,6 @@ impl Operator {
         n: usize,
         old: u64,
         condition: Condition,
-        kill: Option<Kill>,
     ) -> anyhow::Result<()> {
         self.put_in_condition(n, condition).await?;
         let name = self.name(n);
@@ -112,15 +110,16 @@ impl Operator {
             args.push(&url);
         }
         // To the slower of two runs, the name might mean the new member already.
-        if kill.is_some_and(|it| it.victim == Victim::Nobody) {
+        if self.overlap == Some(Overlap::Twice) {
             args[3] = &old;
         }
         self.dry_run(&args).await?;
 
         self.nodes[n].membership = Membership::Joining;
         self.nodes[n].exits = 0;
-        let first = self.invoke(&args, kill).await?;
-        if kill.is_none() && first.status.success() {
+        let is_undisturbed = self.overlap.is_none();
+        let first = self.execute(&args).await?;
+        if is_undisturbed && first.status.success() {
             ensure!(self.nodes[n].exits == 0, "member {n} exited instead of rejoining by itself");
         }
 
@@ -151,9 +150,10 @@ impl Operator {
         }
         if matches!(condition, Condition::Emptied | Condition::Moved) {
             files::remove(&self.nodes[n].data_dir())?;
+            self.nodes[n].sync()?;
         }
         if condition == Condition::Moved {
-            self.nodes[n].peer_url = self.peer_url(n, &free_address()?);
+            self.nodes[n].peer_url = self.new_peer_url(n)?;
             self.nodes[n].flags = self.join_flags(&self.others(n));
             self.nodes[n].initial_cluster = None;
             self.update_initial_urls();
@@ -206,7 +206,7 @@ impl Operator {
         let candidates = if how.runs_everywhere { survivors } else { vec![best] };
         let best = self.recover_by_command(&candidates, applied).await?;
         for (n, old) in ids.into_iter().filter(|(n, _)| *n != best) {
-            self.replace_by_command(n, old, condition, None).await?;
+            self.replace_by_command(n, old, condition).await?;
         }
 
         // A restart must not repeat the recovery. It also gives the new history its own archive.
@@ -256,8 +256,12 @@ impl Operator {
         self.has_skipped_revisions = true;
         let members = self.members();
         members.iter().for_each(|n| self.nodes[*n].membership = Membership::Removed);
-        let recover = async |it: &mut Operator| it.recover_on_each(candidates).await;
-        let recovered = self.until("`utl recover` to succeed", recover).await?;
+        let recovered = if let [only] = *candidates {
+            self.recover_on(only).await.map(|()| vec![only])?
+        } else {
+            let recover = async |it: &mut Operator| it.recover_on_each(candidates).await;
+            self.until("`utl recover` to succeed", recover).await?
+        };
         for n in recovered.iter().copied() {
             self.nodes[n].membership = Membership::Voter;
             self.write_through(n, 1).await?;
@@ -275,6 +279,15 @@ impl Operator {
 
         let args = ["utl", "recover", &self.data_dir_flag(best), "--yes"];
         self.expect_refusal(&args, "has a quorum").await.map(|()| best)
+    }
+
+    async fn recover_on(&mut self, n: usize) -> anyhow::Result<()> {
+        self.nodes[n].membership = Membership::Voter;
+        if let Some(Overlap::Fault { who, .. }) = &mut self.overlap {
+            *who = Who::Member(n);
+        }
+        let args = ["utl", "recover", &self.data_dir_flag(n), "--yes"];
+        self.accomplish(&args, Some("has a quorum")).await
     }
 
     /// Runs the command on these members at once, and returns those on which it succeeded.

@@ -4,7 +4,7 @@
 //! happened, and that is compared with what was asked for and with what the clients saw.
 
 use crate::operator::cluster::Operator;
-use crate::operator::plan::{Dropped, Kill, Source, Victim};
+use crate::operator::plan::{Dropped, Overlap, Source};
 use crate::operator::{files, patience};
 use anyhow::{Context as _, ensure};
 use drystone_api::adminpb::admin_client::AdminClient;
@@ -71,11 +71,7 @@ impl Operator {
         files::remove(&dir).map(|()| source)
     }
 
-    pub(super) async fn restore_online(
-        &mut self,
-        source: Source,
-        kill: Option<Kill>,
-    ) -> anyhow::Result<()> {
+    pub(super) async fn restore_online(&mut self, source: Source) -> anyhow::Result<()> {
         let source = self.usable_source(source).await?;
         let args = match source {
             Source::Snapshot => vec![self.path("snapshot.db")],
@@ -84,19 +80,19 @@ impl Operator {
         };
         let mut attempt = Attempt::new("restore", &args, self.backup.revisions(source));
         self.dry_run(&attempt.args).await?;
-        self.run_attempt(&mut attempt, kill).await?;
+        self.run_attempt(&mut attempt).await?;
         self.complete(&mut attempt).await
     }
 
-    pub(super) async fn abandon_restore(&mut self, delay: Duration) -> anyhow::Result<()> {
+    pub(super) async fn abandon_restore(&mut self) -> anyhow::Result<()> {
         let args = [self.path("snapshot.db")];
         let mut attempt = Attempt::new("restore", &args, self.backup.revisions(Source::Snapshot));
-        self.run_attempt(&mut attempt, Some(Kill { victim: Victim::Command, delay })).await?;
+        self.run_attempt(&mut attempt).await?;
         if attempt.has_switched { self.complete(&mut attempt).await } else { Ok(()) }
     }
 
     /// Undoes the last restore. After a rollback, goes to the oldest state that is kept.
-    pub(super) async fn roll_back_online(&mut self, kill: Option<Kill>) -> anyhow::Result<()> {
+    pub(super) async fn roll_back_online(&mut self) -> anyhow::Result<()> {
         let state = self.restores().await?;
         let last = state.last.as_ref().context("the cluster has forgotten the restore")?;
         let oldest = state.kept.first().context("the previous state is gone")?.revision;
@@ -106,30 +102,26 @@ impl Operator {
 
         let mut attempt = Attempt::new("rollback", &args, target..=target);
         self.dry_run(&attempt.args).await?;
-        self.run_attempt(&mut attempt, kill).await?;
+        self.run_attempt(&mut attempt).await?;
         self.complete(&mut attempt).await?;
         // Repeating a rollback must not undo it.
-        self.run_attempt(&mut attempt, None).await
+        self.run_attempt(&mut attempt).await
     }
 
     async fn complete(&mut self, attempt: &mut Attempt<'_>) -> anyhow::Result<()> {
         let begun = Instant::now();
         while !attempt.is_complete {
             ensure!(begun.elapsed() < patience::current(), "rerunning the command does not help");
-            self.run_attempt(attempt, None).await?;
+            self.run_attempt(attempt).await?;
         }
         if self.restores().await?.kept.len() == KEPT_MAX {
-            self.drop_states(Dropped::Oldest, None).await?;
+            self.drop_states(Dropped::Oldest).await?;
         }
         Ok(())
     }
 
     /// Runs the command once, and checks what it has done.
-    async fn run_attempt(
-        &mut self,
-        attempt: &mut Attempt<'_>,
-        kill: Option<Kill>,
-    ) -> anyhow::Result<()> {
+    async fn run_attempt(&mut self, attempt: &mut Attempt<'_>) -> anyhow::Result<()> {
         let before = self.restores().await?;
         let watch = self.open_idle_watch().await?;
 
@@ -137,10 +129,8 @@ impl Operator {
         let keyspaces =
             [Some((self.clients.clone(), true)), self.announce_to_tenant(&attempt.sources)];
         self.has_skipped_revisions = true;
-        let outcome = self.invoke(&attempt.args, kill).await?;
-        if kill.is_none() {
-            self.note(outcome.to_string());
-        }
+        let overlap = self.overlap;
+        let outcome = self.execute(&attempt.args).await?;
         if attempt.has_switched && outcome.stderr.contains("an interrupted run already restored") {
             // Otherwise the next restore of this source would ask for confirmation.
             let (n, id) = (self.started()[0], before.last.as_ref().map_or(0, |last| last.id));
@@ -161,7 +151,7 @@ impl Operator {
             expect_compaction(watch).await?;
             expected.retain(|state| *state != last.rolled_back_to);
             // The slower of two simultaneous restores may begin after the other has finished.
-            let is_doubled = kill.is_some_and(|it| it.victim == Victim::Nobody)
+            let is_doubled = overlap == Some(Overlap::Twice)
                 && last.source.is_some()
                 && after.kept.len() == expected.len() + 2;
             expected.extend(is_doubled.then(|| after.kept[expected.len()].revision));
@@ -224,11 +214,7 @@ impl Operator {
         Ok(watch)
     }
 
-    pub(super) async fn drop_states(
-        &mut self,
-        dropped: Dropped,
-        kill: Option<Kill>,
-    ) -> anyhow::Result<()> {
+    pub(super) async fn drop_states(&mut self, dropped: Dropped) -> anyhow::Result<()> {
         let mut expected = self.restores().await?;
         let gone = match dropped {
             Dropped::Staged => 0,
@@ -249,12 +235,7 @@ impl Operator {
 
         let args = ["ctl", "cluster", "drop", argument, "--yes"];
         self.dry_run(&args).await?;
-        if !self.invoke(&args, kill).await?.status.success() {
-            self.invoke_until(&args, |it| {
-                it.status.success() || it.stderr.contains("has no previous state")
-            })
-            .await?;
-        }
+        self.accomplish(&args, Some("has no previous state")).await?;
         let after = self.settled_restores().await?;
         ensure!(after == expected, "the drop has left {after:?}, instead of {expected:?}");
 

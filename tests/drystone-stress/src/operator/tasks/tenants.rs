@@ -3,7 +3,7 @@
 use super::TASK_LEVEL;
 use crate::operator::clients::Clients;
 use crate::operator::cluster::{Operator, Setup};
-use crate::operator::plan::{Kill, Move, Options, Security, Task, TenantSource};
+use crate::operator::plan::{Move, Options, Order, Overlap, Security, TenantSource};
 use crate::operator::security::TENANT;
 use anyhow::Context as _;
 use drystone_judge::promises::{Ledger, Promise};
@@ -29,6 +29,7 @@ impl Operator {
         let mut setup = Setup::new(&self.setup.program, 1, &self.setup.flags).with_load();
         setup.options = Options { security: Security::Auth, ..Options::default() };
         setup.load.first_writes = FIRST_WRITES;
+        setup.volume_bytes = self.setup.volume_bytes;
         let mut second = Operator::found(
             setup,
             1,
@@ -58,8 +59,8 @@ impl Operator {
         Ok(())
     }
 
-    pub(in crate::operator) async fn on_second(&mut self, task: Task) -> anyhow::Result<()> {
-        let done = self.cluster(1).task(task).await;
+    pub(in crate::operator) async fn on_second(&mut self, order: Order) -> anyhow::Result<()> {
+        let done = self.cluster(1).task(order).await;
         let notes = std::mem::take(&mut self.cluster(1).journal);
         self.journal.extend(notes);
         done
@@ -129,12 +130,8 @@ impl Operator {
         self.until("a write of the tenant", write).await.with_context(unserved)
     }
 
-    /// A kill hits the first cluster, whether that is the source or the target.
-    pub(super) async fn move_tenant(
-        &mut self,
-        how: Move,
-        kill: Option<Kill>,
-    ) -> anyhow::Result<()> {
+    /// A fault hits the first cluster, whether that is the source or the target.
+    pub(super) async fn move_tenant(&mut self, how: Move) -> anyhow::Result<()> {
         let (source, target) = (self.home(), 1 - self.home());
         let [from, to] = [source, target].map(|it| self.endpoints_of(it));
         let args = ["ctl", "tenant", "move", TENANT, "--endpoints", &from, "--to", &to, "--yes"];
@@ -142,14 +139,16 @@ impl Operator {
         // With --yes, a move prints nothing before its end. Its first change comes after the work of a dry run.
         let began = Instant::now();
         self.dry_run(&args).await?;
-        let kill = kill.map(|it| Kill { delay: it.delay + began.elapsed(), ..it });
+        if let Some(Overlap::Abort { delay } | Overlap::Fault { delay, .. }) = &mut self.overlap {
+            *delay += began.elapsed();
+        }
 
         self.has_skipped_revisions = true;
         self.tenant().clients.state().home.destination = target;
         self.tenant().clients.announce(Ledger::NO_SOURCE);
         let begins_at = self.cluster(target).clients.newest();
         self.cluster(target).tenant().stays.push(begins_at..=i64::MAX);
-        if self.invoke(&args, kill).await?.status.success() {
+        if self.execute(&args).await?.status.success() {
             self.until_tenant_is_served().await?;
         }
         if how.backs_up {
@@ -173,11 +172,7 @@ impl Operator {
         Ok(())
     }
 
-    pub(super) async fn restore_tenant(
-        &mut self,
-        source: TenantSource,
-        kill: Option<Kill>,
-    ) -> anyhow::Result<()> {
+    pub(super) async fn restore_tenant(&mut self, source: TenantSource) -> anyhow::Result<()> {
         let (home, clients) = (self.home(), self.tenant().clients.clone());
         let endpoints = self.endpoints_of(home);
         let tenant = |verb| vec!["ctl", "tenant", verb, TENANT, "--endpoints", endpoints.as_str()];
@@ -204,19 +199,21 @@ impl Operator {
         // A run that was interrupted may have finished, and then the next one restores again.
         self.has_skipped_revisions = true;
         clients.announce(oldest..=newest);
-        let has_succeeded = self.invoke(&args.concat(), kill).await?.status.success();
+        let is_undisturbed = self.overlap.is_none();
+        let has_succeeded = self.execute(&args.concat()).await?.status.success();
         if !has_succeeded {
             self.expect_success(&args.concat()).await?;
         }
         self.until_tenant_is_served().await?;
-        clients.conclude(1..=if has_succeeded && kill.is_none() { 1 } else { 2 })
+        clients.conclude(1..=if has_succeeded && is_undisturbed { 1 } else { 2 })
     }
 
     pub(super) async fn suspend_tenant(&mut self, verb: &str) -> anyhow::Result<()> {
         let (home, clients) = (self.home(), self.tenant().clients.clone());
-        let mut args = vec!["ctl", "tenant", verb, TENANT];
+        let endpoints = self.endpoints_of(home);
+        let mut args = vec!["ctl", "tenant", verb, TENANT, "--endpoints", &endpoints];
         args.extend((verb == "remove").then_some("--yes"));
-        self.cluster(home).expect_success(&args).await?;
+        self.accomplish(&args, None).await?;
 
         self.wait(PAUSE).await?;
         let n = if home == 0 { 0 } else { self.nodes.len() };

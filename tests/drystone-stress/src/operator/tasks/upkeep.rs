@@ -1,7 +1,6 @@
 //! `revert`, `compaction` and `defrag`, and the keys beside the ledger's.
 
 use crate::operator::cluster::Operator;
-use crate::operator::plan::Kill;
 use anyhow::ensure;
 use drystone_client::Keys;
 
@@ -27,15 +26,13 @@ impl Operator {
         Ok(())
     }
 
-    pub(super) async fn revert(&mut self, kill: Option<Kill>) -> anyhow::Result<()> {
+    pub(super) async fn revert(&mut self) -> anyhow::Result<()> {
         let revision = self.put_batch("mistake/").await?.to_string();
         self.expect_success(&["ctl", "del", "mistake/", "--prefix"]).await?;
 
         let args =
             ["ctl", "revert", "mistake/", "--to", &revision, "--record-dir=records", "--yes"];
-        if !self.invoke(&args, kill).await?.status.success() {
-            self.expect_success(&args).await?;
-        }
+        self.accomplish(&args, None).await?;
 
         let list = async |it: &mut Operator| {
             Ok(it.clients.of(0).kv().range(Keys::prefix("mistake/")).await?.kvs)
@@ -52,6 +49,6 @@ impl Operator {
             it.command(&["ctl", "compaction", &it.clients.newest().to_string()]).await
         };
         self.until("a compaction", compact).await?;
-        self.expect_success(&["ctl", "defrag"]).await.map(drop)
+        self.accomplish(&["ctl", "defrag"], None).await
     }
 }
