@@ -7,6 +7,7 @@ use drystone_api::etcdserverpb::{
     InternalRaftRequest, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
     request_op::Request as OpRequest, response_op::Response as OpResponse,
 };
+use drystone_api::mvccpb::Event;
 
 /// True when `command` is the log entry for `request`. A lease id that the member picked may have
 /// any value.
@@ -117,6 +118,10 @@ fn has_missing_op(txn: &TxnRequest) -> bool {
 /// The revision in a response's header; `None` without a header.
 pub(crate) fn revision(response: &Response) -> Option<i64> {
     response.header().map(|header| header.revision)
+}
+
+pub(crate) fn revision_of(event: &Event) -> i64 {
+    event.kv.as_ref().map_or(0, |pair| pair.mod_revision)
 }
 
 /// True when a response equals the model's. Only the revision of headers is compared: the model

@@ -7,7 +7,8 @@
 //! model of a cluster's state that they use. The crate's README lists the checkers and their rules.
 //!
 //! [`promises`] needs no log. It checks each response at once, also across restores, recoveries and
-//! tenant moves. [`liveness`] checks that a cluster keeps serving, and keeps its leases, under known faults.
+//! tenant moves. [`check_segment`] checks the stretches between such events like a whole history.
+//! [`liveness`] checks that a cluster keeps serving, and keeps its leases, under known faults.
 //!
 //! # What it is not
 //! It does not drive a cluster, and does not depend on a member's implementation: histories of etcd
@@ -56,6 +57,7 @@ mod rebuild;
 mod replay;
 mod revisions;
 mod search;
+mod segment;
 mod verdict;
 mod watches;
 mod witness;
@@ -69,6 +71,7 @@ pub use model::{Auth, Lease, Model, TTL_SECONDS_MIN};
 pub use rebuild::rebuild_log;
 pub use revisions::revisions;
 pub use search::{SearchResult, search};
+pub use segment::check_segment;
 pub use verdict::{VIOLATIONS_MAX, Verdict, Violation};
 pub use watches::watches;
 pub use witness::witness;

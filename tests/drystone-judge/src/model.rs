@@ -104,6 +104,12 @@ impl Model {
         InternalRaftRequest { downgrade_version_test: Some(mark), ..Default::default() }
     }
 
+    /// The command that stands in a history for the writes of other clients, up to this revision.
+    pub(crate) fn skip_to(revision: i64) -> InternalRaftRequest {
+        let mark = DowngradeVersionTestRequest { ver: revision.to_string() };
+        InternalRaftRequest { downgrade_version_test: Some(mark), ..Default::default() }
+    }
+
     /// The current revision.
     #[must_use]
     pub fn revision(&self) -> i64 {
@@ -193,6 +199,8 @@ impl Model {
             Ok(Some(Response::Alarm(self.alarm(alarm))))
         } else {
             self.has_etcd_rules |= *command == Self::etcd_rules();
+            let skip = command.downgrade_version_test.as_ref().and_then(|it| it.ver.parse().ok());
+            self.revision = skip.unwrap_or(self.revision);
             Ok(None)
         };
         match &answer {

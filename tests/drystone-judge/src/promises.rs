@@ -1,4 +1,4 @@
-//! The seven promises that hold across operator commands, checked from what clients see.
+//! The promises that hold across operator commands, checked from what clients see.
 //!
 //! After a restore, a recovery or a move, no single log explains the responses. So the writes of a
 //! [`Ledger`] form a chain: each one is a compare-and-swap that names the write before it. The last
@@ -16,11 +16,13 @@ macro_rules! require {
     };
 }
 
+mod census;
 mod chain;
 mod home;
 mod ledger;
 mod lock;
 
+pub use census::{Account, Census};
 pub use chain::{LIVE_BYTES, WriteId};
 pub use home::Home;
 pub use ledger::Ledger;
@@ -28,7 +30,7 @@ pub use lock::Lock;
 
 use crate::Violation;
 
-/// One promise. They have the order of `docs/concepts/guarantees.md`.
+/// One promise. The first seven have the order of `docs/concepts/guarantees.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Promise {
     /// An acknowledged write stays, unless a command announced its loss beforehand.
@@ -45,6 +47,10 @@ pub enum Promise {
     OneTenantHome,
     /// A command that exits with 0 did what it said.
     HonestCommands,
+    /// A tenant can read only the keys that were written for its own account.
+    TenantsApart,
+    /// A key that a running client relies on does not vanish.
+    OwnedKeysStay,
 }
 
 impl Promise {
@@ -65,6 +71,8 @@ impl Promise {
             Self::RealBackups => "real-backups",
             Self::OneTenantHome => "one-tenant-home",
             Self::HonestCommands => "honest-commands",
+            Self::TenantsApart => "tenants-apart",
+            Self::OwnedKeysStay => "owned-keys-stay",
         }
     }
 }

@@ -4,7 +4,7 @@
 //! of the clients show which command did it. Commands that changed nothing leave no event: the
 //! revision in their answer shows their place among the others.
 
-use crate::answer::{is_logged, revision};
+use crate::answer::{is_logged, revision, revision_of};
 use crate::history::{Committed, History, Operation, Outcome, Request, Response};
 use crate::model::Model;
 use crate::verdict::Verdict;
@@ -29,10 +29,21 @@ const NOWHERE: u64 = 0;
 /// empty, and the other checkers find nothing.
 #[must_use]
 pub fn rebuild_log(history: &mut History, events: &[Event]) -> Verdict {
+    rebuild(history, events, Vec::new())
+}
+
+/// The same, but the log also skips to each of the revisions `stops` that no event has.
+pub(crate) fn rebuild(history: &mut History, events: &[Event], mut stops: Vec<i64>) -> Verdict {
     let mut verdict = Verdict::default();
     let mut rebuilt = Rebuilt::new(&history.operations);
+    stops.sort_unstable();
+    let mut stops = stops.into_iter().peekable();
     for changes in events.chunk_by(|one, next| revision_of(one) == revision_of(next)) {
-        rebuilt.without_effect(revision_of(&changes[0]));
+        let revision = revision_of(&changes[0]);
+        while let Some(stop) = stops.next_if(|stop| *stop < revision) {
+            rebuilt.skip_to(stop);
+        }
+        rebuilt.without_effect(revision);
         if let Err(text) = rebuilt.changes(changes) {
             verdict.add(CHECKER, "event-sequence", format_args!("{text}"));
             return verdict;
@@ -142,6 +153,14 @@ impl<'h> Rebuilt<'h> {
         }
     }
 
+    fn skip_to(&mut self, revision: i64) {
+        if revision > self.model.revision() {
+            self.without_effect(revision);
+            let _ = self.model.apply(&Model::skip_to(revision));
+            self.push(Model::skip_to(revision), None);
+        }
+    }
+
     /// Adds the entry that made the changes of one revision.
     fn changes(&mut self, changes: &[Event]) -> Result<(), String> {
         let asked = self.find(changes);
@@ -195,10 +214,6 @@ impl<'h> Rebuilt<'h> {
             applied_at: asked.map(|number| self.operations[number].called_at),
         });
     }
-}
-
-fn revision_of(event: &Event) -> i64 {
-    event.kv.as_ref().map_or(0, |pair| pair.mod_revision)
 }
 
 /// What the log holds of a request that changes keys.

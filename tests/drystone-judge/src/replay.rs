@@ -2,6 +2,7 @@
 //!
 //! Position 0 is before the first entry, position `p` is after the `p`-th.
 
+use crate::answer::revision_of;
 use crate::history::{Committed, History, Outcome, Request, Response};
 use crate::model::{Model, TTL_SECONDS_MIN, View};
 use drystone_api::errors::EtcdError;
@@ -44,8 +45,6 @@ pub(crate) struct Replay<'h> {
     points: Vec<Point>,
     answers: Vec<Answer>,
     events: Vec<Event>,
-    /// The index of the first event of each revision, from revision 2 on.
-    starts: Vec<usize>,
     /// The lifetimes of each lease id, in order.
     lives: BTreeMap<i64, Vec<Life>>,
     /// For each entry, the earliest time at which it had been applied.
@@ -63,18 +62,15 @@ impl<'h> Replay<'h> {
             model: model.clone(),
             answers: Vec::new(),
             events: Vec::new(),
-            starts: Vec::new(),
             lives: BTreeMap::new(),
             applied_from: Vec::new(),
         };
         for entry in &history.log {
-            let before = model.revision();
             let answer = match &entry.command {
                 Some(command) => model.apply(command),
                 None => Ok(None),
             };
-            if model.revision() > before {
-                replay.starts.push(replay.events.len());
+            if entry.command.is_some() {
                 replay.events.extend_from_slice(model.last_events());
             }
             replay.points.push(point(&model));
@@ -139,14 +135,9 @@ impl<'h> Replay<'h> {
         self.applied_from.partition_point(|applied| *applied <= time)
     }
 
-    /// The events of the revisions `from..=to`, in order.
-    pub(crate) fn events(&self, from: i64, to: i64) -> &[Event] {
-        let start = |revision: i64| {
-            let place = usize::try_from(revision - 2).unwrap_or(0);
-            self.starts.get(place).copied().unwrap_or(self.events.len())
-        };
-        let (start, end) = (start(from), start(to.saturating_add(1)));
-        self.events.get(start..end).unwrap_or_default()
+    /// The events from that revision on, in order.
+    pub(crate) fn events(&self, from: i64) -> &[Event] {
+        &self.events[self.events.partition_point(|event| revision_of(event) < from)..]
     }
 
     /// The lifetime of lease `id` that includes `position`.

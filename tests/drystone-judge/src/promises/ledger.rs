@@ -12,6 +12,8 @@ use std::ops::{Range, RangeInclusive};
 /// Makes the writes to one prefix, and checks everything that is read from it, in any order.
 #[derive(Debug)]
 pub struct Ledger {
+    /// Whether a restore may change more than 32 MiB. Its keys then need not be newer than every read.
+    pub has_large_restores: bool,
     chain: Chain,
     /// A write begins only after its parent was seen, so neighbors are at most one write apart.
     states: BTreeMap<i64, WriteId>,
@@ -50,7 +52,7 @@ impl Ledger {
     pub fn new(prefix: &'static str) -> Self {
         let chain = Chain { prefix, writes: vec![Write::default()] };
         let (keys, created, losses) = Default::default();
-        Self { chain, states: [(1, 0)].into(), keys, created, losses }
+        Self { has_large_restores: false, chain, states: [(1, 0)].into(), keys, created, losses }
     }
 
     /// The newest revision that was seen, and its state.
@@ -208,6 +210,10 @@ impl Ledger {
             let may_rise = old.1 != new.1 || self.losses.iter().any(|it| it.lies_between(from, to));
             let rises = old == new || old.0 < new.0 && may_rise;
             require!(rises, ModRevisionsRise, "{key:?} went from {} to {}", old.0, new.0);
+
+            // Otherwise a client that read the old value would take the key for unchanged since then.
+            let is_newer = old.1 == new.1 || new.0 > from || self.has_large_restores;
+            require!(is_newer, ModRevisionsRise, "{key:?} changed after {from}, but has {}", new.0);
         }
         Ok(())
     }

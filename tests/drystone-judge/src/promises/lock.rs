@@ -21,7 +21,7 @@ impl Lock {
         self.held.insert(lease, now..Duration::ZERO);
     }
 
-    /// Call this before the client unlocks.
+    /// Call this before the client unlocks, or reuses the ID of a lease that has ended.
     pub fn release(&mut self, lease: i64) {
         self.held.remove(&lease);
     }

@@ -1,6 +1,7 @@
 //! The expected events of one watch, and its position in them.
 
 use super::{CHECKER, FRAME, LIVENESS, Sent, range_of};
+use crate::answer::revision_of;
 use crate::replay::Replay;
 use crate::verdict::Verdict;
 use drystone_api::etcdserverpb::{WatchCreateRequest, WatchResponse, watch_create_request};
@@ -44,10 +45,6 @@ pub(super) struct Watcher<'r> {
     in_fragments: bool,
 }
 
-fn revision_of(event: &Event) -> i64 {
-    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
-}
-
 fn key_of(event: &Event) -> &[u8] {
     event.kv.as_ref().map_or(b"", |kv| &kv.key)
 }
@@ -77,7 +74,7 @@ impl<'r> Watcher<'r> {
     ) -> Self {
         let range = range_of(create);
         let start = if create.start_revision == 0 { revision + 1 } else { create.start_revision };
-        let events = replay.events(start, i64::MAX);
+        let events = replay.events(start);
         let due = events.iter().enumerate().filter(|(_, event)| is_due(create, &range, event));
         let due = due.map(|(place, event)| Due {
             event,

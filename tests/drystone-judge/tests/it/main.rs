@@ -8,6 +8,7 @@ mod rebuild;
 mod revisions;
 mod rig;
 mod search;
+mod segment;
 mod watches;
 mod witness;
 mod world;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use drystone_api::etcdserverpb::{self as pb, request_op::Request};
 use drystone_api::mvccpb::KeyValue;
 use drystone_judge::Violation;
-use drystone_judge::promises::{Home, Ledger, Lock};
+use drystone_judge::promises::{Account, Census, Home, Ledger, Lock};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -117,6 +117,47 @@ fn only_the_announced_state_comes_back_and_with_new_mod_revisions() {
     ledger.announce(41..=41);
     assert_eq!(Store(60, live.1).read(&mut ledger), "mod-revisions-rise");
     assert_eq!(rule(ledger.conclude(0..=0)), "honest-commands");
+}
+
+#[test]
+fn a_restored_key_is_newer_than_every_read_of_the_value_that_it_replaces() {
+    for (mod_revision, expected) in [(50, "mod-revisions-rise"), (61, "kept")] {
+        let (mut ledger, backup, live) = backed_up();
+        ledger.announce(21..=21);
+        assert_eq!(Store(60, live.1).read(&mut ledger), "kept");
+        assert_eq!(Store(61, backup.restored_at(mod_revision).1).read(&mut ledger), expected);
+    }
+}
+
+fn shop(id: u64, authors: &[u64]) -> Census {
+    let account = Account { id, authors: authors.iter().copied().collect() };
+    Census { tenants: [("shop".to_owned(), account)].into(), ..Census::default() }
+}
+
+#[test]
+fn a_tenant_does_not_get_the_keys_of_its_namesake() {
+    assert_eq!(
+        [shop(2, &[2]), shop(2, &[1])].map(|it| rule(it.check())),
+        ["kept", "tenants-apart"]
+    );
+}
+
+#[test]
+fn a_plan_says_what_happens_to_each_account() {
+    let loses = "Tenants that will lose their keys, because they did not exist: bank, shop.";
+    let swaps = "Tenants that will be deleted: shop.\nTenants that will be restored: shop.";
+    let keeps = "The current users, roles and tenants are kept.";
+    let with_user = Census { users: ["alice".to_owned()].into(), ..shop(2, &[2]) };
+    for (plan, kept, broken) in [
+        (loses, shop(2, &[]), shop(2, &[1])),
+        (swaps, shop(1, &[1]), shop(2, &[2])),
+        ("Tenants that keep their current keys: shop.", shop(2, &[2]), shop(2, &[])),
+        ("", shop(2, &[]), Census::default()),
+        (keeps, shop(2, &[]), with_user),
+    ] {
+        let checked = [kept, broken].map(|after| rule(shop(2, &[2]).check_plan(plan, &after)));
+        assert_eq!(checked, ["kept", "honest-commands"], "{plan}");
+    }
 }
 
 #[test]
