@@ -13,7 +13,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_judge::{History, LeaseClock, Request, Response, WatchStream};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-pub(crate) use requests::{KEY_PREFIX, KEY_PREFIX_END, key};
+pub(crate) use requests::Keyspace;
 use requests::{delete, guard, put, range};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,6 +45,7 @@ const LAST_CALLS_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct Config {
     /// Seed of all that clients choose.
     pub(crate) seed: u64,
+    pub(crate) keyspace: Keyspace,
     /// Clients that write.
     pub(crate) writers: u16,
     /// Writes per second, over all writers.
@@ -75,12 +76,11 @@ impl RecordedWorkload {
     /// Starts all clients and watches.
     pub(crate) fn start(recorder: &Arc<Recorder>, config: &Config) -> RecordedWorkload {
         let (last_revisions, receiver) = watch::channel(None);
-        let of_watches = (config.seed, config.keys, config.watch_pause);
         RecordedWorkload {
             recorder: recorder.clone(),
             config: *config,
             clients: clients(recorder, config),
-            watches: watch_recorder::start(recorder, &receiver, of_watches),
+            watches: watch_recorder::start(recorder, &receiver, config),
             last_revisions,
         }
     }
@@ -101,6 +101,32 @@ impl RecordedWorkload {
         Ok(())
     }
 
+    /// Stops the load without waiting for the cluster, and returns what was recorded.
+    pub(crate) async fn interrupt(mut self) -> anyhow::Result<History> {
+        let mut history = History::default();
+        self.stop_clients().await?;
+        self.stop_watches(vec![0; self.config.keys.into()], &mut history).await?;
+        history.operations = self.recorder.take_operations();
+        Ok(history)
+    }
+
+    async fn stop_clients(&mut self) -> anyhow::Result<()> {
+        self.recorder.state.stop();
+        while let Some(done) = self.clients.join_next().await {
+            done.context("a client of the load panicked")?;
+        }
+        Ok(())
+    }
+
+    /// Each watch ends once it has received the last revision of its keys.
+    async fn stop_watches(&mut self, last: Vec<i64>, history: &mut History) -> anyhow::Result<()> {
+        self.last_revisions.send_replace(Some(last));
+        while let Some(done) = self.watches.join_next().await {
+            history.streams.extend(done.context("a watch of the load panicked")?);
+        }
+        Ok(())
+    }
+
     /// Lets leases expire and watches catch up, and returns the last revision.
     async fn settle(
         &mut self,
@@ -108,10 +134,7 @@ impl RecordedWorkload {
         history: &mut History,
     ) -> anyhow::Result<i64> {
         let settled_at = self.recorder.state.epoch.elapsed();
-        self.recorder.state.stop();
-        while let Some(done) = self.clients.join_next().await {
-            done.context("a client of the load panicked")?;
-        }
+        self.stop_clients().await?;
         injected?;
 
         if self.config.leases_and_compactions {
@@ -121,10 +144,7 @@ impl RecordedWorkload {
         }
 
         let revisions = self.write_last().await?;
-        self.last_revisions.send_replace(Some(revisions.clone()));
-        while let Some(done) = self.watches.join_next().await {
-            history.streams.extend(done.context("a watch of the load panicked")?);
-        }
+        self.stop_watches(revisions.clone(), history).await?;
         history.settled_at = Some(settled_at);
         Ok(revisions.last().copied().unwrap_or(0))
     }
@@ -144,11 +164,11 @@ impl RecordedWorkload {
         let mut client = self.recorder.client(None);
         let mut revisions = Vec::new();
         for number in 0..self.config.keys {
-            let write = || put(key(number), self.recorder.serial(), (0, true));
+            let write = || put(self.config.keyspace.key(number), self.recorder.serial(), (0, true));
             revisions.push(insist(&mut client, &write).await?);
         }
 
-        let (key, range_end) = (KEY_PREFIX.into(), KEY_PREFIX_END.into());
+        let (key, range_end) = self.config.keyspace.range();
         let list = pb::RangeRequest { key, range_end, ..Default::default() };
         for n in 0..self.recorder.state.endpoints.len() {
             insist(&mut self.recorder.client(Some(n)), &|| Request::Range(list.clone())).await?;
@@ -158,7 +178,7 @@ impl RecordedWorkload {
 }
 
 fn clients(recorder: &Arc<Recorder>, config: &Config) -> JoinSet<()> {
-    let Config { seed, keys, .. } = *config;
+    let Config { seed, keyspace, .. } = *config;
     let members = u16::try_from(recorder.state.endpoints.len()).unwrap_or(u16::MAX);
     let mut tasks = JoinSet::new();
     let random = |number: u16| SmallRng::seed_from_u64(seed ^ (u64::from(number) << 32));
@@ -168,7 +188,7 @@ fn clients(recorder: &Arc<Recorder>, config: &Config) -> JoinSet<()> {
         // Each member has writers of its own, and some use all members.
         let member = usize::from(number % (members + 1));
         let client = recorder.client((member < usize::from(members)).then_some(member));
-        tasks.spawn(write(client, random(number), (keys, writes)));
+        tasks.spawn(write(client, random(number), (*config, writes)));
     }
     let readers = members * READERS_PER_MEMBER + 1;
     let reads = (config.reads_per_second / u32::from(readers)).max(1);
@@ -178,7 +198,9 @@ fn clients(recorder: &Arc<Recorder>, config: &Config) -> JoinSet<()> {
         let client = recorder.client((member < members).then_some(usize::from(member)));
         tasks.spawn(read(client, serializable, random(writers + reader), (*config, reads)));
     }
-    tasks.spawn(probe(recorder.clone(), keys));
+    if keyspace == Keyspace::Whole {
+        tasks.spawn(probe(recorder.clone(), config.keys));
+    }
     if config.leases_and_compactions {
         for member in 0..=members {
             let client = recorder.client((member < members).then_some(usize::from(member)));
@@ -196,7 +218,12 @@ pub(crate) fn pace(period: Duration) -> tokio::time::Interval {
     turns
 }
 
-async fn write(mut client: RecordedClient, mut random: SmallRng, (keys, per_second): (u16, u32)) {
+async fn write(
+    mut client: RecordedClient,
+    mut random: SmallRng,
+    (config, per_second): (Config, u32),
+) {
+    let Config { keyspace, keys, .. } = config;
     let mut seen: BTreeMap<u16, i64> = BTreeMap::new();
     let mut turns = pace(Duration::from_secs(1) / per_second);
     while !client.state().is_stopped() {
@@ -205,9 +232,9 @@ async fn write(mut client: RecordedClient, mut random: SmallRng, (keys, per_seco
         let serial = client.recorder.serial();
         let prev = random.random_ratio(1, 4);
         let request = match random.random_range(0..10) {
-            0 => delete(number, serial, prev),
-            1..=3 => guard(number, seen.get(&number).copied().unwrap_or(0), serial),
-            _ => put(key(number), serial, (0, prev)),
+            0 => delete(keyspace.key(number), serial, prev),
+            1..=3 => guard(keyspace, number, seen.get(&number).copied().unwrap_or(0), serial),
+            _ => put(keyspace.key(number), serial, (0, prev)),
         };
         match client.call(request).await {
             Some(answer) => {
@@ -240,7 +267,8 @@ async fn read(
             0 => Request::LeaseLeases,
             1..6 => {
                 let back = random.random_range(0..REVISIONS_BACK_MAX);
-                let revision = (client.state().revision() - back).max(1);
+                let revision =
+                    (client.state().revision() - back).max(config.keyspace.first_revision());
                 range(&mut random, &config, (serializable, revision))
             }
             _ => range(&mut random, &config, (serializable, 0)),
@@ -263,7 +291,8 @@ async fn probe(recorder: Arc<Recorder>, keys: u16) {
         let serial = recorder.serial();
         let number = u16::try_from(serial % u64::from(keys)).unwrap_or(0);
         let mut client = all.another();
-        probes.spawn(async move { client.call(put(key(number), serial, (0, false))).await });
+        let request = put(Keyspace::Whole.key(number), serial, (0, false));
+        probes.spawn(async move { client.call(request).await });
         while probes.try_join_next().is_some() {}
     }
     while probes.join_next().await.is_some() {}

@@ -15,10 +15,12 @@
 //! fixed sequences of the same steps. `machine` and `relocation` have the steps for disk speeds, addresses
 //! and directory moves. `availability` runs a plan on etcd too, and compares where each serves.
 //! `tasks` uses Drystone's operator commands, such as `cluster restore` and `member replace`. `faults` injects faults
-//! of processes, disks and the `network`, also during those commands. `gray` times requests under such faults.
+//! of processes, disks and the `network`, also during those commands, whose flags come from the `catalog`.
+//! `gray` times requests under such faults.
 
 mod availability;
 mod backups;
+mod catalog;
 mod clients;
 mod cluster;
 mod faults;
@@ -43,12 +45,14 @@ pub use presets::{Preset, archive, chaos, mixed, rejoin, rotation, torture};
 
 use crate::options::{Server, or_random};
 use crate::report::Run;
-use crate::tools;
+use crate::{tools, volume};
 use anyhow::Context as _;
 use availability::Baseline;
+use catalog::{Catalog, Coverage};
 use cluster::{Operator, Setup, VOLUME_BYTES};
 use drystone_cluster::Program;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -56,6 +60,8 @@ use tokio::time::Instant;
 const EARLY_SNAPSHOTS: &str = "--snapshot-count=50";
 /// Idle members take half of the usual processor time.
 const RELAXED_TIMING: [&str; 2] = ["--heartbeat-interval=200", "--election-timeout=2000"];
+/// 112 MiB, for 80 MiB of similar values.
+const TIGHT_QUOTA: &str = "--quota-backend-bytes=117440512";
 /// Enough for one snapshot. etcd has no table files to fill.
 const ETCD_FIRST_WRITES: u64 = 60;
 
@@ -122,8 +128,10 @@ pub fn run(
         Err(error) if config.compare_etcd => return Err(error.into()),
         etcd => etcd.inspect_err(|error| eprintln!("operator: steps are left out: {error}")).ok(),
     };
+    let catalog = if has_commands { Catalog::read(program)? } else { Catalog::default() };
     let common = Setup {
         etcd,
+        coverage: Arc::new(Coverage::new(catalog)),
         volume_bytes: Some(VOLUME_BYTES),
         injectors: Some(injectors.path().to_owned()),
         ..Setup::new(program, 0, &[EARLY_SNAPSHOTS.to_owned()])
@@ -159,6 +167,10 @@ pub fn run(
             (0..config.clusters).map(|_| scope.spawn(one_after_the_other)).collect();
         threads.into_iter().try_for_each(|thread| thread.join().ok().context("a run panicked")?)
     })?;
+
+    if matches!(selection, Selection::All | Selection::Commands) {
+        eprintln!("operator: these have not run:\n  {}", common.coverage.gaps().join("\n  "));
+    }
     Ok(runs.into_inner())
 }
 
@@ -173,6 +185,12 @@ fn only_faults(program: &Program, wanted: Selection) -> anyhow::Result<Selection
 async fn follow(common: &Setup, config: &Config, seed: u64, plan: Plan) -> Run {
     let begun = Instant::now();
     let mut setup = Setup { members: plan.members, options: plan.options, ..common.clone() };
+    // etcd stores whole values, so it would have a different amount of room.
+    setup.options.has_similar_values &= !config.compare_etcd;
+    if setup.options.has_similar_values {
+        setup.volume_bytes = Some(volume::BYTES);
+        setup.flags.extend(setup.options.has_tight_quota.then(|| TIGHT_QUOTA.to_owned()));
+    }
     // Sync delays are chosen around the default election timeout.
     if !plan.options.has_slow_disks {
         setup.flags.extend(RELAXED_TIMING.map(str::to_owned));
@@ -196,6 +214,7 @@ async fn follow(common: &Setup, config: &Config, seed: u64, plan: Plan) -> Run {
     let mut setup = setup.with_load();
     // The backup job never pauses on a member that is cut off, which would starve the timed clients.
     setup.load.saves_snapshots &= config.steps != Selection::Gray;
+    setup.load.records_segments = true;
     let run = Operator::run(setup, seed, async |operator| {
         operator.prepare().await?;
         let mut seen = vec![format!("{} steps on {} member(s)", plan.steps.len(), plan.members)];

@@ -2,7 +2,7 @@
 //! and whether writes are acknowledged.
 
 use crate::members::{config, with_timeout};
-use drystone_client::Client;
+use drystone_client::{Client, TlsSettings};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -18,6 +18,7 @@ const STOP_POLL: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(crate) struct RunState {
     pub(crate) endpoints: Vec<String>,
+    pub(crate) tls: Option<TlsSettings>,
     /// When the run began; all recorded times count from here.
     pub(crate) epoch: Instant,
     /// The highest revision of all linearizable answers so far.
@@ -43,6 +44,7 @@ impl RunState {
         RunState {
             restarts,
             endpoints,
+            tls: None,
             epoch: now,
             revision: AtomicI64::new(1),
             acknowledged: AtomicU64::new(0),
@@ -57,7 +59,9 @@ impl RunState {
             Some(member) => &self.endpoints[member..=member],
             None => &self.endpoints[..],
         };
-        with_timeout(config(endpoints), CALL_MAX)
+        let mut config = config(endpoints);
+        config.tls.clone_from(&self.tls);
+        with_timeout(config, CALL_MAX)
     }
 
     /// Asks the tasks of the load to end after their current call.

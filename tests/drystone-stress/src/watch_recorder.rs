@@ -1,7 +1,7 @@
 //! Watches that go on through their members' restarts. Each connection is recorded as a stream of
 //! its own.
 
-use crate::load::{KEY_PREFIX, KEY_PREFIX_END, key};
+use crate::load::{Config, Keyspace};
 use crate::recorder::Recorder;
 use crate::state::RunState;
 use drystone_api::etcdserverpb as pb;
@@ -49,29 +49,25 @@ struct WatchRecorder {
 }
 
 /// Starts the watches of every member: one of everything, one of all keys of the load, one of one
-/// key, and one that begins again and again at another revision after `pause`.
+/// key, and one that begins again and again at another revision after a pause.
 pub(crate) fn start(
     recorder: &Arc<Recorder>,
     last_revisions: &watch::Receiver<LastRevisions>,
-    (seed, keys, pause): (u64, u16, Duration),
+    config: &Config,
 ) -> JoinSet<Vec<WatchStream>> {
     let mut tasks = JoinSet::new();
-    let everything = pb::WatchCreateRequest {
-        key: vec![0].into(),
-        range_end: vec![0].into(),
-        ..Default::default()
-    };
-    let prefix = pb::WatchCreateRequest {
-        key: KEY_PREFIX.into(),
-        range_end: KEY_PREFIX_END.into(),
-        prev_kv: true,
-        fragment: true,
-        ..Default::default()
-    };
+    let Config { seed, keyspace, keys, watch_pause: pause, .. } = *config;
+    let (key, range_end) = keyspace.range();
+    let mut everything = pb::WatchCreateRequest { key, range_end, ..Default::default() };
+    let prefix = pb::WatchCreateRequest { prev_kv: true, fragment: true, ..everything.clone() };
+    if keyspace == Keyspace::Whole {
+        (everything.key, everything.range_end) = ("\0".into(), "\0".into());
+    }
+
     for member in 0..recorder.state.endpoints.len() {
         let number = u16::try_from(member).unwrap_or(0) % keys;
         let one = pb::WatchCreateRequest {
-            key: key(number),
+            key: keyspace.key(number),
             prev_kv: true,
             filters: vec![FilterType::Nodelete.into()],
             ..Default::default()
@@ -82,7 +78,7 @@ pub(crate) fn start(
             member,
             key,
             create: create.clone(),
-            next: 1,
+            next: keyspace.first_revision(),
             streams: Vec::new(),
         };
         tasks.spawn(watch(&everything, None).follow());
@@ -132,11 +128,12 @@ impl WatchRecorder {
     /// Watches again and again: from some revision in the past or the future, to the newest one at
     /// the beginning.
     async fn begin_anywhere(mut self, mut random: SmallRng, pause: Duration) -> Vec<WatchStream> {
+        let first = self.next;
         while !self.state().is_stopped() {
             let newest = self.state().revision();
             self.next = match random.random_range(0..4) {
                 0 => newest + random.random_range(1..REVISIONS_AHEAD_MAX),
-                _ => (newest - random.random_range(0..REVISIONS_BACK_MAX)).max(1),
+                _ => (newest - random.random_range(0..REVISIONS_BACK_MAX)).max(first),
             };
             self.create.prev_kv = random.random_ratio(1, 2);
             let enough = newest.max(self.next);

@@ -1,6 +1,6 @@
 //! Clients that hold leases: renewed for a while, then left to expire, or revoked.
 
-use super::requests::{leased, put};
+use super::requests::{Keyspace, put};
 use crate::recorder::RecordedClient;
 use drystone_api::etcdserverpb as pb;
 use drystone_judge::{Request, Response};
@@ -32,7 +32,9 @@ pub(super) async fn hold(mut client: RecordedClient, holder: u16, mut random: Sm
             continue;
         }
         let serial = client.recorder.serial();
-        client.call(put(leased(holder), serial, (id, random.random_ratio(1, 4)))).await;
+        client
+            .call(put(Keyspace::Whole.leased(holder), serial, (id, random.random_ratio(1, 4))))
+            .await;
         for _ in 0..random.random_range(0..4) {
             let share = f64::from(random.random_range(1..10)) / 10.0;
             let pause = Duration::from_secs(u64::try_from(ttl).unwrap_or(1)).mul_f64(share);

@@ -11,28 +11,53 @@ use drystone_judge::Request;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 
-/// The prefix of all keys of the load.
-pub(crate) const KEY_PREFIX: &str = "stress/";
-/// The end of the range of all keys with [`KEY_PREFIX`].
-pub(crate) const KEY_PREFIX_END: &str = "stress0";
 /// Keys of one ranged read.
 const RANGE_KEYS: u16 = 16;
 /// Lengths of values go up to about this, in bytes.
 const VALUE_BYTES_MAX: u64 = 120;
 
-/// The key of that number.
-pub(crate) fn key(number: u16) -> Bytes {
-    format!("{KEY_PREFIX}k{number:04}").into()
+/// Where the load's keys are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Keyspace {
+    /// Nobody else uses the cluster.
+    Whole,
+    /// Other clients use it too. The load has a prefix of its own, which is empty before `first_revision`.
+    Shared { id: u32, first_revision: i64 },
 }
 
-/// The second key that transactions write together with that of the same number.
-fn shadow(number: u16) -> Bytes {
-    format!("{KEY_PREFIX}s{number:04}").into()
-}
+impl Keyspace {
+    fn named(self, rest: &str) -> Bytes {
+        match self {
+            Keyspace::Whole => format!("stress{rest}").into(),
+            Keyspace::Shared { id, .. } => format!("stress/{id:x}{rest}").into(),
+        }
+    }
 
-/// The key that a client attaches to its leases.
-pub(super) fn leased(holder: u16) -> Bytes {
-    format!("{KEY_PREFIX}l{holder:04}").into()
+    /// The start and the end of all keys of the load.
+    pub(crate) fn range(self) -> (Bytes, Bytes) {
+        (self.named("/"), self.named("0"))
+    }
+
+    pub(crate) fn first_revision(self) -> i64 {
+        match self {
+            Keyspace::Whole => 1,
+            Keyspace::Shared { first_revision, .. } => first_revision,
+        }
+    }
+
+    pub(crate) fn key(self, number: u16) -> Bytes {
+        self.named(&format!("/k{number:04}"))
+    }
+
+    /// The second key that transactions write together with that of the same number.
+    fn shadow(self, number: u16) -> Bytes {
+        self.named(&format!("/s{number:04}"))
+    }
+
+    /// The key that a client attaches to its leases.
+    pub(super) fn leased(self, holder: u16) -> Bytes {
+        self.named(&format!("/l{holder:04}"))
+    }
 }
 
 fn value(serial: u64) -> Bytes {
@@ -50,8 +75,7 @@ pub(super) fn put(key: Bytes, serial: u64, how: (i64, bool)) -> Request {
 }
 
 /// Deletes one key, as a range whose end makes the request unlike all others.
-pub(super) fn delete(number: u16, serial: u64, prev_kv: bool) -> Request {
-    let key = key(number);
+pub(super) fn delete(key: Bytes, serial: u64, prev_kv: bool) -> Request {
     let mut end = key.to_vec();
     end.push(0);
     end.extend(format!("{serial:016x}").bytes());
@@ -60,21 +84,22 @@ pub(super) fn delete(number: u16, serial: u64, prev_kv: bool) -> Request {
 
 /// If the key was last changed at `seen` (0: is not there), writes it and its shadow and reads
 /// both; otherwise reads it.
-pub(super) fn guard(number: u16, seen: i64, serial: u64) -> Request {
+pub(super) fn guard(keyspace: Keyspace, number: u16, seen: i64, serial: u64) -> Request {
+    let (key, shadow) = (keyspace.key(number), keyspace.shadow(number));
     let op = |request| pb::RequestOp { request: Some(request) };
     let put = |key| op(OpRequest::RequestPut(put_of(key, serial, (0, false))));
     let get = |key| op(OpRequest::RequestRange(pb::RangeRequest { key, ..Default::default() }));
     let compare = pb::Compare {
         result: CompareResult::Equal.into(),
         target: CompareTarget::Mod.into(),
-        key: key(number),
+        key: key.clone(),
         target_union: Some(TargetUnion::ModRevision(seen)),
         ..Default::default()
     };
     Request::Txn(pb::TxnRequest {
         compare: vec![compare],
-        success: vec![put(key(number)), put(shadow(number)), get(shadow(number))],
-        failure: vec![get(key(number))],
+        success: vec![put(key.clone()), put(shadow.clone()), get(shadow)],
+        failure: vec![get(key)],
     })
 }
 
@@ -92,6 +117,7 @@ pub(super) fn range(
     config: &Config,
     (serializable, revision): (bool, i64),
 ) -> Request {
+    let key = |number| config.keyspace.key(number);
     let mut range = pb::RangeRequest { key: key(0), serializable, revision, ..Default::default() };
     match random.random_range(0..16) {
         0 => {
@@ -101,8 +127,10 @@ pub(super) fn range(
         }
         1 => {
             // All keys, or only those that no transaction changes together.
-            let end = if config.sort_ties { KEY_PREFIX_END.into() } else { leased(0) };
-            (range.key, range.range_end) = (KEY_PREFIX.into(), end);
+            (range.key, range.range_end) = config.keyspace.range();
+            if !config.sort_ties {
+                range.range_end = config.keyspace.leased(0);
+            }
             range.limit = random.random_range(1..10);
             // etcd 3.7 leaves the lease out, so only keys that have none are read without their values.
             range.keys_only = random.random_ratio(1, 2) && !config.sort_ties;
@@ -110,7 +138,7 @@ pub(super) fn range(
             range.sort_order = SortOrder::Descend.into();
         }
         2 => {
-            (range.key, range.range_end) = (KEY_PREFIX.into(), KEY_PREFIX_END.into());
+            (range.key, range.range_end) = config.keyspace.range();
             range.count_only = true;
         }
         _ => range.key = key(random.random_range(0..config.keys)),

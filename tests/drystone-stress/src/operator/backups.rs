@@ -57,8 +57,9 @@ impl Operator {
             let _ = self.check_archive(self.backup.oldest).await;
         }
         let time = UNIX_EPOCH.elapsed()?;
+        let index = self.status(self.members()[0]).await?.raft_applied_index;
         self.until_writes_go_on().await?;
-        self.backup = Backup { oldest, newest: self.clients.newest(), time };
+        self.backup = Backup { oldest, newest: self.clients.newest(), time, index };
         Ok(())
     }
 

@@ -1,6 +1,8 @@
 //! The clients of one keyspace. They run all the time, and the judge checks each response at once.
 
+mod compactor;
 mod lock;
+mod segments;
 mod snapshots;
 mod watcher;
 
@@ -40,8 +42,12 @@ pub(super) struct Load {
     /// So many writes are made first, without a pause.
     pub(super) first_writes: u64,
     pub(super) locks: bool,
+    /// Whether each contender for the lock keeps asking for the same lease ID.
+    pub(super) reuses_lease_ids: bool,
     pub(super) watches: bool,
     pub(super) saves_snapshots: bool,
+    pub(super) compacts: bool,
+    pub(super) records_segments: bool,
 }
 
 /// A member as clients know it. Clones share what the operator says about it.
@@ -70,7 +76,15 @@ pub(super) struct State {
     connected: BTreeMap<usize, Weak<Client>>,
     /// What has passed the judge.
     pub(super) counts: BTreeMap<&'static str, u64>,
+    /// The current step may still read this revision, so the compactor keeps it.
+    pub(super) needed_revision: i64,
     expects_loss: bool,
+}
+
+impl State {
+    pub(super) fn count(&mut self, what: &'static str, times: u64) {
+        *self.counts.entry(what).or_default() += times;
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -95,6 +109,7 @@ impl Clients {
             announcements: 0,
             connected: BTreeMap::new(),
             counts,
+            needed_revision: 0,
             expects_loss,
         };
         Clients { user, tls, epoch, state: Arc::new(Mutex::new(state)) }
@@ -152,7 +167,7 @@ impl Clients {
     }
 
     /// Counts what passes a check. A violation is kept, so that retrying cannot hide it.
-    fn judge<T>(
+    pub(super) fn judge<T>(
         &self,
         what: &'static str,
         check: impl FnOnce(&mut State) -> Result<T, Violation>,
@@ -160,7 +175,7 @@ impl Clients {
         let mut state = self.state();
         let checked = check(&mut state);
         match &checked {
-            Ok(_) => *state.counts.entry(what).or_default() += 1,
+            Ok(_) => state.count(what, 1),
             Err(violation) => {
                 let text = format!(
                     "{violation} ({what} of {}, at {:.1?})",
@@ -199,11 +214,17 @@ impl Clients {
             }
         }
         if load.locks {
-            tasks.spawn(self.clone().contend(0));
-            tasks.spawn(self.clone().contend(1));
+            tasks.spawn(self.clone().contend(0, load.reuses_lease_ids));
+            tasks.spawn(self.clone().contend(1, load.reuses_lease_ids));
         }
         if load.watches {
             tasks.spawn(self.clone().watch_on());
+        }
+        if load.compacts {
+            tasks.spawn(self.clone().compact_on());
+        }
+        if load.records_segments {
+            tasks.spawn(self.clone().record_segments());
         }
     }
 

@@ -1,5 +1,6 @@
 //! The operator's cluster: it starts members, and checks them whenever it waits.
 
+use super::catalog::Coverage;
 use super::clients::{Clients, Endpoint, Load};
 use super::files;
 use super::gray::Observation;
@@ -17,6 +18,8 @@ use anyhow::{Context as _, anyhow, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, describe};
 use drystone_judge::promises::{LIVE_BYTES, Promise};
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -33,6 +36,14 @@ const RESTART_PAUSE: Duration = Duration::from_secs(1);
 const RESTART_PAUSE_MAX: Duration = Duration::from_secs(10);
 const TIMING: [&str; 2] = ["--heartbeat-interval=", "--election-timeout="];
 pub(super) const VOLUME_BYTES: u64 = 512 << 20;
+/// Breaking these does not confuse the clients, so the run continues, and one bug does not hide the next.
+const SURVIVABLE: [Promise; 5] = [
+    Promise::ModRevisionsRise,
+    Promise::OneLockHolder,
+    Promise::HonestCommands,
+    Promise::TenantsApart,
+    Promise::OwnedKeysStay,
+];
 
 /// The cluster that a run begins with.
 #[derive(Clone, Debug)]
@@ -52,6 +63,7 @@ pub(super) struct Setup {
     /// Whether the program is the etcd of a comparison. Only its responses are checked.
     pub(super) is_baseline: bool,
     pub(super) load: Load,
+    pub(super) coverage: Arc<Coverage>,
 }
 
 impl Setup {
@@ -68,6 +80,7 @@ impl Setup {
             injectors: None,
             is_baseline: false,
             load: Load::default(),
+            coverage: Arc::default(),
         }
     }
 
@@ -76,10 +89,18 @@ impl Setup {
         // A deposed etcd ends leases early, and a native snapshot is not a database file.
         let locks = self.program.kind() != "etcd";
         let is_native = self.flags.iter().any(|it| it.contains("native-snapshot"));
-        let saves_snapshots = locks && !is_native;
+        let saves_snapshots = locks && !is_native && !self.options.has_similar_values;
         let pause = Duration::from_millis(150);
-        let load =
-            Load { writers: 1, pause, first_writes: 200, locks, watches: true, saves_snapshots };
+        let load = Load {
+            writers: 1,
+            pause,
+            first_writes: 200,
+            locks,
+            reuses_lease_ids: self.options.reuses_lease_ids,
+            watches: true,
+            saves_snapshots,
+            ..Load::default()
+        };
         Setup { load, ..self }
     }
 }
@@ -93,6 +114,8 @@ pub(super) struct Backup {
     pub(super) newest: i64,
     /// Since 1970.
     pub(super) time: Duration,
+    /// A log index between those two revisions.
+    pub(super) index: u64,
 }
 
 impl Backup {
@@ -118,6 +141,8 @@ pub(super) struct Operator {
     pub(super) clients: Clients,
     pub(super) load: JoinSet<()>,
     pub(super) backup: Backup,
+    /// The snapshot from before the first step.
+    pub(super) first_backup: Backup,
     pub(super) certificates: Certificates,
     /// 1 for the second cluster.
     pub(super) number: usize,
@@ -129,8 +154,11 @@ pub(super) struct Operator {
     pub(super) just_damaged: Option<usize>,
     /// Whether an online restore or `utl recover` was run, so that history may be compacted and other states kept.
     pub(super) has_skipped_revisions: bool,
-    /// What will happen during the main command of the current task.
+    pub(super) has_purged_tenant: bool,
+    /// These three are from the current task's order. Its main command takes the last two.
+    pub(super) dice: SmallRng,
     pub(super) overlap: Option<Overlap>,
+    pub(super) room_percent: Option<u64>,
     pub(super) observation: Option<Observation>,
     /// The `liveness` rules that the etcd of a comparison has broken.
     pub(super) broken_rules: BTreeSet<&'static str>,
@@ -153,6 +181,7 @@ impl Operator {
             clients: Clients::new(ROOT, certificates.of(ROOT), begun),
             load: JoinSet::new(),
             backup: Backup::default(),
+            first_backup: Backup::default(),
             certificates,
             number,
             second: None,
@@ -160,7 +189,10 @@ impl Operator {
             history: 0,
             just_damaged: None,
             has_skipped_revisions: false,
+            has_purged_tenant: false,
+            dice: SmallRng::seed_from_u64(number as u64),
             overlap: None,
+            room_percent: None,
             observation: None,
             broken_rules: BTreeSet::new(),
             begun,
@@ -214,8 +246,8 @@ impl Operator {
         self.load = JoinSet::new();
         self.clients.start(self.setup.load, &mut self.load);
         if let Some(tenant) = self.tenant.as_ref().filter(|_| self.number == 0) {
-            let load =
-                Load { first_writes: 0, watches: false, saves_snapshots: false, ..self.setup.load };
+            let Load { writers, pause, locks, reuses_lease_ids, .. } = self.setup.load;
+            let load = Load { writers, pause, locks, reuses_lease_ids, ..Load::default() };
             tenant.clients.start(load, &mut self.load);
         }
     }
@@ -302,6 +334,8 @@ impl Operator {
             (options.no_auto_repair, "--auto-repair=false"),
             (options.has_archive, &archive),
             (options.has_archive, "--backup-interval=1s"),
+            (options.has_archive && options.has_old_archive, "--backup-interval=50ms"),
+            (options.has_archive && options.has_old_archive, "--backup-base-interval=15s"),
             (options.has_archive && options.has_key, &key),
         ];
         let chosen = choices.into_iter().filter(|(is_on, _)| *is_on);
@@ -372,20 +406,19 @@ impl Operator {
         Ok(process.spawn()?)
     }
 
-    pub(super) fn check_promises(&self, except: Option<Promise>) -> anyhow::Result<()> {
+    pub(super) fn check_promises(&self, except: &[Promise]) -> anyhow::Result<()> {
         let tenant = self.tenant.as_ref().map(|it| &it.clients);
         let all = [Some(&self.clients), tenant, self.second.as_ref().map(|it| &it.clients)];
         let violations = all.into_iter().flatten().flat_map(|it| it.state().violations.clone());
         let violations =
-            violations.filter(|((_, rule), _)| except.map(Promise::rule) != Some(rule));
+            violations.filter(|((_, rule), _)| except.iter().all(|it| it.rule() != *rule));
         let text = Vec::from_iter(violations.map(|(_, text)| text)).join("; ");
         if text.is_empty() { Ok(()) } else { Err(Property::RightAnswers.broken_by(anyhow!(text))) }
     }
 
     /// Checks what must hold at all times, and starts members that have exited.
     pub(super) fn supervise(&mut self) -> anyhow::Result<()> {
-        // With wrong mod revisions the round can still be finished, which may show more.
-        self.check_promises(Some(Promise::ModRevisionsRise))?;
+        self.check_promises(&SURVIVABLE)?;
         if let Some(second) = &mut self.second {
             second.supervise().context("in the second cluster")?;
         }
@@ -423,6 +456,10 @@ impl Operator {
             || node.had_disk_fault && status.code() > Some(0)
             || node.mistake.is_some()
             || node.membership == Membership::Joining;
+        if node.is_full && !has_excuse {
+            let error = anyhow!("a command was accepted without enough room, and {exit}");
+            return Err(Property::Guards.broken_by(error));
+        }
         if has_intact_majority && !has_excuse {
             return Err(Property::Quorum.broken_by(anyhow!("though intact, {exit}")));
         }

@@ -19,7 +19,7 @@ const POLL: Duration = Duration::from_millis(20);
 impl Operator {
     /// Kills and power cuts hit all these members at the same instant.
     pub(super) async fn inject(&mut self, members: &[usize], fault: Fault) -> anyhow::Result<()> {
-        *self.clients.state().counts.entry(fault.name()).or_default() += members.len() as u64;
+        self.clients.state().count(fault.name(), members.len() as u64);
         match fault {
             Fault::KILL => return self.kill_at_once(members).await,
             Fault::PowerCut => return self.cut_power(members).await,

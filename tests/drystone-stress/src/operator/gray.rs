@@ -130,7 +130,7 @@ impl Operator {
         let stalled = record.stalled(&(Duration::ZERO..Duration::MAX));
         self.note(format!("checked {:?}; the machine stalled for {stalled:.1?}", findings.checked));
         for (rule, count) in findings.checked {
-            *self.clients.state().counts.entry(rule).or_default() += count;
+            self.clients.state().count(rule, count);
         }
 
         let violations = findings.verdict.violations();

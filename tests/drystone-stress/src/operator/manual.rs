@@ -106,7 +106,7 @@ impl Operator {
             }
         }
         self.until_tenant_is_served().await?;
-        self.check_promises(None)?;
+        self.supervise()?;
 
         // A client that is stuck would never see anything wrong.
         let mut jobs = vec![(self.clients.clone(), "events")];

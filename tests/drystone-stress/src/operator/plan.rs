@@ -204,12 +204,22 @@ pub(super) struct Options {
     pub(super) is_grown: bool,
     /// Whether the store has enough keys for restores and snapshots to take several steps.
     pub(super) has_ballast: bool,
+    /// Whether the store has values that are far larger than the deltas that they are stored as.
+    pub(super) has_similar_values: bool,
+    /// Whether most commands find little free space.
+    pub(super) has_tight_disks: bool,
+    /// Whether the similar values fit into the quota only once.
+    pub(super) has_tight_quota: bool,
+    pub(super) has_compactor: bool,
+    pub(super) reuses_lease_ids: bool,
     pub(super) has_short_log: bool,
     pub(super) scans: bool,
     pub(super) checks_hashes: bool,
     pub(super) auto_join: bool,
     pub(super) no_auto_repair: bool,
     pub(super) has_archive: bool,
+    /// Whether the archive gets batches and images a hundred times as fast as usual.
+    pub(super) has_old_archive: bool,
     pub(super) has_key: bool,
     /// Whether peer URLs have names, which [`Step::ChangeIp`] needs.
     pub(super) has_host_names: bool,
@@ -230,7 +240,30 @@ impl Options {
     }
 
     pub(super) fn without_commands(self) -> Options {
-        Options { security: self.security.min(Security::Auth), is_grown: false, ..self }
+        let security = self.security.min(Security::Auth);
+        Options {
+            security,
+            is_grown: false,
+            has_similar_values: false,
+            has_compactor: false,
+            ..self
+        }
+    }
+
+    /// The name of each feature that commands should meet, and whether it is on.
+    pub(super) fn features(self) -> [(&'static str, bool); 10] {
+        [
+            ("tenants", self.security == Security::Tenants),
+            ("many keys", self.has_ballast),
+            ("similar values", self.has_similar_values),
+            ("a tight quota", self.has_similar_values && self.has_tight_quota),
+            ("a compactor", self.has_compactor),
+            ("reused lease IDs", self.reuses_lease_ids),
+            ("a short log", self.has_short_log),
+            ("auto-join", self.auto_join),
+            ("an archive", self.has_archive),
+            ("an old archive", self.has_archive && self.has_old_archive),
+        ]
     }
 }
 
@@ -262,14 +295,18 @@ impl Plan {
         let Plan { mut members, mut options, steps } = Plan::draw(seed);
         let random = StdRng::seed_from_u64(!seed);
         let mut draw = Draw { random, members, options };
+        if selection != Selection::Gray {
+            draw.collisions(&mut options);
+        }
         let steps = match selection {
             Selection::All => [draw.some_tasks(), steps].concat(),
             Selection::Commands => {
                 options.has_slow_disks = false;
                 options.has_archive |= draw.random.random_bool(0.5);
+                options.security = draw.weighted(&[(options.security, 1), (Security::Tenants, 1)]);
                 // Only then can a loss of quorum leave two survivors.
                 members = draw.weighted(&[(members, 3), (5, 1)]);
-                draw.members = members;
+                (draw.members, draw.options) = (members, options);
                 draw.all_tasks()
             }
             Selection::Faults => steps,
@@ -360,6 +397,18 @@ impl Draw {
             has_ballast: self.random.random_bool(0.3),
             ..Options::default()
         }
+    }
+
+    /// The options under which commands are likely to collide with the data or the clients.
+    fn collisions(&mut self, options: &mut Options) {
+        options.has_similar_values = self.random.random_bool(0.4);
+        // Deltas matter most where the whole values do not fit.
+        options.has_tight_disks = options.has_similar_values || self.random.random_bool(0.4);
+        options.has_old_archive = !options.has_similar_values && self.random.random_bool(0.3);
+        options.has_tight_quota = self.random.random();
+        options.has_compactor = self.random.random_bool(0.75);
+        options.reuses_lease_ids = self.random.random_bool(0.75);
+        self.options = *options;
     }
 
     fn member(&mut self) -> Who {

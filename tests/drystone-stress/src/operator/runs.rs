@@ -2,6 +2,7 @@
 
 use super::cluster::{Operator, Setup};
 use super::plan::Security;
+use super::property::Property;
 use super::security::Certificates;
 use crate::recorder::Recorder;
 use crate::report::{Report, Run};
@@ -35,12 +36,15 @@ impl Operator {
             let mut operator =
                 Operator::found(setup, 0, dir.path().to_owned(), certificates, begun)?;
             let mut seen = work(&mut operator).await;
-            if operator.check_promises(None).is_err() {
-                if let Err(error) = &seen {
-                    operator.note(format!("{error:#}"));
-                }
+            if operator.check_promises(&[]).is_err() {
                 sleep(AFTERMATH).await;
-                seen = operator.check_promises(None).and(seen);
+                let broken = operator.check_promises(&[]).expect_err("violations are kept");
+                let is_other =
+                    |it: &anyhow::Error| it.downcast_ref() != Some(&Property::RightAnswers);
+                seen = Err(match seen.err().filter(is_other) {
+                    Some(other) => anyhow::anyhow!("{broken:#}; and then {other:#}"),
+                    None => broken,
+                });
             }
             // Volumes are unmounted before their directory is removed.
             let journal = operator.journal.join("\n");

@@ -18,6 +18,8 @@ pub(super) const SERVER_FILES: &[(&str, &str)] = &[
 ];
 pub(super) const CTL_FILES: &[(&str, &str)] =
     &[("cacert", "ca.crt"), ("cert", "root.crt"), ("key", "root.key")];
+pub(super) const TARGET_FILES: &[(&str, &str)] =
+    &[("to-cacert", "ca.crt"), ("to-cert", "root.crt"), ("to-key", "root.key")];
 pub(super) const JOIN_FILES: &[(&str, &str)] = &[
     ("join-trusted-ca-file", "ca.crt"),
     ("join-cert-file", "root.crt"),

@@ -40,6 +40,8 @@ impl Operator {
         self.note(format!("{step:?}"));
 
         let since = self.begun.elapsed();
+        let revision = self.clients.newest();
+        self.clients.state().needed_revision = revision;
         self.perform(step).await.map_err(|error| Property::ManualWorks.broken_by(error))?;
         self.record_conditions(since);
         Ok(())

@@ -1,8 +1,11 @@
 //! Performs the tasks that use Drystone's operator commands.
 
+mod accounts;
+mod command_line;
 mod guards;
 mod invocation;
 mod membership;
+mod rehearsal;
 mod restores;
 mod tenants;
 mod upkeep;
@@ -10,11 +13,14 @@ mod upkeep;
 pub(super) use tenants::Tenant;
 
 use super::cluster::Operator;
+use super::node::Node;
 use super::plan::{Order, Security, Task};
 use super::property::Property;
 use super::security::ROOT;
 use crate::tools;
 use drystone_cluster::Program;
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
 
 /// The feature level for online restores, and for replacing a removed member by name.
 const TASK_LEVEL: f64 = 8.0;
@@ -45,10 +51,25 @@ impl Operator {
         if options.security == Security::Tenants {
             Box::pin(self.add_tenants()).await?;
         }
-        self.check_all().await?;
+        if options.has_similar_values {
+            self.until_feature_level(TASK_LEVEL).await?;
+            self.add_similar_values().await?;
+        }
+        self.take_first_backup().await?;
 
         let revision = self.clients.newest();
-        self.until("the continuous backup", async |it| it.check_archive(revision).await).await
+        self.until("the continuous backup", async |it| it.check_archive(revision).await).await?;
+        if options.has_compactor {
+            self.start_compactor().await?;
+        }
+        Ok(())
+    }
+
+    async fn take_first_backup(&mut self) -> anyhow::Result<()> {
+        self.check_all().await?;
+        self.first_backup = self.backup;
+        std::fs::copy(self.path("snapshot.db"), self.path("first.db"))?;
+        Ok(())
     }
 
     /// A run that failed may have created it.
@@ -61,10 +82,11 @@ impl Operator {
     pub(super) async fn task(&mut self, order: Order) -> anyhow::Result<()> {
         self.until_feature_level(TASK_LEVEL).await?;
         self.expect_status(0).await?;
-        self.overlap = order.overlap;
+        self.dice = SmallRng::seed_from_u64(order.dice.into());
+        (self.overlap, self.room_percent) = (order.overlap, order.room_percent);
 
         let of_restore = |error: anyhow::Error| Property::RightRestore.broken_by(error);
-        match order.task {
+        let done = match order.task {
             Task::Join(who, life) => self.join_by_flag(who, life).await,
             Task::Replace(who, condition) => self.replace_member(who, condition).await,
             Task::RollingRestart => self.rolling_restart().await,
@@ -76,11 +98,18 @@ impl Operator {
             Task::Revert => self.revert().await,
             Task::Defragment => self.defragment().await,
             Task::Restore(source) => self.restore_online(source).await.map_err(of_restore),
+            Task::ReplaceTenant => self.replace_tenant().await,
+            Task::ChangeAccounts => self.change_accounts().await,
+            Task::RestoreFirst => self.restore_first().await.map_err(of_restore),
             Task::AbandonRestore => self.abandon_restore().await.map_err(of_restore),
             Task::Rollback => self.roll_back_online().await.map_err(of_restore),
             Task::Drop(dropped) => self.drop_states(dropped).await.map_err(of_restore),
             Task::BadInput(who) => self.give_bad_input(who).await,
-        }
+        };
+
+        // A task that was left out or refused has not used them.
+        (self.overlap, self.room_percent) = (None, None);
+        done.and_then(|()| self.nodes.iter_mut().try_for_each(Node::drain))
     }
 
     pub(super) fn name(&self, n: usize) -> String {

@@ -24,11 +24,13 @@ struct Session {
 }
 
 impl Clients {
-    pub(super) async fn contend(self, first: usize) {
+    pub(super) async fn contend(self, number: usize, reuses_id: bool) {
+        // With 0, the cluster chooses the ID.
+        let id = if reuses_id { number as i64 + 1 } else { 0 };
         let mut session = Session::default();
-        for member in self.turns(first) {
+        for member in self.turns(number) {
             let client = self.of(member);
-            while self.advance(&mut session, member, &client).await.is_ok() {
+            while self.advance(&mut session, id, member, &client).await.is_ok() {
                 sleep(PAUSE).await;
             }
             sleep(RETRY_PAUSE).await;
@@ -38,13 +40,16 @@ impl Clients {
     async fn advance(
         &self,
         session: &mut Session,
+        id: i64,
         member: usize,
         client: &Client,
     ) -> anyhow::Result<()> {
         self.ensure_current(member)?;
         if session.lease == 0 {
-            let grant = pb::LeaseGrantRequest { ttl: TTL_SECONDS, id: 0 };
+            // This fails while an earlier lease with that ID still exists.
+            let grant = pb::LeaseGrantRequest { ttl: TTL_SECONDS, id };
             session.lease = client.lease_grant(grant).await?.id;
+            self.state().lock.release(session.lease);
         }
         let lease = session.lease;
         if !self.renew(lease, member, client).await? {
@@ -76,6 +81,8 @@ impl Clients {
                 if first != Some((token, lease)) && self.renew(lease, member, client).await? {
                     let text =
                         format!("{key} with token {token} is renewed, but the lock is {queue:?}");
+                    *session = Session::default();
+                    self.state().lock.release(lease);
                     return self.judge("locks", |_| Err(Promise::OneLockHolder.violation(text)));
                 }
                 session.work_left -= 1;

@@ -3,6 +3,7 @@
 use super::{Draw, Fault, Round, Security, Source, Step, Who};
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
+use std::iter::repeat_n;
 use std::time::Duration;
 
 /// Roughly how long commands work after printing their plans, in milliseconds.
@@ -10,7 +11,7 @@ const SLOW_COMMAND_MS: u64 = 1_500;
 const FAST_COMMAND_MS: u64 = 100;
 
 /// What happens while a command runs. A `delay` counts from when the command prints its plan, which is right
-/// before its first change.
+/// before its first change. A fault without a delay begins before the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::operator) enum Overlap {
     /// Another machine runs the same command at the same time.
@@ -18,14 +19,44 @@ pub(in crate::operator) enum Overlap {
     /// The command gets a SIGKILL.
     Abort { delay: Duration },
     /// It ends when the command exits, or else after `lasts`.
-    Fault { delay: Duration, who: Who, fault: Fault, lasts: Duration, aborts: bool },
+    Fault { delay: Option<Duration>, who: Who, fault: Fault, lasts: Duration, aborts: bool },
+}
+
+impl Overlap {
+    pub(in crate::operator) const TIGHT_DISKS: &str = "tight disks";
+    /// All that a command can meet, apart from features.
+    pub(in crate::operator) const NAMES: [&str; 11] = [
+        "partitions",
+        "power cuts",
+        Self::TIGHT_DISKS,
+        "full disks",
+        "hung disks",
+        "read-only disks",
+        "failed syncs",
+        "kills",
+        "pauses",
+        "aborts",
+        "second runs",
+    ];
+
+    pub(in crate::operator) fn name(self) -> &'static str {
+        match self {
+            Overlap::Twice => "second runs",
+            Overlap::Abort { .. } => "aborts",
+            Overlap::Fault { fault, .. } => fault.name(),
+        }
+    }
 }
 
 /// A task, and the circumstances of its main command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::operator) struct Order {
     pub(in crate::operator) task: Task,
+    /// The seed of its flags, names and values.
+    pub(in crate::operator) dice: u32,
     pub(in crate::operator) overlap: Option<Overlap>,
+    /// Makes the disks tight: their free space is this share of the store's size, plus a reserve.
+    pub(in crate::operator) room_percent: Option<u64>,
 }
 
 /// The state of a member when it is replaced.
@@ -89,7 +120,13 @@ pub(in crate::operator) enum Task {
     Revert,
     /// Compacts, and defragments all members.
     Defragment,
+    /// Gives the name or the prefix of a tenant to a new one.
+    ReplaceTenant,
+    /// Changes users and quotas.
+    ChangeAccounts,
     Restore(Source),
+    /// Restores the snapshot that the run began with.
+    RestoreFirst,
     /// Kills `cluster restore`, and leaves behind what it has staged.
     AbandonRestore,
     Rollback,
@@ -112,7 +149,9 @@ const ROUNDS: [(Round, u32); 8] = [
 impl Draw {
     /// Every kind of round, in random order.
     pub(super) fn all_tasks(&mut self) -> Vec<Step> {
-        let mut rounds = ROUNDS;
+        // Most collisions need a restore, so there are two such rounds.
+        let mut rounds = ROUNDS.to_vec();
+        rounds.push((Draw::restore_round, 1));
         rounds.shuffle(&mut self.random);
         rounds.into_iter().flat_map(|(round, _)| round(self)).collect()
     }
@@ -144,11 +183,16 @@ impl Draw {
             Task::LoseQuorum(..) => {
                 self.overlap(SLOW_COMMAND_MS).filter(|it| *it != Overlap::Twice)
             }
-            Task::Replace(..) | Task::Restore(..) => self.overlap(SLOW_COMMAND_MS),
+            Task::Replace(..) | Task::Restore(_) | Task::RestoreFirst => {
+                self.overlap(SLOW_COMMAND_MS)
+            }
             Task::MoveTenant(_) => self.overlap(SLOW_COMMAND_MS / 4),
             _ => self.overlap(FAST_COMMAND_MS),
         };
-        Order { task, overlap }
+
+        let is_tight = self.options.has_tight_disks && self.random.random_bool(0.8);
+        let room_percent = is_tight.then(|| self.random.random_range(100..=300));
+        Order { task, dice: self.random.random(), overlap, room_percent }
     }
 
     fn overlap(&mut self, max_ms: u64) -> Option<Overlap> {
@@ -157,11 +201,16 @@ impl Draw {
         let long = self.seconds(1, 12);
         let lasts = self.weighted(&[(long, 3), (Duration::ZERO, 1)]);
         let aborts = self.random.random_bool(0.2);
+
+        // A fast command is often over before a fault can be injected.
+        let is_first = self.random.random_bool(if max_ms > FAST_COMMAND_MS { 0.2 } else { 0.5 });
+        let fault =
+            Overlap::Fault { delay: (!is_first).then_some(delay), who, fault, lasts, aborts };
         self.weighted(&[
             (None, 3),
             (Some(Overlap::Twice), 1),
             (Some(Overlap::Abort { delay }), 2),
-            (Some(Overlap::Fault { delay, who, fault, lasts, aborts }), 8),
+            (Some(fault), 8),
         ])
     }
 
@@ -203,7 +252,7 @@ impl Draw {
         let mut steps = Vec::new();
         for task in self.restores() {
             let moves = match task {
-                Task::Restore(..) => self.moves(2),
+                Task::Restore(_) | Task::RestoreFirst => self.moves(2),
                 Task::Rollback => self.moves(1),
                 _ => Vec::new(),
             };
@@ -219,10 +268,15 @@ impl Draw {
 
     fn restores(&mut self) -> Vec<Task> {
         let mut tasks = Vec::new();
+        if self.has_tenant() {
+            tasks.extend(repeat_n(Task::ReplaceTenant, self.random.random_range(1..=2)));
+            tasks.push(Task::ChangeAccounts);
+        }
         if self.random.random_bool(0.3) {
             tasks.push(Task::AbandonRestore);
         }
-        tasks.push(Task::Restore(self.source()));
+        let source = self.source();
+        tasks.push(self.weighted(&[(Task::Restore(source), 1), (Task::RestoreFirst, 1)]));
         for _ in 0..self.weighted(&[(0, 1), (1, 3), (2, 1)]) {
             tasks.push(Task::Rollback);
         }
@@ -265,8 +319,8 @@ impl Draw {
     }
 
     fn quorum_loss_round(&mut self) -> Vec<Step> {
-        let how =
-            Recovery { survivors_lag: self.random.random(), runs_everywhere: self.random.random() };
+        let runs_everywhere = self.members > 3 && self.random.random();
+        let how = Recovery { survivors_lag: self.random.random(), runs_everywhere };
         let task = Task::LoseQuorum(self.who(), self.condition(0), how);
         self.checked([task])
     }

@@ -105,6 +105,6 @@ fn every_command_meets_partitions_and_power_cuts() {
             }
         }
         // The other five tasks are sequences of faults and checks.
-        assert_eq!((tasks.len(), met.len()), (15, 2 * 10));
+        assert_eq!((tasks.len(), met.len()), (18, 2 * 13));
     }
 }

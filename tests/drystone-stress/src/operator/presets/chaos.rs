@@ -111,6 +111,7 @@ async fn run_inside(
 
     let load = load::Config {
         seed,
+        keyspace: load::Keyspace::Whole,
         writers: WRITERS,
         writes_per_second: config.writes_per_second,
         reads_per_second: config.reads_per_second,

@@ -80,6 +80,7 @@ async fn mix(
     fill(&mut fleet, &recorder, config.store_mib).await?;
     let load = load::Config {
         seed,
+        keyspace: load::Keyspace::Whole,
         writers: 4,
         writes_per_second: 40,
         reads_per_second: 42,

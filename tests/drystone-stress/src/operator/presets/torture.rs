@@ -77,6 +77,7 @@ async fn kill_under_load(
 ) -> anyhow::Result<()> {
     let load = load::Config {
         seed: config.seed,
+        keyspace: load::Keyspace::Whole,
         writers: 8,
         writes_per_second: config.writes_per_second,
         reads_per_second: config.reads_per_second,

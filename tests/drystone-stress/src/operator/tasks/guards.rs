@@ -1,5 +1,6 @@
 //! Commands that must change nothing: status checks, dry runs, and whatever has to be refused.
 
+use super::invocation::Outcome;
 use crate::operator::cluster::Operator;
 use crate::operator::files;
 use crate::operator::manual::list;
@@ -43,12 +44,16 @@ impl Operator {
         Ok(())
     }
 
-    pub(super) async fn dry_run(&mut self, args: &[&str]) -> anyhow::Result<()> {
-        let mut args = args.to_vec();
-        args.push("--dry-run");
+    /// Repeats a dry run until it passes or `is_refused`.
+    pub(super) async fn dry_run(
+        &mut self,
+        args: &[&str],
+        is_refused: impl Fn(&Outcome) -> bool,
+    ) -> anyhow::Result<Outcome> {
+        let args = [args, &["--dry-run"]].concat();
         let before = self.metadata().await?;
-        self.expect_success(&args).await?;
-        self.expect_metadata(&before, &args).await
+        let outcome = self.invoke_until(&args, |it| it.status.success() || is_refused(it)).await?;
+        self.expect_metadata(&before, &args).await.map(|()| outcome)
     }
 
     /// The error must contain `reason`, so that a timeout does not pass for a refusal.
@@ -148,7 +153,8 @@ impl Operator {
         cases.push((vec![format!("file://{}", self.path("no-archive"))], "cannot read"));
         if self.setup.options.has_archive {
             let future = format!("--to-revision={}", self.clients.newest() + 1_000_000);
-            cases.push((self.archive_args(future), "cannot read"));
+            let source = [vec![self.archive_url(), future], self.archive_flags().await?].concat();
+            cases.push((source, "cannot read"));
         }
         if self.setup.options.has_archive && self.setup.options.has_key {
             let key = format!("--backup-key-file={}", self.path("other-key"));

@@ -2,7 +2,7 @@
 
 use crate::operator::cluster::Operator;
 use crate::operator::patience;
-use crate::operator::plan::Overlap;
+use crate::operator::plan::{Fault, Overlap};
 use anyhow::{Context as _, ensure};
 use std::fmt;
 use std::process::{ExitStatus, Stdio};
@@ -33,6 +33,15 @@ impl Invocation {
         Ok(self.child.try_wait()?.is_none())
     }
 
+    /// Kills it. Returns whether it was still running.
+    fn abort(&mut self) -> anyhow::Result<bool> {
+        let is_running = self.is_running()?;
+        if is_running {
+            self.child.start_kill()?;
+        }
+        Ok(is_running)
+    }
+
     fn is_silent(&self) -> anyhow::Result<bool> {
         Ok(self.stdout.as_file().metadata()?.len() + self.stderr.as_file().metadata()?.len() == 0)
     }
@@ -46,6 +55,12 @@ pub(in crate::operator) struct Outcome {
 }
 
 impl Outcome {
+    /// Why the command has failed, without the plan that may precede that.
+    pub(super) fn error(&self) -> Option<&str> {
+        let error = self.stderr.rsplit_once("Error:").map_or(&*self.stderr, |(_, error)| error);
+        (!self.status.success()).then_some(error)
+    }
+
     pub(super) fn json(&self) -> anyhow::Result<serde_json::Value> {
         serde_json::from_str(&self.stdout).with_context(|| format!("invalid JSON from {self}"))
     }
@@ -103,32 +118,71 @@ impl Operator {
 
     /// Runs the main command of a task once. The first run meets the task's overlap, which has ended when this returns.
     pub(super) async fn execute(&mut self, args: &[&str]) -> anyhow::Result<Outcome> {
-        let outcome = match self.overlap.take() {
-            None => self.invoke(args).await?,
-            Some(Overlap::Twice) => return self.invoke_twice(args).await,
+        self.tighten_disks(args)?;
+        let features = self.setup.options.features().into_iter().filter(|(_, is_on)| *is_on);
+        let mut met = Vec::from_iter(features.map(|(name, _)| name));
+        met.extend(self.nodes.iter().any(|node| node.is_full).then_some(Overlap::TIGHT_DISKS));
+
+        let overlap = self.overlap.take();
+        let (outcome, has_overlapped) = match overlap {
+            None => (self.invoke(args).await?, false),
+            Some(Overlap::Twice) => (self.invoke_twice(args).await?, true),
             Some(Overlap::Abort { delay }) => {
-                let running = self.launch_until(args, delay, true).await?;
-                self.outcome(running).await?
+                let mut running = self.launch_until(args, delay).await?;
+                let has_overlapped = running.abort()?;
+                (self.outcome(running).await?, has_overlapped)
             }
             Some(Overlap::Fault { delay, who, fault, lasts, aborts }) => {
                 let mut victims = self.find_all(who).await;
                 victims.retain(|n| self.nodes[*n].next_start.is_some());
-                let mut running = self.launch_until(args, delay, aborts).await?;
-                self.inject(&victims, fault).await?;
-                self.note(format!("members {victims:?} have the fault"));
-
-                let until = Instant::now() + lasts;
-                while running.is_running()? && Instant::now() < until {
-                    self.wait(POLL).await?;
-                }
-                for n in victims {
-                    self.resume(n).await?;
-                }
-                self.outcome(running).await?
+                let (running, has_overlapped) =
+                    self.launch_with(args, delay, aborts, (&victims, fault)).await?;
+                (self.outcome_after(running, lasts, &victims).await?, has_overlapped)
             }
         };
+
+        met.extend(overlap.filter(|_| has_overlapped).map(Overlap::name));
+        self.setup.coverage.record(args, &met);
         self.note(outcome.to_string());
-        Ok(outcome)
+        self.loosen_disks(args, &outcome).await.map(|()| outcome)
+    }
+
+    /// Starts a command and a fault, in either order. Also returns whether the two have overlapped.
+    async fn launch_with(
+        &mut self,
+        args: &[&str],
+        delay: Option<Duration>,
+        aborts: bool,
+        (victims, fault): (&[usize], Fault),
+    ) -> anyhow::Result<(Invocation, bool)> {
+        let Some(delay) = delay else {
+            self.inject(victims, fault).await?;
+            return Ok((self.launch(args)?, !victims.is_empty()));
+        };
+
+        let mut running = self.launch_until(args, delay).await?;
+        let has_overlapped = if aborts { running.abort()? } else { running.is_running()? };
+        self.inject(victims, fault).await?;
+        Ok((running, has_overlapped && !victims.is_empty()))
+    }
+
+    /// Ends the faults of the `victims` when the command exits, or else after that `time`.
+    async fn outcome_after(
+        &mut self,
+        mut running: Invocation,
+        time: Duration,
+        victims: &[usize],
+    ) -> anyhow::Result<Outcome> {
+        self.note(format!("the fault has hit members {victims:?}"));
+        let until = Instant::now() + time;
+        while running.is_running()? && Instant::now() < until {
+            self.wait(POLL).await?;
+        }
+
+        for n in victims {
+            self.resume(*n).await?;
+        }
+        self.outcome(running).await
     }
 
     /// The same, but reruns the command until it succeeds, or its error shows that an earlier run `has_done` it.
@@ -147,12 +201,7 @@ impl Operator {
     }
 
     /// Starts a command, and returns `delay` after it has printed its plan.
-    async fn launch_until(
-        &mut self,
-        args: &[&str],
-        delay: Duration,
-        aborts: bool,
-    ) -> anyhow::Result<Invocation> {
+    async fn launch_until(&mut self, args: &[&str], delay: Duration) -> anyhow::Result<Invocation> {
         let mut running = self.launch(args)?;
         let until = Instant::now() + patience::current();
         let prints_plan = PLANNING_COMMANDS.iter().any(|it| args.starts_with(it));
@@ -160,22 +209,16 @@ impl Operator {
             ensure!(Instant::now() < until, "`{}` prints no plan", running.line);
             self.wait(PLAN_POLL).await?;
         }
-        self.wait(delay).await?;
-
-        if !running.is_running()? {
-            self.note("the command has exited before the fault");
-        } else if aborts {
-            running.child.start_kill()?;
-        }
-        Ok(running)
+        self.wait(delay).await.map(|()| running)
     }
 
     /// Returns the better outcome of two simultaneous runs.
     async fn invoke_twice(&mut self, args: &[&str]) -> anyhow::Result<Outcome> {
         let (one, other) = (self.launch(args)?, self.launch_on("other-machine", args)?);
         let (one, other) = (self.outcome(one).await?, self.outcome(other).await?);
-        self.note(format!("at the same time: {one}, and {other}"));
-        Ok(if one.status.success() { one } else { other })
+        let (better, worse) = if one.status.success() { (one, other) } else { (other, one) };
+        self.note(format!("at the same time: {worse}"));
+        Ok(better)
     }
 
     /// Reruns a command until its outcome `is_final`. On a busy machine, any run may meet an election.
@@ -191,6 +234,7 @@ impl Operator {
                 return Ok(outcome);
             }
             ensure!(begun.elapsed() < patience::current(), "gave up on {outcome}");
+            self.note(format!("trying again after {outcome}"));
             self.wait(RETRY_PAUSE).await?;
         }
     }

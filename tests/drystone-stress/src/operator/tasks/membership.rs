@@ -113,12 +113,17 @@ impl Operator {
         if self.overlap == Some(Overlap::Twice) {
             args[3] = &old;
         }
-        self.dry_run(&args).await?;
+        // A member that is down is started only after the command.
+        if condition == Condition::Running && self.coin() {
+            args.push("--wait");
+        }
+        let mut line = self.draw(&args).await?;
+        self.rehearse(&mut line).await?;
 
         self.nodes[n].membership = Membership::Joining;
         self.nodes[n].exits = 0;
         let is_undisturbed = self.overlap.is_none();
-        let first = self.execute(&args).await?;
+        let first = self.execute(&line.args()).await?;
         if is_undisturbed && first.status.success() {
             ensure!(self.nodes[n].exits == 0, "member {n} exited instead of rejoining by itself");
         }
@@ -205,6 +210,7 @@ impl Operator {
         let best = self.best_survivor(&survivors).await?;
         let candidates = if how.runs_everywhere { survivors } else { vec![best] };
         let best = self.recover_by_command(&candidates, applied).await?;
+        self.room_percent = None;
         for (n, old) in ids.into_iter().filter(|(n, _)| *n != best) {
             self.replace_by_command(n, old, condition).await?;
         }
@@ -286,8 +292,8 @@ impl Operator {
         if let Some(Overlap::Fault { who, .. }) = &mut self.overlap {
             *who = Who::Member(n);
         }
-        let args = ["utl", "recover", &self.data_dir_flag(n), "--yes"];
-        self.accomplish(&args, Some("has a quorum")).await
+        let line = self.draw(&["utl", "recover", &self.data_dir_flag(n), "--yes"]).await?;
+        self.accomplish(&line.args(), Some("has a quorum")).await
     }
 
     /// Runs the command on these members at once, and returns those on which it succeeded.

@@ -3,7 +3,8 @@
 //! Before each run, the judge is told which state may come back. Afterward the cluster says what has
 //! happened, and that is compared with what was asked for and with what the clients saw.
 
-use crate::operator::cluster::Operator;
+use super::command_line::CommandLine;
+use crate::operator::cluster::{Backup, Operator};
 use crate::operator::plan::{Dropped, Overlap, Source};
 use crate::operator::{files, patience};
 use anyhow::{Context as _, ensure};
@@ -12,6 +13,7 @@ use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{DescribeRestoresRequest, Empty, RestoreStep, Restores, Switched};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Watch, WatchOptions};
+use drystone_judge::promises::{Census, Promise};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -22,23 +24,19 @@ const ARCHIVE_DELAY: Duration = Duration::from_secs(3);
 const REQUEST_DELAY: Duration = Duration::from_secs(1);
 /// The cluster refuses a restore while it keeps so many previous states.
 const KEPT_MAX: usize = 8;
+/// A command whose dry run passes may still meet an election, but not so often in a row.
+const FAILURES_MAX: u32 = 5;
 
 /// One restore or rollback, over all runs of its command.
-struct Attempt<'a> {
-    args: Vec<&'a str>,
+struct Attempt {
+    line: CommandLine,
     /// It must bring back the state of one of these revisions.
     sources: RangeInclusive<i64>,
+    /// What its last dry run has printed.
+    plan: String,
     has_switched: bool,
     /// A run has reported the switch. From then on, the same restore would count as a new one.
     is_complete: bool,
-}
-
-impl<'a> Attempt<'a> {
-    fn new(verb: &'a str, more: &'a [String], sources: RangeInclusive<i64>) -> Self {
-        let mut args = vec!["ctl", "cluster", verb, "--yes"];
-        args.extend(more.iter().map(String::as_str));
-        Attempt { args, sources, has_switched: false, is_complete: false }
-    }
 }
 
 impl Operator {
@@ -47,13 +45,23 @@ impl Operator {
         self.until("the state of restores", async |it| describe(&it.clients.of(n)).await).await
     }
 
-    /// The arguments of `cluster restore` for the archive, with a flag that chooses the state.
-    pub(super) fn archive_args(&self, point: String) -> Vec<String> {
-        let mut args = vec![self.archive_url(), point];
-        if self.setup.options.has_key {
-            args.push(format!("--backup-key-file={}", self.path("key")));
-        }
-        args
+    /// Draws the flags, and rehearses the command. Returns `None` if it is refused.
+    async fn attempt(
+        &mut self,
+        verb: &str,
+        more: &[String],
+        sources: RangeInclusive<i64>,
+    ) -> anyhow::Result<Option<Attempt>> {
+        let mut line = self.draw(&["ctl", "cluster", verb, "--yes"]).await?;
+        line.extend(more);
+        let plan = self.rehearse(&mut line).await?;
+        Ok(plan.map(|plan| Attempt {
+            line,
+            sources,
+            plan,
+            has_switched: false,
+            is_complete: false,
+        }))
     }
 
     /// The archive may lack the moment of the backup. If an offline restore finds it, an online one must too.
@@ -73,56 +81,84 @@ impl Operator {
 
     pub(super) async fn restore_online(&mut self, source: Source) -> anyhow::Result<()> {
         let source = self.usable_source(source).await?;
-        let args = match source {
-            Source::Snapshot => vec![self.path("snapshot.db")],
-            Source::ArchiveByRevision => self.archive_args(self.backup.revision_flag()),
-            Source::ArchiveByTime => self.archive_args(self.backup.time_flag()),
+        let backup = self.backup;
+        let point = match source {
+            Source::Snapshot => return self.restore_snapshot("snapshot.db", backup).await,
+            Source::ArchiveByRevision => backup.revision_flag(),
+            Source::ArchiveByTime if self.coin() => format!("--to-index={}", backup.index),
+            Source::ArchiveByTime => backup.time_flag(),
         };
-        let mut attempt = Attempt::new("restore", &args, self.backup.revisions(source));
-        self.dry_run(&attempt.args).await?;
-        self.run_attempt(&mut attempt).await?;
-        self.complete(&mut attempt).await
+
+        let is_short = !point.starts_with("--to-index") && self.coin();
+        let short = point.split_once('=').filter(|_| is_short).map(|(_, it)| format!("--to={it}"));
+        let args = [vec![self.archive_url(), short.unwrap_or(point)], self.archive_flags().await?];
+        let attempt = self.attempt("restore", &args.concat(), backup.revisions(source)).await?;
+        self.complete(attempt).await.map(drop)
+    }
+
+    pub(super) async fn restore_first(&mut self) -> anyhow::Result<()> {
+        self.restore_snapshot("first.db", self.first_backup).await
+    }
+
+    async fn restore_snapshot(&mut self, file: &str, backup: Backup) -> anyhow::Result<()> {
+        let sources = backup.revisions(Source::Snapshot);
+        let attempt = self.attempt("restore", &[self.path(file)], sources).await?;
+        self.complete(attempt).await.map(drop)
     }
 
     pub(super) async fn abandon_restore(&mut self) -> anyhow::Result<()> {
-        let args = [self.path("snapshot.db")];
-        let mut attempt = Attempt::new("restore", &args, self.backup.revisions(Source::Snapshot));
+        let (args, sources) = ([self.path("snapshot.db")], self.backup.revisions(Source::Snapshot));
+        let Some(mut attempt) = self.attempt("restore", &args, sources).await? else {
+            return Ok(());
+        };
         self.run_attempt(&mut attempt).await?;
-        if attempt.has_switched { self.complete(&mut attempt).await } else { Ok(()) }
+        self.complete(attempt.has_switched.then_some(attempt)).await.map(drop)
     }
 
     /// Undoes the last restore. After a rollback, goes to the oldest state that is kept.
     pub(super) async fn roll_back_online(&mut self) -> anyhow::Result<()> {
         let state = self.restores().await?;
-        let last = state.last.as_ref().context("the cluster has forgotten the restore")?;
-        let oldest = state.kept.first().context("the previous state is gone")?.revision;
-        let is_default = last.source.is_some();
-        let target = if is_default { last.kept_revision } else { oldest };
+        let (Some(last), Some(oldest)) = (&state.last, state.kept.first()) else {
+            self.note("left out: the restore was refused");
+            return Ok(());
+        };
+        let is_default = last.source.is_some() && kept(&state).contains(&last.kept_revision);
+        let target = if is_default { last.kept_revision } else { oldest.revision };
         let args = if is_default { Vec::new() } else { vec![target.to_string()] };
 
-        let mut attempt = Attempt::new("rollback", &args, target..=target);
-        self.dry_run(&attempt.args).await?;
-        self.run_attempt(&mut attempt).await?;
-        self.complete(&mut attempt).await?;
-        // Repeating a rollback must not undo it.
-        self.run_attempt(&mut attempt).await
+        let attempt = self.attempt("rollback", &args, target..=target).await?;
+        match self.complete(attempt).await? {
+            // Repeating a rollback must not undo it.
+            Some(mut attempt) => self.run_attempt(&mut attempt).await,
+            None => Ok(()),
+        }
     }
 
-    async fn complete(&mut self, attempt: &mut Attempt<'_>) -> anyhow::Result<()> {
-        let begun = Instant::now();
+    /// Runs the command until it has reported its switch. Returns `None` if it is refused.
+    async fn complete(&mut self, attempt: Option<Attempt>) -> anyhow::Result<Option<Attempt>> {
+        let Some(mut attempt) = attempt else { return Ok(None) };
+        let mut runs = 0..=FAILURES_MAX;
         while !attempt.is_complete {
-            ensure!(begun.elapsed() < patience::current(), "rerunning the command does not help");
-            self.run_attempt(attempt).await?;
+            let text = || format!("it keeps failing, although its dry run says: {}", attempt.plan);
+            runs.next().ok_or_else(|| Promise::HonestCommands.violation(text()))?;
+            self.run_attempt(&mut attempt).await?;
+
+            if !attempt.has_switched {
+                let Some(plan) = self.rehearse(&mut attempt.line).await? else { return Ok(None) };
+                attempt.plan = plan;
+            }
         }
+
         if self.restores().await?.kept.len() == KEPT_MAX {
             self.drop_states(Dropped::Oldest).await?;
         }
-        Ok(())
+        Ok(Some(attempt))
     }
 
     /// Runs the command once, and checks what it has done.
-    async fn run_attempt(&mut self, attempt: &mut Attempt<'_>) -> anyhow::Result<()> {
+    async fn run_attempt(&mut self, attempt: &mut Attempt) -> anyhow::Result<()> {
         let before = self.restores().await?;
+        let accounts = self.census().await?;
         let watch = self.open_idle_watch().await?;
 
         self.clients.announce(attempt.sources.clone());
@@ -130,7 +166,7 @@ impl Operator {
             [Some((self.clients.clone(), true)), self.announce_to_tenant(&attempt.sources)];
         self.has_skipped_revisions = true;
         let overlap = self.overlap;
-        let outcome = self.execute(&attempt.args).await?;
+        let outcome = self.execute(&attempt.line.args()).await?;
         if attempt.has_switched && outcome.stderr.contains("an interrupted run already restored") {
             // Otherwise the next restore of this source would ask for confirmation.
             let (n, id) = (self.started()[0], before.last.as_ref().map_or(0, |last| last.id));
@@ -148,6 +184,7 @@ impl Operator {
             ensure!(!attempt.has_switched, "a rerun has switched the cluster again");
             attempt.has_switched = true;
             self.check_switch(last, &attempt.sources).await?;
+            self.check_accounts(&accounts, &attempt.plan).await?;
             expect_compaction(watch).await?;
             expected.retain(|state| *state != last.rolled_back_to);
             // The slower of two simultaneous restores may begin after the other has finished.
@@ -199,6 +236,14 @@ impl Operator {
         Ok(())
     }
 
+    async fn check_accounts(&mut self, before: &Census, plan: &str) -> anyhow::Result<()> {
+        let after = self.census().await?;
+        // The run's verdict will have the violations.
+        let _ = self.clients.judge("censuses", |_| after.check());
+        let _ = self.clients.judge("plans", |_| before.check_plan(plan, &after));
+        Ok(())
+    }
+
     /// Watches a key that nobody writes. Such a watcher is up to date, so a plain compaction would miss it.
     async fn open_idle_watch(&self) -> anyhow::Result<Watch> {
         let request = pb::WatchCreateRequest {
@@ -221,8 +266,10 @@ impl Operator {
             Dropped::Oldest => 1,
             Dropped::All => expected.kept.len(),
         };
-        let oldest =
-            expected.kept.first().context("the previous state is gone")?.revision.to_string();
+        let Some(oldest) = expected.kept.first().map(|it| it.revision.to_string()) else {
+            self.note("left out: the restore was refused");
+            return Ok(());
+        };
         let argument = match dropped {
             Dropped::Staged => "staged",
             Dropped::Oldest => oldest.as_str(),
@@ -233,9 +280,9 @@ impl Operator {
             expected.staged = None;
         }
 
-        let args = ["ctl", "cluster", "drop", argument, "--yes"];
-        self.dry_run(&args).await?;
-        self.accomplish(&args, Some("has no previous state")).await?;
+        let mut line = self.draw(&["ctl", "cluster", "drop", argument, "--yes"]).await?;
+        self.rehearse(&mut line).await?;
+        self.accomplish(&line.args(), Some("has no previous state")).await?;
         let after = self.settled_restores().await?;
         ensure!(after == expected, "the drop has left {after:?}, instead of {expected:?}");
 

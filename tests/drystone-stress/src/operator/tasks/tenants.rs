@@ -4,7 +4,7 @@ use super::TASK_LEVEL;
 use crate::operator::clients::Clients;
 use crate::operator::cluster::{Operator, Setup};
 use crate::operator::plan::{Move, Options, Order, Overlap, Security, TenantSource};
-use crate::operator::security::TENANT;
+use crate::operator::security::{TARGET_FILES, TENANT};
 use anyhow::Context as _;
 use drystone_judge::promises::{Ledger, Promise};
 use std::ops::RangeInclusive;
@@ -30,6 +30,7 @@ impl Operator {
         setup.options = Options { security: Security::Auth, ..Options::default() };
         setup.load.first_writes = FIRST_WRITES;
         setup.volume_bytes = self.setup.volume_bytes;
+        setup.coverage = self.setup.coverage.clone();
         let mut second = Operator::found(
             setup,
             1,
@@ -44,14 +45,19 @@ impl Operator {
         for cluster in [&mut *self, &mut second] {
             cluster.until_feature_level(TASK_LEVEL).await?;
             cluster.create(&["ctl", "tenant", "add", "neighbor", "--quota=1MiB"]).await?;
+            cluster.add_pool_tenants().await?;
             clients.state().endpoints.extend_from_slice(&cluster.clients.state().endpoints);
             let stays = Vec::from_iter((cluster.number == 0).then_some(0..=i64::MAX));
             cluster.tenant = Some(Tenant { clients: clients.clone(), stays, settled_at: 0 });
         }
-        second.check_all().await?;
+        second.take_first_backup().await?;
+        second.setup.options.has_similar_values = self.setup.options.has_similar_values;
+        second.setup.load.saves_snapshots &= self.setup.load.saves_snapshots;
+        second.restart_load();
         self.second = Some(Box::new(second));
 
-        self.create(&["ctl", "tenant", "add", TENANT, "--quota=1MiB"]).await?;
+        let quota = if self.setup.options.has_similar_values { "1GiB" } else { "1MiB" };
+        self.create(&["ctl", "tenant", "add", TENANT, "--quota", quota]).await?;
         while clients.acknowledged() < FIRST_WRITES {
             self.until_tenant_is_served().await?;
         }
@@ -135,11 +141,17 @@ impl Operator {
         let (source, target) = (self.home(), 1 - self.home());
         let [from, to] = [source, target].map(|it| self.endpoints_of(it));
         let args = ["ctl", "tenant", "move", TENANT, "--endpoints", &from, "--to", &to, "--yes"];
+        let mut line = self.draw(&args).await?;
+        if self.coin() {
+            line.extend(self.certificates.flags(TARGET_FILES));
+        }
 
         // With --yes, a move prints nothing before its end. Its first change comes after the work of a dry run.
         let began = Instant::now();
-        self.dry_run(&args).await?;
-        if let Some(Overlap::Abort { delay } | Overlap::Fault { delay, .. }) = &mut self.overlap {
+        self.dry_run(&line.args(), |_| false).await?;
+        if let Some(Overlap::Abort { delay } | Overlap::Fault { delay: Some(delay), .. }) =
+            &mut self.overlap
+        {
             *delay += began.elapsed();
         }
 
@@ -148,7 +160,7 @@ impl Operator {
         self.tenant().clients.announce(Ledger::NO_SOURCE);
         let begins_at = self.cluster(target).clients.newest();
         self.cluster(target).tenant().stays.push(begins_at..=i64::MAX);
-        if self.execute(&args).await?.status.success() {
+        if self.execute(&line.args()).await?.status.success() {
             self.until_tenant_is_served().await?;
         }
         if how.backs_up {
@@ -165,6 +177,7 @@ impl Operator {
         *stay = *stay.start()..=left_at;
 
         for verb in ["remove", "purge"].into_iter().filter(|_| how.purges_source) {
+            self.cluster(source).has_purged_tenant = true;
             let args = ["ctl", "tenant", verb, TENANT, "--endpoints", &from, "--yes"];
             self.invoke_until(&args, |it| it.status.success() || it.stderr.contains("not found"))
                 .await?;
@@ -196,11 +209,16 @@ impl Operator {
         let newest = if source == TenantSource::History { oldest } else { clients.newest() };
         self.wait(PAUSE).await?;
 
+        let mut line = self.draw(&args.concat()).await?;
+        if source == TenantSource::History && home == 0 {
+            self.offer_archive(&mut line).await?;
+        }
+
         // A run that was interrupted may have finished, and then the next one restores again.
         self.has_skipped_revisions = true;
         clients.announce(oldest..=newest);
         let is_undisturbed = self.overlap.is_none();
-        let has_succeeded = self.execute(&args.concat()).await?.status.success();
+        let has_succeeded = self.execute(&line.args()).await?.status.success();
         if !has_succeeded {
             self.expect_success(&args.concat()).await?;
         }
@@ -213,7 +231,9 @@ impl Operator {
         let endpoints = self.endpoints_of(home);
         let mut args = vec!["ctl", "tenant", verb, TENANT, "--endpoints", &endpoints];
         args.extend((verb == "remove").then_some("--yes"));
-        self.accomplish(&args, None).await?;
+        let line = self.draw(&args).await?;
+        let later = self.coin().then(|| (self.overlap.take(), self.room_percent.take()));
+        self.accomplish(&line.args(), None).await?;
 
         self.wait(PAUSE).await?;
         let n = if home == 0 { 0 } else { self.nodes.len() };
@@ -221,7 +241,10 @@ impl Operator {
             anyhow::bail!(Promise::HonestCommands.violation(format!("it writes after `{verb}`")));
         }
 
-        self.cluster(home).expect_success(&["ctl", "tenant", "resume", TENANT]).await?;
+        (self.overlap, self.room_percent) = later.unwrap_or_default();
+        let line =
+            self.draw(&["ctl", "tenant", "resume", TENANT, "--endpoints", &endpoints]).await?;
+        self.accomplish(&line.args(), None).await?;
         self.until_tenant_is_served().await
     }
 }

@@ -1,0 +1,118 @@
+//! Dry runs, the refusals that a run may cause, and the tight disks behind some of them.
+
+use super::command_line::CommandLine;
+use super::invocation::Outcome;
+use crate::operator::cluster::Operator;
+use crate::operator::files;
+use crate::operator::node::Node;
+use std::time::Duration;
+
+/// What a tight disk has free beyond its share of the store: the server's reserve, and room for the clients' writes.
+const SLACK_BYTES: u64 = 44 << 20;
+/// Lets the store flush what a command has written.
+const FLUSH_TIME: Duration = Duration::from_secs(3);
+/// Once these have begun, they must not stop a member for lack of room.
+const CHECKING_ROOM: [&[&str]; 3] =
+    [&["ctl", "cluster", "restore"], &["ctl", "cluster", "rollback"], &["utl", "recover"]];
+
+/// A refusal for which the run has given a cause, with the words by which it is recognized.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Refusal {
+    NoRoom,
+    NeedsFlag(&'static str),
+    TenantsCollide,
+}
+
+impl Refusal {
+    fn text(self) -> &'static str {
+        match self {
+            Refusal::NoRoom => "disk space",
+            Refusal::NeedsFlag(flag) => flag,
+            Refusal::TenantsCollide => "tenant",
+        }
+    }
+}
+
+impl Operator {
+    /// Repeats the dry run of a command until it passes, and returns the plan. After a refusal, it changes the
+    /// command line or the disks as an operator would. Returns `None` if nothing helps.
+    pub(super) async fn rehearse(
+        &mut self,
+        line: &mut CommandLine,
+    ) -> anyhow::Result<Option<String>> {
+        self.tighten_disks(&line.args())?;
+        let mut may_toggle = true;
+        loop {
+            let refusals = self.possible_refusals(line);
+            let refusal = |outcome: &Outcome| {
+                let error = outcome.error()?;
+                refusals.iter().copied().find(|it| error.contains(it.text()))
+            };
+            let plan = self.dry_run(&line.args(), |it| refusal(it).is_some()).await?;
+            let Some(refusal) = refusal(&plan) else { return Ok(Some(plan.stderr + &plan.stdout)) };
+
+            // Free space changes by itself, so the command need not agree with its dry run about that.
+            self.note(format!("refused: {plan}"));
+            if refusal != Refusal::NoRoom {
+                self.expect_refusal(&line.args(), refusal.text()).await?;
+            }
+
+            match refusal {
+                Refusal::NoRoom => self.nodes.iter_mut().try_for_each(Node::drain)?,
+                Refusal::NeedsFlag("--force") => line.extend(["--force"]),
+                Refusal::NeedsFlag(flag) => {
+                    line.extend([format!("{flag}={}", self.cluster_id().await?)]);
+                }
+                Refusal::TenantsCollide if std::mem::take(&mut may_toggle) => {
+                    line.toggle("--keep-users");
+                }
+                Refusal::TenantsCollide => return Ok(None),
+            }
+        }
+    }
+
+    fn possible_refusals(&self, line: &CommandLine) -> Vec<Refusal> {
+        let options = self.setup.options;
+        let is_switch = line.args().starts_with(&["ctl", "cluster"]);
+        let causes = [
+            (Refusal::NoRoom, self.nodes.iter().any(|node| node.is_full)),
+            (Refusal::NeedsFlag("--force"), is_switch && options.has_similar_values),
+            (Refusal::NeedsFlag("--backup-cluster"), is_switch && options.has_archive),
+            (Refusal::TenantsCollide, is_switch && self.has_purged_tenant),
+        ];
+        let possible =
+            causes.into_iter().filter(|(it, has_cause)| *has_cause && !line.has(it.text()));
+        possible.map(|(refusal, _)| refusal).collect()
+    }
+
+    /// Takes the free space away if the task's order says so, and has not been followed yet.
+    pub(super) fn tighten_disks(&mut self, args: &[&str]) -> anyhow::Result<()> {
+        let Some(percent) = self.room_percent.take() else { return Ok(()) };
+        for n in self.started() {
+            let node = &mut self.nodes[n];
+            let store_bytes = files::store_bytes(&node.data_dir());
+            node.had_disk_fault |= !CHECKING_ROOM.iter().any(|it| args.starts_with(it));
+            node.fill_but(SLACK_BYTES + store_bytes * percent / 100)?;
+        }
+        Ok(())
+    }
+
+    /// Gives the free space back, once the members have done all that the command has asked for.
+    pub(super) async fn loosen_disks(
+        &mut self,
+        args: &[&str],
+        outcome: &Outcome,
+    ) -> anyhow::Result<()> {
+        let is_tight = self.nodes.iter().any(|node| node.is_full);
+        if is_tight
+            && outcome.status.success()
+            && CHECKING_ROOM.iter().any(|it| args.starts_with(it))
+        {
+            for n in self.members() {
+                self.write_through(n, 1).await?;
+            }
+            self.wait(FLUSH_TIME).await?;
+        }
+        self.nodes.iter_mut().try_for_each(Node::drain)
+    }
+}
