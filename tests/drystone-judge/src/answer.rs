@@ -4,8 +4,8 @@ use crate::history::{Request, Response};
 use crate::model::header;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
-    InternalRaftRequest, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
-    request_op::Request as OpRequest, response_op::Response as OpResponse,
+    InternalRaftRequest, RequestOp, TxnRequest, TxnResponse, request_op::Request as OpRequest,
+    response_op::Response as OpResponse,
 };
 use drystone_api::mvccpb::Event;
 
@@ -115,11 +115,6 @@ fn has_missing_op(txn: &TxnRequest) -> bool {
     })
 }
 
-/// The revision in a response's header; `None` without a header.
-pub(crate) fn revision(response: &Response) -> Option<i64> {
-    response.header().map(|header| header.revision)
-}
-
 pub(crate) fn revision_of(event: &Event) -> i64 {
     event.kv.as_ref().map_or(0, |pair| pair.mod_revision)
 }
@@ -127,73 +122,43 @@ pub(crate) fn revision_of(event: &Event) -> i64 {
 /// True when a response equals the model's. Only the revision of headers is compared: the model
 /// does not have the member and the term.
 pub(crate) fn agrees(response: &Response, expected: &Response) -> bool {
-    let bare = |header: &Option<ResponseHeader>| {
-        header.map(|ResponseHeader { revision, .. }| revision).and_then(self::header)
-    };
-    let plain = match response {
-        Response::Put(answer) => {
-            let mut answer = answer.clone();
-            answer.header = bare(&answer.header);
-            Response::Put(answer)
-        }
-        Response::DeleteRange(answer) => {
-            let mut answer = answer.clone();
-            answer.header = bare(&answer.header);
-            Response::DeleteRange(answer)
-        }
-        Response::Range(answer) => {
-            let mut answer = answer.clone();
-            answer.header = bare(&answer.header);
-            Response::Range(answer)
-        }
+    let mut plain = response.clone();
+    let header = match &mut plain {
+        Response::Put(answer) => &mut answer.header,
+        Response::DeleteRange(answer) => &mut answer.header,
+        Response::Range(answer) => &mut answer.header,
         Response::Txn(answer) => {
-            let mut answer = plain_txn(answer.clone());
-            answer.header = bare(&answer.header);
-            Response::Txn(answer)
+            strip_operations(answer);
+            &mut answer.header
         }
         // The client may have waited for the compaction to finish; the revision of the response is
         // that of its end.
         Response::Compaction(_) => {
-            let own = revision(response) >= revision(expected);
+            let own = response.revision() >= expected.revision();
             return own && matches!(expected, Response::Compaction(_));
         }
-        Response::LeaseGrant(answer) => {
-            let mut answer = answer.clone();
-            answer.header = bare(&answer.header);
-            Response::LeaseGrant(answer)
-        }
-        Response::LeaseRevoke(answer) => {
-            let mut answer = *answer;
-            answer.header = bare(&answer.header);
-            Response::LeaseRevoke(answer)
-        }
-        Response::Alarm(answer) => {
-            let mut answer = answer.clone();
-            answer.header = bare(&answer.header);
-            Response::Alarm(answer)
-        }
-        Response::Auth(header) => Response::Auth(bare(header)),
-        other => other.clone(),
+        Response::LeaseGrant(answer) => &mut answer.header,
+        Response::LeaseRevoke(answer) => &mut answer.header,
+        Response::Alarm(answer) => &mut answer.header,
+        Response::Auth(header) => header,
+        _ => return response == expected,
     };
+    *header = response.revision().and_then(self::header);
     plain == *expected
 }
 
-/// Removes everything but the revisions from the headers in a transaction's response.
-fn plain_txn(mut answer: TxnResponse) -> TxnResponse {
-    let bare = |header: &mut Option<ResponseHeader>| {
-        *header = self::header(header.map_or(0, |header| header.revision));
-    };
-    for response in &mut answer.responses {
-        match &mut response.response {
-            Some(OpResponse::ResponseRange(answer)) => bare(&mut answer.header),
-            Some(OpResponse::ResponsePut(answer)) => bare(&mut answer.header),
-            Some(OpResponse::ResponseDeleteRange(answer)) => bare(&mut answer.header),
-            Some(OpResponse::ResponseTxn(nested)) => {
-                bare(&mut nested.header);
-                *nested = plain_txn(std::mem::take(nested));
+/// Removes everything but the revisions from the headers of a transaction's operations.
+fn strip_operations(answer: &mut TxnResponse) {
+    for response in answer.responses.iter_mut().filter_map(|op| op.response.as_mut()) {
+        let header = match response {
+            OpResponse::ResponseRange(answer) => &mut answer.header,
+            OpResponse::ResponsePut(answer) => &mut answer.header,
+            OpResponse::ResponseDeleteRange(answer) => &mut answer.header,
+            OpResponse::ResponseTxn(nested) => {
+                strip_operations(nested);
+                &mut nested.header
             }
-            None => {}
-        }
+        };
+        *header = self::header(header.map_or(0, |header| header.revision));
     }
-    answer
 }

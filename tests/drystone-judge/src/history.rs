@@ -1,5 +1,6 @@
 //! The recorded operations and events of clients, and the committed log.
 
+use crate::answer::is_logged;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     AlarmRequest, AlarmResponse, CompactionRequest, CompactionResponse, DeleteRangeRequest,
@@ -104,6 +105,26 @@ pub enum Request {
     Auth(Box<InternalRaftRequest>),
 }
 
+impl Request {
+    /// Its entry in the log, without a header. `None` for reads, and for changes of the membership.
+    #[must_use]
+    pub fn command(&self) -> Option<InternalRaftRequest> {
+        let mut command = InternalRaftRequest::default();
+        match self.clone() {
+            Self::Put(put) => command.put = Some(put),
+            Self::DeleteRange(delete) => command.delete_range = Some(delete),
+            Self::Txn(txn) if is_logged(self) => command.txn = Some(txn),
+            Self::Compaction(compaction) => command.compaction = Some(compaction),
+            Self::LeaseGrant(grant) => command.lease_grant = Some(grant),
+            Self::LeaseRevoke(revoke) => command.lease_revoke = Some(revoke),
+            Self::Alarm(alarm) => command.alarm = Some(alarm),
+            Self::Auth(change) => command = *change,
+            _ => return None,
+        }
+        Some(command)
+    }
+}
+
 /// Requests about the members of a cluster. A history does not contain the membership, so these are
 /// for drivers that know the configuration; the checkers here ignore them.
 #[derive(Clone, Debug, PartialEq)]
@@ -172,6 +193,12 @@ impl Response {
             Self::Members(answer) => answer.header.as_ref(),
             Self::Auth(header) => header.as_ref(),
         }
+    }
+
+    /// The revision in its header.
+    #[must_use]
+    pub fn revision(&self) -> Option<i64> {
+        self.header().map(|header| header.revision)
     }
 }
 

@@ -4,7 +4,7 @@
 //! of the clients show which command did it. Commands that changed nothing leave no event: the
 //! revision in their answer shows their place among the others.
 
-use crate::answer::{is_logged, revision, revision_of};
+use crate::answer::{is_logged, revision_of};
 use crate::history::{Committed, History, Operation, Outcome, Request, Response};
 use crate::model::Model;
 use crate::verdict::Verdict;
@@ -112,7 +112,7 @@ impl<'h> Rebuilt<'h> {
             return;
         }
         if let Some(answer) = answered.filter(|answer| !has_changes(answer)) {
-            self.without_effect.push_back((revision(answer).unwrap_or(0), number));
+            self.without_effect.push_back((answer.revision().unwrap_or(0), number));
             return;
         }
         match (&operation.request, answered) {
@@ -127,7 +127,7 @@ impl<'h> Rebuilt<'h> {
                 }
             }
             (Request::DeleteRange(delete), Some(answer)) => {
-                let revision = revision(answer).unwrap_or(0);
+                let revision = answer.revision().unwrap_or(0);
                 self.deletions.insert((revision, &delete.key), number);
             }
             (Request::DeleteRange(delete), None) => {
@@ -143,7 +143,7 @@ impl<'h> Rebuilt<'h> {
             && own < revision
         {
             self.without_effect.pop_front();
-            let Some(command) = command(&self.operations[number].request) else { continue };
+            let Some(command) = self.operations[number].request.command() else { continue };
             // If it would have changed something here, its answer is wrong: it stays out of the log.
             let mut tried = self.model.clone();
             let _ = tried.apply(&command);
@@ -164,7 +164,7 @@ impl<'h> Rebuilt<'h> {
     /// Adds the entry that made the changes of one revision.
     fn changes(&mut self, changes: &[Event]) -> Result<(), String> {
         let asked = self.find(changes);
-        let command = match asked.and_then(|number| command(&self.operations[number].request)) {
+        let command = match asked.and_then(|number| self.operations[number].request.command()) {
             Some(command) => command,
             // No client requested it. The witness reports that when it finds this entry.
             None => InternalRaftRequest { txn: Some(txn_of(changes)), ..Default::default() },
@@ -214,18 +214,6 @@ impl<'h> Rebuilt<'h> {
             applied_at: asked.map(|number| self.operations[number].called_at),
         });
     }
-}
-
-/// What the log holds of a request that changes keys.
-fn command(request: &Request) -> Option<InternalRaftRequest> {
-    let mut command = InternalRaftRequest::default();
-    match request {
-        Request::Put(put) => command.put = Some(put.clone()),
-        Request::DeleteRange(delete) => command.delete_range = Some(delete.clone()),
-        Request::Txn(txn) => command.txn = Some(txn.clone()),
-        _ => return None,
-    }
-    Some(command)
 }
 
 /// A transaction that makes these changes.

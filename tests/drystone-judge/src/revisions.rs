@@ -1,6 +1,6 @@
 //! Revisions never go back: a check that needs no log.
 
-use crate::answer::{is_logged, is_serializable, revision};
+use crate::answer::{is_logged, is_serializable};
 use crate::history::{History, Outcome, Request, Response};
 use crate::verdict::Verdict;
 use std::cmp::Reverse;
@@ -30,7 +30,7 @@ pub fn revisions(history: &History) -> Verdict {
         let of_keys = matches!(operation.request, Request::Range(_) | Request::Txn(_))
             || matches!(operation.request, Request::Put(_) | Request::DeleteRange(_));
         let Outcome::Answered(answer) = &operation.outcome else { continue };
-        let Some(revision) = revision(answer).filter(|_| of_keys) else { continue };
+        let Some(revision) = answer.revision().filter(|_| of_keys) else { continue };
         if !is_logged(&operation.request) && is_serializable(&operation.request) {
             continue;
         }

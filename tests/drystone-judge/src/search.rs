@@ -14,7 +14,7 @@
 //!   changes by the cluster are considered: use the witness for a cluster that compacts or raises
 //!   alarms by itself, or has auth enabled.
 
-use crate::answer::{agrees, is_logged, is_refused_unseen, is_serializable, revision};
+use crate::answer::{agrees, is_logged, is_refused_unseen, is_serializable};
 use crate::history::{History, Operation, Outcome, Request, Response};
 use crate::model::Model;
 use crate::replay::ttl_seconds_min;
@@ -229,7 +229,7 @@ impl Candidate {
         match &self.known {
             Some(Outcome::Answered(Response::Compaction(_))) => true,
             Some(Outcome::Answered(answer)) => {
-                revision(answer).is_some_and(|known| known == current || known == current + 1)
+                answer.revision().is_some_and(|known| known == current || known == current + 1)
             }
             _ => true,
         }
@@ -275,27 +275,11 @@ fn candidates(history: &History) -> Vec<Candidate> {
 
 /// The log entry for a request. A lease whose id is unknown to all clients can be ignored.
 fn command(request: &Request, outcome: &Outcome) -> Option<InternalRaftRequest> {
-    let mut command = InternalRaftRequest::default();
-    match request {
-        Request::Put(request) => command.put = Some(request.clone()),
-        Request::DeleteRange(request) => command.delete_range = Some(request.clone()),
-        Request::Txn(request) if is_logged(&Request::Txn(request.clone())) => {
-            command.txn = Some(request.clone());
-        }
-        Request::Compaction(request) => command.compaction = Some(*request),
-        Request::LeaseRevoke(request) => command.lease_revoke = Some(*request),
-        Request::Alarm(request) => command.alarm = Some(*request),
-        Request::LeaseGrant(request) => {
-            let mut request = *request;
-            if let Outcome::Answered(Response::LeaseGrant(answer)) = outcome {
-                request.id = answer.id;
-            }
-            command.lease_grant = Some(request).filter(|request| request.id != 0);
-            command.lease_grant?;
-        }
-        _ => return None,
+    let mut command = request.command()?;
+    if let Outcome::Answered(Response::LeaseGrant(answer)) = outcome {
+        command.lease_grant.iter_mut().for_each(|grant| grant.id = answer.id);
     }
-    Some(command)
+    command.lease_grant.is_none_or(|grant| grant.id != 0).then_some(command)
 }
 
 /// The possible expiry of a granted lease.

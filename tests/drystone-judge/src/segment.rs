@@ -1,6 +1,6 @@
 //! Checks a part of a run for which there is no log, and during which others also use the cluster.
 
-use crate::answer::{revision, revision_of};
+use crate::answer::revision_of;
 use crate::history::{History, Outcome, StreamEnd, StreamMessage, WatchStream};
 use crate::rebuild::rebuild;
 use crate::verdict::Verdict;
@@ -25,7 +25,7 @@ pub fn check_segment(history: &mut History, events: &[Event]) -> Verdict {
     let mut stops = Vec::from_iter(events.iter().map(|event| revision_of(event) - 1));
     history.operations.retain(|operation| match &operation.outcome {
         Outcome::Answered(response) => {
-            let seen = revision(response).filter(|seen| *seen <= last);
+            let seen = response.revision().filter(|seen| *seen <= last);
             stops.extend(seen);
             seen.is_some()
         }

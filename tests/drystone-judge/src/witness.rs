@@ -13,7 +13,7 @@
 mod leases;
 mod place;
 
-use crate::answer::{agrees, is_logged, is_serializable, revision};
+use crate::answer::{agrees, is_logged, is_serializable};
 use crate::history::{History, Operation, Outcome, Request, Response};
 use crate::replay::Replay;
 use crate::verdict::Verdict;
@@ -247,7 +247,7 @@ impl Sweep<'_> {
         let last = self.replay.horizon(operation.returned_at).max(floor);
         match &operation.outcome {
             Outcome::Answered(answer) => {
-                let Some(revision) = revision(answer) else {
+                let Some(revision) = answer.revision() else {
                     self.add("answer", format_args!("{describe} has no header: {answer:?}"));
                     return None;
                 };

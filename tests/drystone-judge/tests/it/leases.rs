@@ -1,6 +1,6 @@
 //! One incorrect history for each rule of leases, and correct ones.
 
-use crate::rig::{Run, command_of, grant, header, keep_alive, revoke};
+use crate::rig::{Run, grant, header, keep_alive, revoke};
 use drystone_api::etcdserverpb::LeaseKeepAliveResponse;
 use drystone_judge::{Outcome, Response, check, leases};
 use drystone_types::Term;
@@ -16,7 +16,7 @@ fn run() -> Run {
 }
 
 fn expire(run: &mut Run) {
-    run.log(command_of(&revoke(5)).expect("revokes are logged"));
+    run.log(revoke(5).command().expect("revokes are logged"));
 }
 
 #[track_caller]

@@ -63,29 +63,6 @@ pub(crate) fn compact(revision: i64) -> Request {
     Request::Compaction(CompactionRequest { revision, physical: false })
 }
 
-/// The log entry for a request, if it has one.
-pub(crate) fn command_of(request: &Request) -> Option<InternalRaftRequest> {
-    let mut command = InternalRaftRequest::default();
-    match request.clone() {
-        Request::Put(put) => command.put = Some(put),
-        Request::DeleteRange(delete) => command.delete_range = Some(delete),
-        Request::Txn(txn) => {
-            let mut ops = txn.success.iter().chain(&txn.failure);
-            let read =
-                |op: &RequestOp| matches!(op.request, Some(request_op::Request::RequestRange(_)));
-            if ops.all(read) {
-                return None;
-            }
-            command.txn = Some(txn);
-        }
-        Request::Compaction(compaction) => command.compaction = Some(compaction),
-        Request::LeaseGrant(grant) => command.lease_grant = Some(grant),
-        Request::LeaseRevoke(revoke) => command.lease_revoke = Some(revoke),
-        _ => return None,
-    }
-    Some(command)
-}
-
 /// The response of a state to a read-only request.
 pub(crate) fn read(model: &Model, request: &Request) -> Result<Response, EtcdError> {
     let header = header(model.revision());
@@ -173,7 +150,7 @@ impl Run {
         let called_at = self.tick();
         let applied_at = self.tick();
         let id = self.history.operations.len() as u64 + 100;
-        let (proposal, outcome) = match command_of(&request) {
+        let (proposal, outcome) = match request.command() {
             Some(mut command) => {
                 command.header = Some(RequestHeader { id, ..RequestHeader::default() });
                 let answer = self.model.apply(&command).map(Option::unwrap);

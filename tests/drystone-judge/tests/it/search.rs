@@ -1,6 +1,6 @@
 //! The search accepts a history exactly if some order explains it.
 
-use crate::rig::{Run, command_of, compact, grant, leased, put, range, revoke};
+use crate::rig::{Run, compact, grant, leased, put, range, revoke};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{LeaseGrantRequest, RangeRequest};
 use drystone_judge::{Outcome, Request, Response, SearchResult, search};
@@ -101,7 +101,7 @@ fn a_lease_may_end_by_itself_when_its_time_has_passed() {
         run.ask(grant(5, 60));
         run.ask(leased("l", 5));
         run.wait(Duration::from_secs(wait));
-        run.log(command_of(&revoke(5)).expect("revokes are logged"));
+        run.log(revoke(5).command().expect("revokes are logged"));
         run.range("l");
         assert_found(&run, found);
     }

@@ -1,6 +1,6 @@
 //! Segments of a run, in a cluster that others write to as well.
 
-use crate::rig::{MEMBER, Run, command_of, header, put};
+use crate::rig::{MEMBER, Run, header, put};
 use drystone_api::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use drystone_api::mvccpb::Event;
 use drystone_judge::{
@@ -11,7 +11,7 @@ use drystone_judge::{
 fn run() -> (Run, Vec<Event>) {
     let mut run = Run::new();
     for value in ["1", "2", "3", "4"] {
-        run.log(command_of(&Request::Put(put("other", value))).unwrap());
+        run.log(Request::Put(put("other", value)).command().unwrap());
         run.put("a", value);
         run.range("a");
     }

@@ -1,6 +1,6 @@
 //! One incorrect stream for each rule of watches, and correct ones.
 
-use crate::rig::{MEMBER, Run, command_of, compact, delete, header, put, txn_of};
+use crate::rig::{MEMBER, Run, compact, delete, header, put, txn_of};
 use drystone_api::etcdserverpb::{
     DeleteRangeRequest, RequestOp, TxnRequest, WatchCancelRequest, WatchCreateRequest,
     WatchResponse, request_op::Request as Op,
@@ -468,6 +468,6 @@ fn without_a_log_nothing_is_said() {
     scene.forget(3);
     scene.run.history.log.clear();
     assert!(scene.verdict().is_clean());
-    scene.run.log(command_of(&Request::Put(put("a", "1"))).expect("puts are logged"));
+    scene.run.log(Request::Put(put("a", "1")).command().expect("puts are logged"));
     assert!(!scene.verdict().is_clean());
 }

@@ -1,8 +1,8 @@
 //! One incorrect history for each rule of the witness, and a correct one.
 
 use crate::rig::{
-    Run, command_of, compact, delete, grant, header, keep_alive, leased, put, range, revoke,
-    time_to_live, txn_of,
+    Run, compact, delete, grant, header, keep_alive, leased, put, range, revoke, time_to_live,
+    txn_of,
 };
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -224,7 +224,7 @@ fn rule_answer_before_effect() {
 #[test]
 fn rule_no_client_requested() {
     let mut run = run();
-    run.log(command_of(&Request::Put(put("z", ""))).unwrap());
+    run.log(Request::Put(put("z", "")).command().unwrap());
     assert_breaks(&run, "not-requested");
     // An operation that was refused before it was proposed explains no entry.
     let number = run.range("a");
@@ -335,10 +335,10 @@ fn rule_lease_list() {
 fn the_clusters_own_commands_change_nothing_of_the_verdict() {
     let mut run = run();
     run.log(InternalRaftRequest::default());
-    run.log(command_of(&compact(4)).unwrap());
+    run.log(compact(4).command().unwrap());
     run.ask(grant(9, 2));
     run.ask(leased("m", 9));
-    run.log(command_of(&revoke(9)).unwrap());
+    run.log(revoke(9).command().unwrap());
     run.range("m");
     assert_clean(&run);
 }

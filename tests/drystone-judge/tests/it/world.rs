@@ -1,7 +1,7 @@
 //! A simulated correct cluster: overlapping clients, lagging members, lost responses, expiring
 //! leases. Every checker must accept its history.
 
-use crate::rig::{command_of, header, outcome_of, read};
+use crate::rig::{header, outcome_of, read};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::{
@@ -120,7 +120,7 @@ impl World {
     fn call(&mut self, client: u64) -> usize {
         let number = self.history.operations.len();
         let request = self.request();
-        let named = self.size.proposals && command_of(&request).is_some();
+        let named = self.size.proposals && request.command().is_some();
         self.history.operations.push(Operation {
             client,
             member: MemberId(self.rng.random_range(1..=3)),
@@ -148,7 +148,7 @@ impl World {
     /// Executes the call: its effect, or its read.
     fn happen(&mut self, call: &mut Call) {
         let request = self.history.operations[call.number].request.clone();
-        let answer = match command_of(&request) {
+        let answer = match request.command() {
             Some(mut command) => {
                 let id = call.number as u64 + 1;
                 command.header = Some(RequestHeader { id, ..RequestHeader::default() });
