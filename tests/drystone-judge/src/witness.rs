@@ -13,7 +13,7 @@
 mod leases;
 mod place;
 
-use crate::answer::{agrees, is_logged, is_serializable};
+use crate::answer::{agrees, is_logged, is_refused_unseen, is_serializable};
 use crate::history::{History, Operation, Outcome, Request, Response};
 use crate::replay::Replay;
 use crate::verdict::Verdict;
@@ -23,6 +23,7 @@ pub(crate) use place::id_of;
 use place::{Place, Places};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::fmt::Debug;
 use std::time::Duration;
 
 const CHECKER: &str = "witness";
@@ -122,98 +123,63 @@ impl Sweep<'_> {
     /// Checks an operation that goes through the log; returns its position if it is there.
     fn logged(&mut self, number: usize, operation: &Operation) -> Option<usize> {
         let place = self.places.find(self.replay, number, operation, self.floor);
-        let describe = Describe(number, operation);
+        let describe = &Describe(number, operation);
         let position = match place {
             Place::At(position) => position,
-            Place::Shared(position) => {
-                self.add(
-                    "shared-entry",
-                    format_args!("{describe} has entry {position}, which is another's too"),
-                );
-                return None;
-            }
-            Place::Other(position) => {
-                self.add(
-                    "command",
-                    format_args!(
-                        "{describe} is not the command of its entry: {:?}",
-                        self.replay.entry(position).command
-                    ),
-                );
-                return None;
-            }
-            Place::Nowhere => {
-                match &operation.outcome {
-                    Outcome::Answered(answer) => self.add(
-                        "lost",
-                        format_args!("{describe} was answered and is not in the log: {answer:?}"),
-                    ),
-                    Outcome::Refused(error)
-                        if !crate::answer::is_refused_unseen(&operation.request, *error) =>
-                    {
-                        self.add(
-                            "refusal",
-                            format_args!(
-                                "{describe} was refused by a state that it never met: {error:?}"
-                            ),
-                        );
-                    }
-                    Outcome::Refused(_) | Outcome::TurnedAway(_) | Outcome::Unknown => {}
-                }
+            missing => {
+                self.not_placed(describe, missing);
                 return None;
             }
         };
-        self.logged_answer(&describe, position);
-        self.logged_time(&describe, position);
+        self.logged_answer(describe, position);
+        self.logged_time(describe, position);
         Some(position)
+    }
+
+    fn not_placed(&mut self, describe: &Describe<'_>, place: Place) {
+        let (rule, text) = match (place, &describe.1.outcome) {
+            (Place::Shared(at), _) => ("shared-entry", format!("shares entry {at} with another")),
+            (Place::Other(at), _) => {
+                let command = &self.replay.entry(at).command;
+                ("command", format!("is not the command of its entry: {command:?}"))
+            }
+            (_, Outcome::Answered(answer)) => {
+                ("lost", format!("was answered and is not in the log: {answer:?}"))
+            }
+            (_, Outcome::Refused(error)) if !is_refused_unseen(&describe.1.request, *error) => {
+                ("refusal", format!("was refused by a state that it never met: {error:?}"))
+            }
+            _ => return,
+        };
+        self.add(describe, rule, text);
     }
 
     fn logged_answer(&mut self, describe: &Describe<'_>, position: usize) {
         let expected = self.replay.answer(position);
-        match (&describe.1.outcome, expected) {
-            (Outcome::Answered(answer), Ok(Some(expected))) if agrees(answer, expected) => {}
-            (Outcome::Answered(answer), _) => self.add(
-                "answer",
-                format_args!("{describe} at position {position}: {answer:?}, not {expected:?}"),
-            ),
-            (Outcome::Refused(error), Err(expected)) if error == expected => {}
-            (Outcome::Refused(error), _) => self.add(
-                "refusal",
-                format_args!("{describe} at position {position}: {error:?}, not {expected:?}"),
-            ),
-            (Outcome::TurnedAway(error), _) => self.add(
-                "turned-away",
-                format_args!(
-                    "{describe} was turned away with {error:?} and is at position {position}"
-                ),
-            ),
-            (Outcome::Unknown, _) => {}
-        }
+        let (rule, found): (_, &dyn Debug) = match (&describe.1.outcome, expected) {
+            (Outcome::Answered(answer), Ok(Some(expected))) if agrees(answer, expected) => return,
+            (Outcome::Refused(error), Err(expected)) if error == expected => return,
+            (Outcome::Unknown, _) => return,
+            (Outcome::Answered(answer), _) => ("answer", answer),
+            (Outcome::Refused(error), _) => ("refusal", error),
+            (Outcome::TurnedAway(error), _) => ("turned-away", error),
+        };
+        self.add(describe, rule, format!("at position {position}: {found:?}, not {expected:?}"));
     }
 
     fn logged_time(&mut self, describe: &Describe<'_>, position: usize) {
         let operation = describe.1;
         let floor = self.floor;
         if position <= floor {
-            self.add(
-                "real-time",
-                format_args!(
-                    "{describe} is at position {position}, but what returned before is at {floor}"
-                ),
-            );
+            let text = format!("is at position {position}, but what returned before is at {floor}");
+            self.add(describe, "real-time", text);
         }
         let Some(applied_at) = self.replay.entry(position).applied_at else { return };
         let known = matches!(operation.outcome, Outcome::Answered(_) | Outcome::Refused(_));
         if applied_at < operation.called_at {
-            self.add(
-                "effect-before-call",
-                format_args!("{describe} was applied at {applied_at:?}"),
-            );
+            self.add(describe, "effect-before-call", format!("was applied at {applied_at:?}"));
         } else if known && applied_at > operation.returned_at {
-            self.add(
-                "answer-before-effect",
-                format_args!("{describe} was applied at {applied_at:?}"),
-            );
+            self.add(describe, "answer-before-effect", format!("was applied at {applied_at:?}"));
         }
     }
 
@@ -248,7 +214,7 @@ impl Sweep<'_> {
         match &operation.outcome {
             Outcome::Answered(answer) => {
                 let Some(revision) = answer.revision() else {
-                    self.add("answer", format_args!("{describe} has no header: {answer:?}"));
+                    self.add(describe, "answer", format!("has no header: {answer:?}"));
                     return None;
                 };
                 let from = self.replay.reached(revision);
@@ -259,22 +225,14 @@ impl Sweep<'_> {
                         "stale-read"
                     };
                     let least = self.replay.point(floor).revision;
-                    self.add(
-                        rule,
-                        format_args!(
-                            "{describe} saw revision {revision}, where at least {least} was due"
-                        ),
-                    );
+                    let text = format!("saw revision {revision}, where at least {least} was due");
+                    self.add(describe, rule, text);
                     return None;
                 }
                 if from > last {
                     let most = self.replay.point(last).revision;
-                    self.add(
-                        "future-read",
-                        format_args!(
-                            "{describe} saw revision {revision}, where {most} was the newest"
-                        ),
-                    );
+                    let text = format!("saw revision {revision}, where {most} was the newest");
+                    self.add(describe, "future-read", text);
                     return None;
                 }
                 let position = from.max(floor);
@@ -282,23 +240,20 @@ impl Sweep<'_> {
                 if expected.as_ref().is_ok_and(|expected| agrees(answer, expected)) {
                     return Some(position);
                 }
-                self.add(
-                    "answer",
-                    format_args!("{describe} at position {position}: {answer:?}, not {expected:?}"),
-                );
+                let text = format!("at position {position}: {answer:?}, not {expected:?}");
+                self.add(describe, "answer", text);
                 None
             }
-            Outcome::Refused(error)
-                if !crate::answer::is_refused_unseen(&operation.request, *error) =>
-            {
+            Outcome::Refused(error) if !is_refused_unseen(&operation.request, *error) => {
                 let refused = (floor..=last).find(|position| {
                     read_at(self.replay, &operation.request, *position) == Err(*error)
                 });
                 if refused.is_none() {
-                    self.add("refusal", format_args!(
-                        "{describe} was refused with {error:?} by no state from position {floor} \
+                    let text = format!(
+                        "was refused with {error:?} by no state from position {floor} \
                          to {last}"
-                    ));
+                    );
+                    self.add(describe, "refusal", text);
                 }
                 refused
             }
@@ -306,8 +261,8 @@ impl Sweep<'_> {
         }
     }
 
-    fn add(&mut self, rule: &'static str, text: std::fmt::Arguments<'_>) {
-        self.verdict.add(CHECKER, rule, text);
+    fn add(&mut self, describe: &Describe<'_>, rule: &'static str, text: String) {
+        self.verdict.add(CHECKER, rule, format_args!("{describe} {text}"));
     }
 }
 

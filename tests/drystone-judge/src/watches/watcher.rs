@@ -1,13 +1,11 @@
 //! The expected events of one watch, and its position in them.
 
-use super::{CHECKER, FRAME, LIVENESS, Sent, range_of};
+use super::{FRAME, Sent, range_of};
 use crate::answer::revision_of;
 use crate::replay::Replay;
-use crate::verdict::Verdict;
 use drystone_api::etcdserverpb::{WatchCreateRequest, WatchResponse, watch_create_request};
 use drystone_api::mvccpb::{Event, KeyValue, event::EventType};
 use drystone_types::KeyRange;
-use std::time::Duration;
 
 /// An expected event of a watch.
 struct Due<'r> {
@@ -27,8 +25,6 @@ impl Due<'_> {
 
 /// A watch that was created.
 pub(super) struct Watcher<'r> {
-    /// The stream and the id.
-    name: (usize, i64),
     create: &'r WatchCreateRequest,
     range: KeyRange,
     /// The first revision it must receive.
@@ -68,7 +64,6 @@ impl<'r> Watcher<'r> {
     /// A watch whose created response had a header with `revision`.
     pub(super) fn new(
         replay: &'r Replay<'r>,
-        name: (usize, i64),
         create: &'r WatchCreateRequest,
         revision: i64,
     ) -> Self {
@@ -87,7 +82,6 @@ impl<'r> Watcher<'r> {
         });
         Self {
             due: due.collect(),
-            name,
             create,
             range,
             start,
@@ -108,84 +102,49 @@ impl<'r> Watcher<'r> {
         &mut self,
         replay: &Replay<'_>,
         response: &WatchResponse,
-        sent: Sent,
-        verdict: &mut Verdict,
+        sent: &mut Sent<'_>,
     ) {
         let header = response.header.map_or(0, |header| header.revision);
         let first = response.events.first().map_or(0, revision_of);
         if first == self.last && !self.in_fragments {
-            self.add(
-                verdict,
-                "watch-4-atomic",
-                sent.at,
-                format_args!("revision {first} goes on in another response"),
-            );
+            sent.add("watch-4-atomic", format!("revision {first} goes on in another response"));
         }
         if response.fragment && !self.create.fragment {
-            self.add(
-                verdict,
-                FRAME,
-                sent.at,
-                format_args!("a fragment without a request for fragments"),
-            );
+            sent.add(FRAME, "a fragment without a request for fragments");
         }
         for event in &response.events {
             if revision_of(event) > header {
-                self.add(
-                    verdict,
-                    FRAME,
-                    sent.at,
-                    format_args!("a header of {header} with {event:?}"),
-                );
+                sent.add(FRAME, format!("a header of {header} with {event:?}"));
             }
-            self.event(replay, event, sent, verdict);
+            self.event(replay, event, sent);
         }
         self.in_fragments = response.fragment;
         let next = self.due.get(self.next).filter(|due| !due.may_be_gone(sent.compacted_max));
         if !response.fragment && next.is_some_and(|due| revision_of(due.event) == self.last) {
-            self.add(
-                verdict,
-                "watch-4-atomic",
-                sent.at,
-                format_args!("revision {} is not whole", self.last),
-            );
+            sent.add("watch-4-atomic", format!("revision {} is not whole", self.last));
         }
     }
 
-    fn event(&mut self, replay: &Replay<'_>, event: &Event, sent: Sent, verdict: &mut Verdict) {
+    fn event(&mut self, replay: &Replay<'_>, event: &Event, sent: &mut Sent<'_>) {
         let revision = revision_of(event);
         let before = self.last;
         self.last = before.max(revision);
         if !is_due(self.create, &self.range, event) {
-            self.add(verdict, "watch-1-filter", sent.at, format_args!("received {event:?}"));
+            sent.add("watch-1-filter", format!("received {event:?}"));
             return;
         }
         if revision < self.start {
             let future = self.start > sent.revision_max;
             let rule = if future { "watch-11-future" } else { "watch-6-resume" };
-            self.add(
-                verdict,
-                rule,
-                sent.at,
-                format_args!("starts at {} and received {event:?}", self.start),
-            );
+            sent.add(rule, format!("starts at {} and received {event:?}", self.start));
             return;
         }
         if revision <= self.progress {
-            self.add(
-                verdict,
-                "watch-5-bookmark",
-                sent.at,
-                format_args!("after progress {} received {event:?}", self.progress),
-            );
+            let text = format!("after progress {} received {event:?}", self.progress);
+            sent.add("watch-5-bookmark", text);
         }
         if revision < before {
-            self.add(
-                verdict,
-                "watch-2-order",
-                sent.at,
-                format_args!("after revision {before} received {event:?}"),
-            );
+            sent.add("watch-2-order", format!("after revision {before} received {event:?}"));
         }
         let is_other =
             |due: &Due<'_>| (due.event.r#type, &due.event.kv) != (event.r#type, &event.kv);
@@ -200,33 +159,26 @@ impl<'r> Watcher<'r> {
         };
         if let Some(ahead) = self.due[self.next..].iter().position(same) {
             if ahead > 0 {
-                self.skipped(replay, ahead, event, sent, verdict);
+                self.skipped(replay, ahead, event, sent);
             }
             self.next += ahead + 1;
             self.due[self.next - 1].received = true;
             let due = self.due[self.next - 1].event;
-            self.content(due, event, sent, verdict);
+            self.content(due, event, sent);
         } else if let Some(late) = self.due[..self.next].iter().position(same) {
             // A skipped event may arrive late; otherwise it is a duplicate.
             let again =
                 self.due[..self.next].iter().filter(|due| same(due)).all(|due| due.received);
             let rule = if again { "watch-3-unique" } else { "watch-2-order" };
             self.due[late].received = true;
-            self.add(verdict, rule, sent.at, format_args!("received out of order {event:?}"));
+            sent.add(rule, format!("received out of order {event:?}"));
         } else {
-            self.add(verdict, "watch-13-content", sent.at, format_args!("never was: {event:?}"));
+            sent.add("watch-13-content", format!("never was: {event:?}"));
         }
     }
 
     /// Handles an event that arrived before expected ones.
-    fn skipped(
-        &self,
-        replay: &Replay<'_>,
-        ahead: usize,
-        event: &Event,
-        sent: Sent,
-        verdict: &mut Verdict,
-    ) {
+    fn skipped(&self, replay: &Replay<'_>, ahead: usize, event: &Event, sent: &mut Sent<'_>) {
         let first = self.due[self.next].event;
         let compacted = replay.point(replay.horizon(sent.at)).compacted;
         let rule = if self.next > 0 {
@@ -236,108 +188,56 @@ impl<'r> Watcher<'r> {
         } else {
             "watch-6-resume"
         };
-        self.add(
-            verdict,
-            rule,
-            sent.at,
-            format_args!("{ahead} left out before {event:?}, the first {first:?}"),
-        );
+        sent.add(rule, format!("{ahead} left out before {event:?}, the first {first:?}"));
     }
 
     /// Compares the content of an event with the expected one.
-    fn content(&self, due: &Event, event: &Event, sent: Sent, verdict: &mut Verdict) {
+    fn content(&self, due: &Event, event: &Event, sent: &mut Sent<'_>) {
         let born = |event: &Event| event.kv.as_ref().is_some_and(is_born);
         if revision_of(event) > sent.revision_max {
-            self.add(
-                verdict,
-                "watch-13-content",
-                sent.at,
-                format_args!(
-                    "the newest revision is {}, but received {event:?}",
-                    sent.revision_max
-                ),
-            );
+            let text =
+                format!("the newest revision is {}, but received {event:?}", sent.revision_max);
+            sent.add("watch-13-content", text);
         }
         if due.r#type == event.r#type && born(due) != born(event) {
-            self.add(verdict, "watch-8-create", sent.at, format_args!("{event:?}, not {due:?}"));
+            sent.add("watch-8-create", format!("{event:?}, not {due:?}"));
         } else if (due.r#type, &due.kv) != (event.r#type, &event.kv) {
-            self.add(verdict, "watch-13-content", sent.at, format_args!("{event:?}, not {due:?}"));
+            sent.add("watch-13-content", format!("{event:?}, not {due:?}"));
         }
         let prev = due.prev_kv.as_ref().filter(|_| self.create.prev_kv);
         let gone = revision_of(due) - 1 < sent.compacted_max;
         if event.prev_kv.as_ref() != prev && !(event.prev_kv.is_none() && gone) {
-            self.add(verdict, "watch-9-prev", sent.at, format_args!("{event:?}, not {due:?}"));
+            sent.add("watch-9-prev", format!("{event:?}, not {due:?}"));
         }
     }
 
     /// Handles a response which guarantees that all events up to `revision` have been sent.
-    pub(super) fn progress(&mut self, revision: i64, sent: Sent, verdict: &mut Verdict) {
+    pub(super) fn progress(&mut self, revision: i64, sent: &mut Sent<'_>) {
         if self.create.start_revision != 0 && revision < self.start {
-            self.add(
-                verdict,
-                "watch-11-future",
-                sent.at,
-                format_args!("starts at {} and received progress {revision}", self.start),
-            );
+            let text = format!("starts at {} and received progress {revision}", self.start);
+            sent.add("watch-11-future", text);
         }
         let behind = self.due[self.next..]
             .iter()
             .find(|due| !due.may_be_gone(sent.compacted_max))
             .filter(|due| revision_of(due.event) <= revision);
         if let Some(Due { event: missing, .. }) = behind {
-            self.add(
-                verdict,
-                "watch-5-bookmark",
-                sent.at,
-                format_args!("progress {revision} without {missing:?}"),
-            );
+            sent.add("watch-5-bookmark", format!("progress {revision} without {missing:?}"));
         }
         let least = self.last.max(self.progress);
         if revision < least || revision > sent.revision_max {
-            self.add(
-                verdict,
-                "watch-5-bookmark",
-                sent.at,
-                format_args!(
-                    "progress {revision} after {least}, with {} the newest",
-                    sent.revision_max
-                ),
-            );
+            let text =
+                format!("progress {revision} after {least}, with {} the newest", sent.revision_max);
+            sent.add("watch-5-bookmark", text);
         }
         self.progress = self.progress.max(revision);
     }
 
-    /// No more responses will arrive.
-    pub(super) fn drained(&self, verdict: &mut Verdict) {
-        let (stream, id) = self.name;
-        let missing = self.due[self.next..].iter().find(|due| !due.replaced);
-        if let Some(Due { event: missing, .. }) = missing {
-            verdict.add(
-                CHECKER,
-                LIVENESS,
-                format_args!(
-                    "stream {stream}: watch {id} did not receive {} events, the first is {missing:?}",
-                    self.due.len() - self.next
-                ),
-            );
-        }
-        if self.in_fragments {
-            verdict.add(
-                CHECKER,
-                LIVENESS,
-                format_args!("stream {stream}: watch {id} did not receive the last fragment"),
-            );
-        }
-    }
-
-    fn add(
-        &self,
-        verdict: &mut Verdict,
-        rule: &'static str,
-        at: Duration,
-        text: std::fmt::Arguments<'_>,
-    ) {
-        let (stream, id) = self.name;
-        verdict.add(CHECKER, rule, format_args!("stream {stream} at {at:?}: watch {id}: {text}"));
+    /// What it lacks if no more responses arrive.
+    pub(super) fn missing(&self) -> Option<String> {
+        let rest = &self.due[self.next..];
+        let first = rest.iter().find(|due| !due.replaced);
+        let events = first.map(|it| format!("{} events, the first is {:?}", rest.len(), it.event));
+        events.or_else(|| self.in_fragments.then(|| "the last fragment".to_owned()))
     }
 }

@@ -20,8 +20,9 @@ impl Sweep<'_> {
             (Request::LeaseKeepAlive(request), Response::LeaseKeepAlive(answer)) => {
                 if answer.id != request.id {
                     self.add(
+                        describe,
                         "answer",
-                        format_args!("{describe} has a response for another lease: {answer:?}"),
+                        format!("has a response for another lease: {answer:?}"),
                     );
                 }
                 // 0 seconds may also mean that the lease has expired and waits to be revoked.
@@ -30,38 +31,35 @@ impl Sweep<'_> {
                     life.is_some_and(|life| life.ttl_seconds == answer.ttl)
                 };
                 if answer.ttl > 0 && !(from..=last).any(lives) {
-                    self.add(
-                        "lease-renewed",
-                        format_args!(
-                            "{describe} returned {} s, but the lease did not exist with this TTL \
+                    let text = format!(
+                        "returned {} s, but the lease did not exist with this TTL \
                          between positions {from} and {last}",
-                            answer.ttl
-                        ),
+                        answer.ttl
                     );
+                    self.add(describe, "lease-renewed", text);
                 }
             }
             (Request::LeaseTimeToLive(request), Response::LeaseTimeToLive(answer)) => {
                 let answered = answer.id == request.id
                     && is_time_to_live(replay, (from, last), answer, request.keys);
                 if !answered {
-                    self.add("lease-time", format_args!(
-                        "{describe} returned what was true at no position from {from} to {last}: \
+                    let text = format!(
+                        "returned what was true at no position from {from} to {last}: \
                          {answer:?}"
-                    ));
+                    );
+                    self.add(describe, "lease-time", text);
                 }
             }
             (Request::LeaseLeases, Response::LeaseLeases(answer)) => {
                 if !is_list(replay, last, answer) {
-                    self.add(
-                        "lease-list",
-                        format_args!(
-                            "{describe} returned leases that no state up to position {last} had: \
+                    let text = format!(
+                        "returned leases that no state up to position {last} had: \
                          {answer:?}"
-                        ),
                     );
+                    self.add(describe, "lease-list", text);
                 }
             }
-            _ => self.add("answer", format_args!("{describe} was answered by {answer:?}")),
+            _ => self.add(describe, "answer", format!("was answered by {answer:?}")),
         }
     }
 }

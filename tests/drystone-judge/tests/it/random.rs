@@ -2,6 +2,7 @@
 
 use crate::rig::{header, read};
 use crate::world::{Size, World, world};
+use drystone_api::mvccpb::Event;
 use drystone_judge::{
     History, Outcome, Request, Response, SearchResult, StreamMessage, check, search, watches,
     witness,
@@ -63,6 +64,16 @@ fn make_false(history: &mut History, number: usize) -> bool {
     let Some(pair) = answer.kvs.first_mut() else { return false };
     pair.value = "never".into();
     true
+}
+
+/// The events of each watch response that has at least so many.
+fn batches(history: &mut History, events_min: usize) -> Vec<&mut Vec<Event>> {
+    let messages = history.streams.iter_mut().flat_map(|stream| &mut stream.events);
+    let batches = messages.filter_map(|message| match &mut message.what {
+        StreamMessage::Response { response, .. } => Some(&mut response.events),
+        _ => None,
+    });
+    batches.filter(|events| events.len() >= events_min).collect()
 }
 
 proptest! {
@@ -136,24 +147,14 @@ proptest! {
     #[test]
     fn a_dropped_and_a_repeated_event_are_found(seed: u64, place: usize, lose: bool) {
         let mut history = world(seed, LARGE).history;
-        let mut received: Vec<_> = history
-            .streams
-            .iter_mut()
-            .flat_map(|stream| &mut stream.events)
-            .filter_map(|event| match &mut event.what {
-                StreamMessage::Response { response, .. } if !response.events.is_empty() => {
-                    Some(response)
-                }
-                _ => None,
-            })
-            .collect();
+        let mut received = batches(&mut history, 1);
         prop_assume!(!received.is_empty());
         let place = place % received.len();
         if lose {
-            received[place].events.pop();
+            received[place].pop();
         } else {
-            let again = received[place].events[0].clone();
-            received[place].events.push(again);
+            let again = received[place][0].clone();
+            received[place].push(again);
         }
         prop_assert!(!watches(&history).is_clean());
     }
@@ -161,17 +162,7 @@ proptest! {
     #[test]
     fn swapped_events_are_found(seed: u64, place: usize) {
         let mut history = world(seed, LARGE).history;
-        let mut received: Vec<_> = history
-            .streams
-            .iter_mut()
-            .flat_map(|stream| &mut stream.events)
-            .filter_map(|event| match &mut event.what {
-                StreamMessage::Response { response, .. } if response.events.len() > 1 => {
-                    Some(&mut response.events)
-                }
-                _ => None,
-            })
-            .collect();
+        let mut received = batches(&mut history, 2);
         prop_assume!(!received.is_empty());
         let place = place % received.len();
         prop_assume!(received[place][0] != received[place][1]);

@@ -19,6 +19,10 @@ pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
     Some(ResponseHeader { cluster_id: 7, member_id: 1, revision, raft_term: 1 })
 }
 
+pub(crate) fn revision_of(event: &Event) -> i64 {
+    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
+}
+
 pub(crate) fn put(key: &str, value: &str) -> PutRequest {
     let (key, value) = (key.to_owned().into(), value.to_owned().into());
     PutRequest { key, value, ..PutRequest::default() }
@@ -131,43 +135,37 @@ impl Run {
         self.now
     }
 
+    /// Adds a command to the log, and returns its response.
+    fn apply(&mut self, command: InternalRaftRequest) -> Result<Option<Response>, EtcdError> {
+        let index = LogIndex(self.history.log.len() as u64 + 1);
+        let answer = self.model.apply(&command);
+        self.events.extend_from_slice(self.model.last_events());
+        let (command, applied_at) = (Some(command), Some(self.now));
+        self.history.log.push(Committed { index, term: Term(1), command, applied_at });
+        answer
+    }
+
     /// Adds a command to the log that belongs to no request.
     pub(crate) fn log(&mut self, command: InternalRaftRequest) {
-        let applied_at = Some(self.tick());
-        let index = LogIndex(self.history.log.len() as u64 + 1);
-        let _ = self.model.apply(&command);
-        self.events.extend_from_slice(self.model.last_events());
-        let command = Some(command);
-        self.history.log.push(Committed { index, term: Term(1), command, applied_at });
+        self.tick();
+        let _ = self.apply(command);
     }
 
     /// Client 1 makes a request and gets its response; returns the index of the operation.
     pub(crate) fn ask(&mut self, request: Request) -> usize {
-        self.ask_as(1, request)
-    }
-
-    pub(crate) fn ask_as(&mut self, client: u64, request: Request) -> usize {
         let called_at = self.tick();
-        let applied_at = self.tick();
+        self.tick();
         let id = self.history.operations.len() as u64 + 100;
         let (proposal, outcome) = match request.command() {
             Some(mut command) => {
                 command.header = Some(RequestHeader { id, ..RequestHeader::default() });
-                let answer = self.model.apply(&command).map(Option::unwrap);
-                self.events.extend_from_slice(self.model.last_events());
-                self.history.log.push(Committed {
-                    index: LogIndex(self.history.log.len() as u64 + 1),
-                    term: Term(1),
-                    command: Some(command),
-                    applied_at: Some(applied_at),
-                });
-                (Some(id), outcome_of(answer))
+                (Some(id), outcome_of(self.apply(command).map(Option::unwrap)))
             }
             None => (None, outcome_of(read(&self.model, &request))),
         };
         let returned_at = self.tick();
         self.history.operations.push(Operation {
-            client,
+            client: 1,
             member: MEMBER,
             proposal,
             called_at,
@@ -195,6 +193,23 @@ impl Run {
 
     pub(crate) fn operation(&mut self, number: usize) -> &mut Operation {
         &mut self.history.operations[number]
+    }
+
+    /// The response to an operation.
+    pub(crate) fn response(&mut self, number: usize) -> &mut Response {
+        let Outcome::Answered(response) = &mut self.operation(number).outcome else {
+            panic!("operation {number} has no response")
+        };
+        response
+    }
+
+    /// Sets the revision in the header of the response to a put or a read.
+    pub(crate) fn set_revision(&mut self, number: usize, revision: i64) {
+        match self.response(number) {
+            Response::Range(answer) => answer.header = header(revision),
+            Response::Put(answer) => answer.header = header(revision),
+            other => panic!("no answer of keys: {other:?}"),
+        }
     }
 
     /// Removes the proposal ids, as for a driver that cannot see them.

@@ -114,9 +114,7 @@ fn a_lease_with_an_automatic_id_has_the_returned_id() {
     run.ask(leased("l", 5));
     run.operation(number).request = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl: 60 });
     assert_found(&run, SearchResult::Linearizable);
-    let Outcome::Answered(Response::LeaseGrant(answer)) = &mut run.operation(number).outcome else {
-        panic!("the grant was answered")
-    };
+    let Response::LeaseGrant(answer) = run.response(number) else { panic!("wrong kind") };
     answer.id = 6;
     assert_found(&run, SearchResult::NotLinearizable);
 }

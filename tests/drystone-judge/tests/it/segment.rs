@@ -1,50 +1,41 @@
 //! Segments of a run, in a cluster that others write to as well.
 
-use crate::rig::{MEMBER, Run, header, put};
-use drystone_api::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use crate::rig::{Run, put};
+use crate::watches::{Scene, created, events_response};
+use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_api::mvccpb::Event;
-use drystone_judge::{
-    Outcome, Request, StreamEnd, StreamEvent, StreamMessage, Verdict, WatchStream, check_segment,
-};
+use drystone_judge::{Outcome, Request, Verdict, check_segment};
 
 /// Puts and reads `a` four times. Another client's write precedes each put.
 fn run() -> (Run, Vec<Event>) {
     let mut run = Run::new();
     for value in ["1", "2", "3", "4"] {
-        run.log(Request::Put(put("other", value)).command().unwrap());
+        run.log(Request::Put(put("other", value)).command().expect("puts are logged"));
         run.put("a", value);
         run.range("a");
     }
 
     let mut events = run.events.clone();
-    events.retain(|event| event.kv.as_ref().unwrap().key == "a");
+    events.retain(|event| event.kv.as_ref().is_some_and(|pair| pair.key == "a"));
     run.history.log.clear();
     run.forget_proposals();
     (run, events)
 }
 
 fn check_watch(received: impl Fn(&[Event]) -> Vec<Event>) -> Verdict {
-    let (mut run, events) = run();
-    let response = |response| StreamMessage::Response {
-        response: WatchResponse { header: header(9), ..response },
-        applied_revision: None,
-        compacted_revision: None,
-    };
-    let create = WatchCreateRequest {
-        key: "a".into(),
+    let (run, events) = run();
+    let (key, mut scene) = ("a".into(), Scene::new(run));
+    scene.create(WatchCreateRequest {
+        key,
         start_revision: 4,
         prev_kv: true,
         ..Default::default()
-    };
-    let messages = [
-        StreamMessage::Create(create),
-        response(WatchResponse { created: true, ..Default::default() }),
-        response(WatchResponse { events: received(&events), ..Default::default() }),
-    ];
+    });
+    scene.receive(created(0, 9));
+    scene.receive(events_response(0, &received(&events)));
 
-    let messages = messages.map(|what| StreamEvent { at: run.now(), what }).into();
-    run.history.streams.push(WatchStream { member: MEMBER, events: messages, end: StreamEnd::Cut });
-    check_segment(&mut run.history, &events)
+    scene.run.history.streams.push(scene.stream);
+    check_segment(&mut scene.run.history, &events)
 }
 
 #[test]

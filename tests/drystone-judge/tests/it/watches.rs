@@ -1,6 +1,6 @@
 //! One incorrect stream for each rule of watches, and correct ones.
 
-use crate::rig::{MEMBER, Run, compact, delete, header, put, txn_of};
+use crate::rig::{MEMBER, Run, compact, delete, header, put, revision_of, txn_of};
 use drystone_api::etcdserverpb::{
     DeleteRangeRequest, RequestOp, TxnRequest, WatchCancelRequest, WatchCreateRequest,
     WatchResponse, request_op::Request as Op,
@@ -34,24 +34,12 @@ fn all(start: i64) -> WatchCreateRequest {
     }
 }
 
-fn created(id: i64, revision: i64) -> WatchResponse {
-    WatchResponse {
-        header: header(revision),
-        watch_id: id,
-        created: true,
-        ..WatchResponse::default()
-    }
+pub(crate) fn created(id: i64, revision: i64) -> WatchResponse {
+    WatchResponse { created: true, ..progress(id, revision) }
 }
 
-fn events_response(id: i64, events: &[Event]) -> WatchResponse {
-    let revision =
-        events.last().and_then(|event| event.kv.as_ref()).map_or(0, |kv| kv.mod_revision);
-    WatchResponse {
-        header: header(revision),
-        watch_id: id,
-        events: events.to_vec(),
-        ..WatchResponse::default()
-    }
+pub(crate) fn events_response(id: i64, events: &[Event]) -> WatchResponse {
+    WatchResponse { events: events.to_vec(), ..progress(id, events.last().map_or(0, revision_of)) }
 }
 
 fn progress(id: i64, revision: i64) -> WatchResponse {
@@ -59,43 +47,40 @@ fn progress(id: i64, revision: i64) -> WatchResponse {
 }
 
 fn ended(id: i64, compact_revision: i64) -> WatchResponse {
-    let header = header(0);
-    WatchResponse {
-        header,
-        watch_id: id,
-        canceled: true,
-        compact_revision,
-        ..WatchResponse::default()
-    }
+    WatchResponse { canceled: true, compact_revision, ..progress(id, 0) }
 }
 
 /// A stream and the run that it watches, at its end.
-struct Scene {
-    run: Run,
-    stream: WatchStream,
+pub(crate) struct Scene {
+    pub(crate) run: Run,
+    pub(crate) stream: WatchStream,
 }
 
 impl Scene {
-    fn new(run: Run) -> Self {
+    pub(crate) fn new(run: Run) -> Self {
         let stream = WatchStream { member: MEMBER, events: Vec::new(), end: StreamEnd::Drained };
         Self { run, stream }
     }
 
+    /// A watch that was created at the end of the run.
+    fn watching(create: WatchCreateRequest) -> Self {
+        let mut scene = Self::new(run());
+        scene.create(create);
+        scene.receive(created(1, 7));
+        scene
+    }
+
     /// A watch from revision 2 on that has received everything, one revision per response.
     fn whole() -> Self {
-        let mut scene = Self::new(run());
-        scene.create(all(2));
-        scene.receive(created(1, 7));
+        let mut scene = Self::watching(all(2));
         for revision in 2..=7 {
-            let events = scene.revision(revision);
-            scene.receive(events_response(1, &events));
+            scene.deliver(revision);
         }
         scene
     }
 
     fn revision(&self, revision: i64) -> Vec<Event> {
-        let of = |event: &&Event| event.kv.as_ref().is_some_and(|kv| kv.mod_revision == revision);
-        self.run.events.iter().filter(of).cloned().collect()
+        self.run.events.iter().filter(|event| revision_of(event) == revision).cloned().collect()
     }
 
     fn push(&mut self, what: StreamMessage) {
@@ -103,7 +88,7 @@ impl Scene {
         self.stream.events.push(StreamEvent { at, what });
     }
 
-    fn create(&mut self, create: WatchCreateRequest) {
+    pub(crate) fn create(&mut self, create: WatchCreateRequest) {
         self.push(StreamMessage::Create(create));
     }
 
@@ -111,10 +96,15 @@ impl Scene {
         self.push(StreamMessage::Cancel(WatchCancelRequest { watch_id }));
     }
 
-    fn receive(&mut self, response: WatchResponse) {
+    pub(crate) fn receive(&mut self, response: WatchResponse) {
         let applied_revision = Some(self.run.model.revision());
         let compacted_revision = Some(self.run.model.compacted());
         self.push(StreamMessage::Response { response, applied_revision, compacted_revision });
+    }
+
+    /// The watch receives all events of that revision.
+    fn deliver(&mut self, revision: i64) {
+        self.receive(events_response(1, &self.revision(revision)));
     }
 
     /// The `number`-th response, counting from 0.
@@ -160,9 +150,7 @@ impl Scene {
 fn right_streams_are_clean() {
     Scene::whole().clean();
     // In one response, with progress notifications, and aborted where any response may be missing.
-    let mut scene = Scene::new(run());
-    scene.create(all(3));
-    scene.receive(created(1, 7));
+    let mut scene = Scene::watching(all(3));
     let events: Vec<Event> = (3..=5).flat_map(|revision| scene.revision(revision)).collect();
     scene.receive(events_response(1, &events));
     scene.receive(progress(-1, 5));
@@ -174,18 +162,13 @@ fn right_streams_are_clean() {
 
 #[test]
 fn check_1_filter() {
-    let mut scene = Scene::new(run());
-    scene.create(WatchCreateRequest { filters: vec![0], ..all(2) });
-    scene.receive(created(1, 7));
-    let delete = scene.revision(5);
-    scene.receive(events_response(1, &delete));
+    let mut scene = Scene::watching(WatchCreateRequest { filters: vec![0], ..all(2) });
+    scene.deliver(5);
     scene.clean();
-    let put = scene.revision(6);
-    scene.receive(events_response(1, &put));
+    scene.deliver(6);
     scene.breaks("watch-1-filter");
-    let mut scene = Scene::new(run());
-    scene.create(WatchCreateRequest { key: "c".into(), range_end: "".into(), ..all(2) });
-    scene.receive(created(1, 7));
+    let mut scene =
+        Scene::watching(WatchCreateRequest { key: "c".into(), range_end: "".into(), ..all(2) });
     let others = scene.revision(4);
     scene.receive(events_response(1, &others[1..2]));
     scene.clean();
@@ -208,16 +191,13 @@ fn check_2_order() {
 #[test]
 fn check_3_unique() {
     let mut scene = Scene::whole();
-    let again = scene.revision(7);
-    scene.receive(events_response(1, &again));
+    scene.deliver(7);
     scene.breaks("watch-3-unique");
 }
 
 #[test]
 fn check_4_atomic() {
-    let mut scene = Scene::new(run());
-    scene.create(WatchCreateRequest { fragment: true, ..all(4) });
-    scene.receive(created(1, 7));
+    let mut scene = Scene::watching(WatchCreateRequest { fragment: true, ..all(4) });
     let events = scene.revision(4);
     scene.receive(WatchResponse { fragment: true, ..events_response(1, &events[..1]) });
     scene.receive(events_response(1, &events[1..]));
@@ -250,11 +230,8 @@ fn check_6_resume() {
     let mut scene = Scene::whole();
     scene.forget(1);
     scene.breaks("watch-6-resume");
-    let mut scene = Scene::new(run());
-    scene.create(all(3));
-    scene.receive(created(1, 7));
-    let before = scene.revision(2);
-    scene.receive(events_response(1, &before));
+    let mut scene = Scene::watching(all(3));
+    scene.deliver(2);
     scene.breaks("watch-6-resume");
 }
 
@@ -349,17 +326,12 @@ fn a_compaction_may_take_what_its_own_revision_replaced() {
 
 #[test]
 fn check_11_future() {
-    let mut scene = Scene::new(run());
-    scene.create(all(9));
-    scene.receive(created(1, 7));
+    let mut scene = Scene::watching(all(9));
     scene.clean();
     scene.receive(progress(-1, 7));
     scene.breaks("watch-11-future");
-    let mut scene = Scene::new(run());
-    scene.create(all(9));
-    scene.receive(created(1, 7));
-    let old = scene.revision(7);
-    scene.receive(events_response(1, &old));
+    let mut scene = Scene::watching(all(9));
+    scene.deliver(7);
     scene.breaks("watch-11-future");
 }
 
@@ -454,8 +426,7 @@ fn a_watch_from_now_begins_behind_its_created_response() {
     scene.create(all(0));
     scene.receive(created(1, 5));
     for revision in 6..=7 {
-        let events = scene.revision(revision);
-        scene.receive(events_response(1, &events));
+        scene.deliver(revision);
     }
     scene.clean();
     scene.response(0).header = header(4);

@@ -48,15 +48,6 @@ fn assert_breaks(run: &Run, rule: &str) {
     assert!(verdict.breaks(rule), "{rule}: {verdict}");
 }
 
-/// Sets the revision in the header of a read's response.
-fn set_revision(run: &mut Run, number: usize, revision: i64) {
-    match &mut run.operation(number).outcome {
-        Outcome::Answered(Response::Range(answer)) => answer.header = header(revision),
-        Outcome::Answered(Response::Put(answer)) => answer.header = header(revision),
-        other => panic!("no answer of keys: {other:?}"),
-    }
-}
-
 #[test]
 fn right_histories_are_clean_with_and_without_proposals() {
     let mut run = run();
@@ -127,12 +118,10 @@ fn rule_lost() {
 #[test]
 fn rule_answer_of_writes() {
     let mut run = run();
-    set_revision(&mut run, 0, 3);
+    run.set_revision(0, 3);
     assert_breaks(&run, "answer");
     let mut run = self::run();
-    let Outcome::Answered(Response::DeleteRange(answer)) = &mut run.operation(7).outcome else {
-        panic!("the delete was answered")
-    };
+    let Response::DeleteRange(answer) = run.response(7) else { panic!("wrong kind") };
     answer.deleted = 1;
     assert_breaks(&run, "answer");
 }
@@ -140,9 +129,7 @@ fn rule_answer_of_writes() {
 #[test]
 fn rule_answer_of_reads() {
     let mut run = run();
-    let Outcome::Answered(Response::Range(answer)) = &mut run.operation(1).outcome else {
-        panic!("the read was answered")
-    };
+    let Response::Range(answer) = run.response(1) else { panic!("wrong kind") };
     answer.kvs[0].value = "other".into();
     assert_breaks(&run, "answer");
 }
@@ -246,9 +233,9 @@ fn rule_stale_read() {
 #[test]
 fn rule_future_read() {
     let mut run = run();
-    set_revision(&mut run, 1, 4);
+    run.set_revision(1, 4);
     assert_breaks(&run, "future-read");
-    set_revision(&mut run, 1, 400);
+    run.set_revision(1, 400);
     assert_breaks(&run, "future-read");
 }
 
@@ -292,9 +279,7 @@ fn rule_lease_renewed() {
     // A keep-alive that is concurrent with the expiry may still be in time.
     run.operation(number).called_at = run.history.operations[14].called_at;
     assert_clean(&run);
-    let Outcome::Answered(Response::LeaseKeepAlive(answer)) = &mut run.operation(4).outcome else {
-        panic!("the keep-alive was answered")
-    };
+    let Response::LeaseKeepAlive(answer) = run.response(4) else { panic!("wrong kind") };
     answer.ttl = 61;
     assert_breaks(&run, "lease-renewed");
 }
@@ -307,9 +292,7 @@ fn rule_lease_time() {
         assert_breaks(&run, "lease-time");
     }
     let mut run = run();
-    let Outcome::Answered(Response::LeaseTimeToLive(answer)) = &mut run.operation(5).outcome else {
-        panic!("the question was answered")
-    };
+    let Response::LeaseTimeToLive(answer) = run.response(5) else { panic!("wrong kind") };
     answer.keys.clear();
     assert_breaks(&run, "lease-time");
 }

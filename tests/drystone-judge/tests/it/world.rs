@@ -1,7 +1,7 @@
 //! A simulated correct cluster: overlapping clients, lagging members, lost responses, expiring
 //! leases. Every checker must accept its history.
 
-use crate::rig::{header, outcome_of, read};
+use crate::rig::{header, outcome_of, read, revision_of};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::{
@@ -416,10 +416,6 @@ impl World {
             }
         }
     }
-}
-
-fn revision_of(event: &Event) -> i64 {
-    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
 }
 
 fn response(revision: i64) -> WatchResponse {
