@@ -1,7 +1,7 @@
 //! Writers that fill a store, or keep it busy, and count what was acknowledged.
 
-use crate::load::pace;
 use crate::members::retrying_client;
+use crate::traffic::pace;
 use anyhow::Context as _;
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;

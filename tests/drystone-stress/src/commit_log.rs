@@ -177,7 +177,7 @@ fn first_seen(history: &History) -> Vec<Option<Duration>> {
     };
     for operation in &history.operations {
         if let Outcome::Answered(answer) = &operation.outcome {
-            note(crate::recorder::revision(answer), operation.returned_at);
+            note(answer.revision().unwrap_or(0), operation.returned_at);
         }
     }
     for event in history.streams.iter().flat_map(|stream| &stream.events) {

@@ -214,7 +214,6 @@ async fn follow(common: &Setup, config: &Config, seed: u64, plan: Plan) -> Run {
     let mut setup = setup.with_load();
     // The backup job never pauses on a member that is cut off, which would starve the timed clients.
     setup.load.saves_snapshots &= config.steps != Selection::Gray;
-    setup.load.records_segments = true;
     let run = Operator::run(setup, seed, async |operator| {
         operator.prepare().await?;
         let mut seen = vec![format!("{} steps on {} member(s)", plan.steps.len(), plan.members)];

@@ -1,6 +1,5 @@
 //! The result of a run, and what it leaves behind when something was wrong.
 
-use crate::counts::Counts;
 use anyhow::Context as _;
 use drystone_judge::{History, VIOLATIONS_MAX, Verdict};
 use std::fmt;
@@ -47,6 +46,14 @@ pub(crate) fn violations(verdict: &Verdict) -> Vec<String> {
     faults
 }
 
+/// The median and the maximum.
+pub(crate) fn spread(times: &[Duration]) -> String {
+    let mut sorted = times.to_vec();
+    sorted.sort();
+    let both = sorted.get(sorted.len() / 2).zip(sorted.last());
+    both.map_or("none".into(), |(median, worst)| format!("median {median:.2?}, worst {worst:.2?}"))
+}
+
 pub(crate) fn mib(bytes: u64) -> String {
     format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }
@@ -54,10 +61,8 @@ pub(crate) fn mib(bytes: u64) -> String {
 /// What a subcommand measured and found; [`fmt::Display`] prints the measurements as Markdown.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// Lines that precede the counts and figures.
+    /// Lines that precede the figures.
     pub lines: Vec<String>,
-    /// Counts of the recorded load, if the subcommand has one.
-    pub counts: Counts,
     /// Names and values.
     pub figures: Vec<(String, String)>,
     /// What was wrong; empty if nothing was.
@@ -70,6 +75,11 @@ pub struct Report {
 impl Report {
     pub(crate) fn figure(&mut self, name: &str, value: impl fmt::Display) {
         self.figures.push((name.to_owned(), value.to_string()));
+    }
+
+    /// The hash that all members had at a revision.
+    pub(crate) fn hash(&mut self, (revision, hash): (i64, u32)) {
+        self.figure(&format!("hash at revision {revision}"), hash);
     }
 
     /// Adds the faults and the recorded history to the kept files, if there are any.
@@ -97,14 +107,9 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.lines.iter().try_for_each(|line| writeln!(f, "{line}"))?;
 
-        let mut figures = self.figures.clone();
-        if !self.counts.calls.is_empty() {
-            writeln!(f, "{}", self.counts)?;
-            figures.extend(self.counts.rows());
-        }
-        if !figures.is_empty() {
+        if !self.figures.is_empty() {
             writeln!(f, "| figure | value |\n| --- | --- |")?;
         }
-        figures.iter().try_for_each(|(name, value)| writeln!(f, "| {name} | {value} |"))
+        self.figures.iter().try_for_each(|(name, value)| writeln!(f, "| {name} | {value} |"))
     }
 }

@@ -28,7 +28,7 @@ pub(super) struct Write {
     succeeded: Option<bool>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Chain {
     pub(super) prefix: &'static str,
     pub(super) writes: Vec<Write>,

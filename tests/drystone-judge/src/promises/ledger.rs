@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 
 /// Makes the writes to one prefix, and checks everything that is read from it, in any order.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Ledger {
     /// Whether a restore may change more than 32 MiB. Its keys then need not be newer than every read.
     pub has_large_restores: bool,
@@ -51,8 +51,7 @@ impl Ledger {
     #[must_use]
     pub fn new(prefix: &'static str) -> Self {
         let chain = Chain { prefix, writes: vec![Write::default()] };
-        let (keys, created, losses) = Default::default();
-        Self { has_large_restores: false, chain, states: [(1, 0)].into(), keys, created, losses }
+        Self { chain, states: [(1, 0)].into(), ..Self::default() }
     }
 
     /// The newest revision that was seen, and its state.

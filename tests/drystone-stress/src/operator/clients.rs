@@ -2,6 +2,7 @@
 
 mod compactor;
 mod lock;
+pub(super) mod recorded;
 mod segments;
 mod snapshots;
 mod watcher;
@@ -60,9 +61,11 @@ pub(super) struct Endpoint {
     pub(super) restored_from: Arc<Mutex<Option<i64>>>,
     /// How many reads it has answered.
     pub(super) answers: u64,
+    /// How often its process was started.
+    pub(super) starts: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) ledger: Ledger,
     pub(super) lock: Lock,
@@ -98,20 +101,7 @@ pub(super) struct Clients {
 
 impl Clients {
     pub(super) fn new(user: &'static str, tls: Option<TlsSettings>, epoch: Instant) -> Clients {
-        let (lock, home, endpoints, violations, counts, expects_loss) = Default::default();
-        let ledger = Ledger::new(user);
-        let state = State {
-            ledger,
-            lock,
-            home,
-            endpoints,
-            violations,
-            announcements: 0,
-            connected: BTreeMap::new(),
-            counts,
-            needed_revision: 0,
-            expects_loss,
-        };
+        let state = State { ledger: Ledger::new(user), ..State::default() };
         Clients { user, tls, epoch, state: Arc::new(Mutex::new(state)) }
     }
 
@@ -130,6 +120,11 @@ impl Clients {
     fn ensure_current(&self, member: usize) -> anyhow::Result<()> {
         ensure!(self.restored_from(member).is_none(), "member {member} was restored offline");
         Ok(())
+    }
+
+    /// The numbers of all members, including those that were removed.
+    fn all(&self) -> Vec<usize> {
+        (0..self.state().endpoints.len()).collect()
     }
 
     pub(super) fn answers(&self, member: usize) -> u64 {
@@ -230,7 +225,7 @@ impl Clients {
 
     /// Goes round the members forever.
     fn turns(&self, first: usize) -> impl Iterator<Item = usize> + use<> {
-        (0..self.state().endpoints.len()).cycle().skip(first)
+        self.all().into_iter().cycle().skip(first)
     }
 
     async fn write_on(self, first: usize, load: Load) {

@@ -14,7 +14,7 @@ use super::tasks::Tenant;
 use crate::members::leader;
 use crate::tools;
 use crate::volume::{PROGRAMS, Volume};
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, describe};
 use drystone_judge::promises::{LIVE_BYTES, Promise};
@@ -25,7 +25,6 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -99,6 +98,7 @@ impl Setup {
             reuses_lease_ids: self.options.reuses_lease_ids,
             watches: true,
             saves_snapshots,
+            records_segments: locks,
             ..Load::default()
         };
         Setup { load, ..self }
@@ -397,7 +397,7 @@ impl Operator {
             }
         }
 
-        node.restarts.fetch_add(1, Ordering::AcqRel);
+        self.clients.state().endpoints[n].starts += 1;
         let initial = node.initial_cluster.clone().unwrap_or_else(|| self.initial_cluster());
         let process = &mut self.nodes[n].process;
         process.replace(&program, process.data_dir().to_owned());
@@ -504,6 +504,14 @@ impl Operator {
         }
     }
 
+    pub(super) async fn until_true(
+        &mut self,
+        what: &str,
+        holds: impl Fn(&Operator) -> bool,
+    ) -> anyhow::Result<()> {
+        self.until(what, async |it| holds(it).then_some(()).context("there is no sign of it")).await
+    }
+
     /// Waits until a member answers a linearizable read, and can read its whole store.
     pub(super) async fn until_it_serves(&mut self, n: usize) -> anyhow::Result<i64> {
         let serves = async |operator: &mut Operator| {
@@ -530,6 +538,15 @@ impl Operator {
         Ok(())
     }
 
+    /// Each member must serve, and has then applied all that it has proposed before.
+    pub(super) async fn write_through_all(&mut self) -> anyhow::Result<()> {
+        for n in self.members() {
+            self.until_it_serves(n).await?;
+            self.write_through(n, 1).await?;
+        }
+        Ok(())
+    }
+
     /// Waits for a write that begins after this call.
     pub(super) async fn until_writes_go_on(&mut self) -> anyhow::Result<()> {
         let goal = self.clients.acknowledged() + self.setup.load.writers as u64 + 1;
@@ -540,11 +557,7 @@ impl Operator {
     pub(super) async fn until_acknowledged(&mut self, writes: u64) -> anyhow::Result<()> {
         while self.clients.acknowledged() < writes {
             let before = self.clients.acknowledged();
-            let is_written = async |operator: &mut Operator| {
-                ensure!(operator.clients.acknowledged() > before, "none is acknowledged");
-                Ok(())
-            };
-            self.until("a write", is_written).await?;
+            self.until_true("a write", |it| it.clients.acknowledged() > before).await?;
         }
         Ok(())
     }

@@ -79,9 +79,7 @@ impl Operator {
 
     async fn begin_observation(&mut self) -> anyhow::Result<()> {
         // A transfer of the leadership must be over, or it would count as an election.
-        for n in self.members() {
-            self.write_through(n, 1).await?;
-        }
+        self.write_through_all().await?;
         let measure = async |it: &mut Operator| {
             Backlog::measure(&it.clients.patient(0, expensive::CALL_MAX)).await
         };
@@ -112,9 +110,7 @@ impl Operator {
             self.until_it_serves(n).await?;
         }
         if self.observation()?.is_busy {
-            for n in self.members() {
-                self.write_through(n, 1).await?;
-            }
+            self.write_through_all().await?;
             self.observation()?.is_busy = false;
         }
         self.record_conditions(self.begun.elapsed());

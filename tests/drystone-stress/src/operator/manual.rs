@@ -51,17 +51,28 @@ impl Operator {
     pub(super) async fn check_members(&mut self) -> anyhow::Result<i64> {
         self.until_acknowledged(self.setup.load.first_writes).await?;
         let revision = self.clients.newest();
-        let members = self.members();
-        for n in members.iter().copied() {
-            self.until_it_serves(n).await?;
-            self.write_through(n, 1).await?;
-        }
+        self.write_through_all().await?;
         self.check_hashes(None).await?;
-        let listed =
-            self.until("a list", async |it| list(&it.clients.of(members[0])).await).await?;
+        self.check_member_lists().await.map(|()| revision)
+    }
+
+    /// All members must have the same list, without learners or strangers.
+    pub(super) async fn check_member_lists(&mut self) -> anyhow::Result<()> {
+        let members = self.members();
+        let listed = self.member_list(members[0]).await?;
         let are_voters = listed.iter().all(|member| !member.is_learner);
         ensure!(are_voters && listed.len() == members.len(), "the members are {listed:?}");
-        Ok(revision)
+        for n in members {
+            let own = self.member_list(n).await?;
+            ensure!(own == listed, "member {n} lists {own:?} instead of {listed:?}");
+        }
+        Ok(())
+    }
+
+    pub(super) async fn member_list(&mut self, n: usize) -> anyhow::Result<Vec<pb::Member>> {
+        let mut members = self.until("a list", async |it| list(&it.clients.of(n)).await).await?;
+        members.sort_by_key(|member| member.id);
+        Ok(members)
     }
 
     /// Checks the members, waits until they could repair themselves, and takes a backup.
@@ -119,10 +130,7 @@ impl Operator {
         }
         self.check_all().await?;
         for ((clients, what), before) in jobs.into_iter().zip(counts) {
-            let has_more = async |_: &mut Operator| {
-                (clients.count(what) > before).then_some(()).context("there are none")
-            };
-            self.until(&format!("more {what}"), has_more).await?;
+            self.until_true(&format!("more {what}"), |_| clients.count(what) > before).await?;
         }
         Ok(())
     }
@@ -208,7 +216,7 @@ impl Operator {
         .await?;
         // A new member compares its flags with the list of any other.
         for other in self.others(n).into_iter().filter(|_| is_learner) {
-            self.until("a list", async |it| list(&it.clients.of(other)).await).await?;
+            self.member_list(other).await?;
         }
 
         self.update_initial_urls();
@@ -420,6 +428,6 @@ impl Operator {
     }
 }
 
-pub(super) async fn list(client: &Client) -> anyhow::Result<Vec<pb::Member>> {
+async fn list(client: &Client) -> anyhow::Result<Vec<pb::Member>> {
     Ok(client.member_list(pb::MemberListRequest { linearizable: true }).await?.members)
 }

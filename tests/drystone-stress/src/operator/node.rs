@@ -9,8 +9,6 @@ use std::net::Ipv4Addr;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -68,8 +66,6 @@ pub(super) struct Node {
     pub(super) initial_cluster: Option<String>,
     /// Where it serves metrics without TLS.
     pub(super) metrics_address: String,
-    /// Rises whenever its process starts or is stopped.
-    pub(super) restarts: Arc<AtomicU64>,
     /// How its process ended when the operator last stopped it.
     pub(super) stopped_with: Option<ExitStatus>,
     /// Flags of this member alone.
@@ -123,7 +119,6 @@ impl Node {
             published_ip: ip,
             initial_cluster: None,
             metrics_address,
-            restarts: Arc::default(),
             stopped_with: None,
             freeze: None,
             process,
@@ -212,7 +207,6 @@ impl Node {
         }
         self.thaw()?;
         self.stopped_with = self.process.stop(how).await?;
-        self.restarts.fetch_add(1, Ordering::AcqRel);
         Ok(())
     }
 

@@ -4,11 +4,8 @@ use super::cluster::{Operator, Setup};
 use super::plan::Security;
 use super::property::Property;
 use super::security::Certificates;
-use crate::recorder::Recorder;
 use crate::report::{Report, Run};
-use crate::state::RunState;
 use anyhow::{Context as _, ensure};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -38,7 +35,10 @@ impl Operator {
             let mut seen = work(&mut operator).await;
             if operator.check_promises(&[]).is_err() {
                 sleep(AFTERMATH).await;
-                let broken = operator.check_promises(&[]).expect_err("violations are kept");
+            }
+            // This has the last segment checked.
+            operator.load.shutdown().await;
+            if let Err(broken) = operator.check_promises(&[]) {
                 let is_other =
                     |it: &anyhow::Error| it.downcast_ref() != Some(&Property::RightAnswers);
                 seen = Err(match seen.err().filter(is_other) {
@@ -73,16 +73,5 @@ impl Operator {
         report.faults.extend(seen.err());
         report.kept = kept;
         report.save().map(|()| report)
-    }
-
-    /// For a load whose whole history is checked against the log at the end.
-    pub(super) async fn recorder(&self) -> anyhow::Result<Arc<Recorder>> {
-        let mut ids = Vec::new();
-        for n in self.members() {
-            ids.push(self.id(n).await?);
-        }
-        let restarts = self.nodes.iter().map(|node| node.restarts.clone()).collect();
-        let state = RunState::new(self.endpoints(&self.members()), restarts);
-        Ok(Arc::new(Recorder::new(Arc::new(state), ids)))
     }
 }

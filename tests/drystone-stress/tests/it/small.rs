@@ -15,9 +15,9 @@ async fn kills_under_load() {
     assert_passed(&report);
     let kills = ["kills of the leader", "kills of all members", "processes killed"];
     assert_eq!(kills.map(|name| figure(&report, name)), [2, 1, 5]);
-    let writes = report.counts.answered("puts");
-    assert!(writes > 100 && report.counts.answered("linearizable reads") > 100, "{report}");
-    assert!(report.counts.events > writes, "{report}");
+    let writes = figure(&report, "puts answered");
+    assert!(writes > 100 && figure(&report, "linearizable reads answered") > 100, "{report}");
+    assert!(figure(&report, "events received") > writes, "{report}");
 }
 
 /// A server that deletes its data at each start: the checkers must notice.

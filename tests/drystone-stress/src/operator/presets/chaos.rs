@@ -16,30 +16,24 @@ mod client;
 pub use client::run_client;
 
 use super::rounds;
-use crate::load;
+use crate::operator::clients::recorded;
 use crate::operator::cluster::{Operator, Setup};
 use crate::operator::plan::chaos_rounds;
 use crate::operator::{machine, network};
 use crate::options::{Server, or_random};
 use crate::report::{self, Report};
-use crate::state::RunState;
 use crate::{commit_log, tools, volume};
 use drystone_cluster::Stop;
 use std::time::Duration;
 
 /// Rounds begin no later than this before the end of a run: one takes about this long.
 const ROUND_USUAL: Duration = Duration::from_secs(10);
-/// Clients that write, and keys that are written.
-const WRITERS: u16 = 8;
-const KEYS: u16 = 64;
-/// Pause of the watches that begin again and again.
-const WATCH_PAUSE: Duration = Duration::from_secs(3);
 /// Flags of every member: a flush of the store every few seconds, so that disk faults meet it, and a
 /// log that keeps as many entries as possible for the checkers.
 const FLAGS: [&str; 4] = ["--snapshot-count", "500", "--snapshot-catchup-entries", "1000000000"];
 /// A member keeps at most 64 MiB of log, or about 150,000 entries of this load. The checkers need every entry, so
 /// a run ends after this many writes, when the log has about 125,000 entries.
-const WRITES_MAX: u64 = 80_000;
+const WRITES_MAX: usize = 80_000;
 
 /// The options of the subcommand.
 #[derive(Clone, Debug, clap::Parser)]
@@ -109,24 +103,20 @@ async fn run_inside(
     eprintln!("chaos: {} with seed {seed}", operator.setup.program.title());
     report.figure("seed", seed);
 
-    let load = load::Config {
+    let load = recorded::Config {
         seed,
-        keyspace: load::Keyspace::Whole,
-        writers: WRITERS,
         writes_per_second: config.writes_per_second,
         reads_per_second: config.reads_per_second,
-        keys: KEYS,
         leases_and_compactions: true,
-        sort_ties: true,
-        watch_pause: WATCH_PAUSE,
+        ..Default::default()
     };
     let time = Duration::from_secs(config.minutes.saturating_mul(60));
-    let mut plan = chaos_rounds(seed, operator.nodes.len());
-    let next = |state: &RunState| {
-        let has_time = state.epoch.elapsed() + ROUND_USUAL < time;
-        Ok(plan.next().filter(|_| has_time && state.acknowledged() <= WRITES_MAX))
+    let (mut plan, begun) = (chaos_rounds(seed, operator.nodes.len()), operator.begun);
+    let next = |acknowledged| {
+        let has_time = begun.elapsed() + ROUND_USUAL < time;
+        Ok(plan.next().filter(|_| has_time && acknowledged <= WRITES_MAX))
     };
-    let mut done = rounds::run(operator, &load, report, next).await.map(drop);
+    let mut done = rounds::run(operator, load, report, next).await.map(drop);
     if done.is_ok() {
         done = collect_log(operator, report).await;
     }
@@ -140,8 +130,7 @@ async fn run_inside(
 
 /// Compares the members' hashes, stops the members, and adds their log to the history.
 async fn collect_log(operator: &mut Operator, report: &mut Report) -> anyhow::Result<()> {
-    let (revision, hash) = operator.check_hashes(None).await?;
-    report.counts.hashes = vec![(revision, hash, operator.nodes.len())];
+    report.hash(operator.check_hashes(None).await?);
     let mut statuses = Vec::new();
     for n in operator.members() {
         statuses.push(operator.status(n).await?);

@@ -7,14 +7,11 @@ mod log;
 mod steps;
 
 use crate::commit_log;
-use crate::counts::Counts;
-use crate::load::{self, RecordedWorkload};
-use crate::members::{config, leader};
+use crate::members::leader;
+use crate::operator::clients::recorded::{self, RecordedWorkload, Recorder};
 use crate::operator::cluster::{Operator, Setup};
 use crate::options::{Server, or_random};
-use crate::recorder::Recorder;
 use crate::report::{self, Report};
-use crate::state::RunState;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, Stop};
@@ -23,7 +20,6 @@ use fleet::{Fleet, Kinds, LOG_ENTRIES, MEMBERS};
 use rand::Rng as _;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -75,12 +71,10 @@ async fn mix(
     seed: u64,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let recorder = fleet.operator.recorder().await?;
-    fleet.epoch = recorder.state.epoch;
+    let recorder = Recorder::new(&fleet.operator.clients, 1);
     fill(&mut fleet, &recorder, config.store_mib).await?;
-    let load = load::Config {
+    let load = recorded::Config {
         seed,
-        keyspace: load::Keyspace::Whole,
         writers: 4,
         writes_per_second: 40,
         reads_per_second: 42,
@@ -88,22 +82,28 @@ async fn mix(
         leases_and_compactions: true,
         sort_ties: false,
         watch_pause: Duration::from_secs(10),
+        ..Default::default()
     };
-    let load = RecordedWorkload::start(&recorder, &load);
-    let led = tokio::spawn(time_leaders(recorder.state.clone(), fleet.kinds.clone()));
+    let load = RecordedWorkload::start(&recorder, load);
+    let all = fleet.operator.clients.config(&fleet.operator.members());
+    let mut led = BTreeMap::new();
     let time = Duration::from_secs(config.minutes.saturating_mul(60));
-    let stepped = steps::run(&mut fleet, time).await;
+    let stepped = tokio::select! {
+        never = time_leaders(&all, fleet.kinds.clone(), &mut led) => never,
+        stepped = steps::run(&mut fleet, time) => stepped,
+    };
 
     let done = async {
         load.finish(stepped, report).await?;
-        compare_and_stop(&mut fleet, &mut report.counts).await?;
+        report.hash(fleet.verify().await?);
+        stop(&mut fleet).await?;
         fleet.log.complete(&mut report.history)?;
         report.faults = judge(&mut fleet, &mut report.history);
         Ok(())
     };
     let done = done.await;
 
-    fleet.happened.extend(led.await?.into_iter().map(|(name, time)| (name, time.as_secs())));
+    fleet.happened.extend(led.into_iter().map(|(name, time)| (name, time.as_secs())));
     fleet.happened.iter().for_each(|(name, times)| report.figure(name, times));
     done
 }
@@ -125,37 +125,36 @@ fn judge(fleet: &mut Fleet<'_>, history: &mut History) -> Vec<String> {
 }
 
 /// Fills the store, and compacts so that watches do not receive all that.
-async fn fill(fleet: &mut Fleet<'_>, recorder: &Arc<Recorder>, mib: u64) -> anyhow::Result<()> {
+async fn fill(fleet: &mut Fleet<'_>, recorder: &Recorder, mib: u64) -> anyhow::Result<()> {
     let mut client = recorder.client(None);
     for n in 0..(mib << 20) / FILL_VALUE_BYTES {
         let value = (0..FILL_VALUE_BYTES).map(|_| fleet.random.random_range(b'a'..=b'z')).collect();
         let put = pb::PutRequest { key: format!("fill/{n}").into(), value, ..Default::default() };
         client.call(Request::Put(put)).await;
     }
-    let compaction = pb::CompactionRequest { revision: recorder.state.revision(), physical: false };
+    let compaction = pb::CompactionRequest { revision: recorder.revision(), physical: false };
     client.call(Request::Compaction(compaction)).await.context("etcd does not compact").map(drop)
 }
 
-/// How long each kind leads, until the load stops.
-async fn time_leaders(state: Arc<RunState>, kinds: Kinds) -> BTreeMap<String, Duration> {
-    let mut led = BTreeMap::new();
-    while !state.is_stopped() {
+/// Adds up how long each kind leads.
+async fn time_leaders(
+    all: &drystone_client::Config,
+    kinds: Kinds,
+    led: &mut BTreeMap<String, Duration>,
+) -> anyhow::Result<()> {
+    loop {
         let begun = Instant::now();
         tokio::time::sleep(LEADER_POLL).await;
-        let Some(leader) = leader(&config(&state.endpoints)).await else { continue };
+        let Some(leader) = leader(all).await else { continue };
         let kinds = *kinds.lock();
         let kind = kinds[leader];
         let cluster = if kinds == [kind; MEMBERS] { "only its kind" } else { "a mixed cluster" };
         *led.entry(format!("seconds in which {kind} led {cluster}")).or_default() +=
             begun.elapsed();
     }
-    led
 }
 
-async fn compare_and_stop(fleet: &mut Fleet<'_>, counts: &mut Counts) -> anyhow::Result<()> {
-    let (revision, hash) = fleet.verify().await?;
-    counts.hashes = vec![(revision, hash, MEMBERS)];
-
+async fn stop(fleet: &mut Fleet<'_>) -> anyhow::Result<()> {
     // A member may write its commit index only with later entries. This one changes nothing.
     let last = fleet.operator.status(0).await?.raft_applied_index;
     let nothing = pb::DeleteRangeRequest { key: "nothing".into(), ..Default::default() };

@@ -10,17 +10,14 @@
 //! # What it cannot find
 //! Lost syncs: SIGKILL leaves the kernel's buffers intact. [`chaos`](crate::chaos) cuts the power.
 
-mod final_state;
-
 use super::rounds;
-use crate::counts::spread;
-use crate::load::{self, KEYS_MAX};
+use crate::members::{events_until, watch_from};
+use crate::operator::clients::recorded::{self, KEYS_MAX};
 use crate::operator::cluster::{Operator, Setup};
 use crate::operator::plan::{Fault, Step, Who};
 use crate::options::Server;
-use crate::report::{self, Report};
-use crate::state::RunState;
-use anyhow::ensure;
+use crate::report::{self, Report, spread};
+use anyhow::{Context as _, ensure};
 use std::iter::repeat_n;
 use std::time::Duration;
 
@@ -64,40 +61,40 @@ pub struct Config {
 pub async fn run(config: &Config) -> anyhow::Result<Report> {
     let setup = Setup::new(&config.server.program()?, 3, &config.server.flags);
     Operator::report(setup, async |operator, report| {
-        kill_under_load(operator, config, report).await?;
-        check(operator, report).await
+        let last = kill_under_load(operator, config, report).await?;
+        check(operator, last, report).await
     })
     .await
 }
 
+/// Returns the last revision.
 async fn kill_under_load(
     operator: &mut Operator,
     config: &Config,
     report: &mut Report,
-) -> anyhow::Result<()> {
-    let load = load::Config {
+) -> anyhow::Result<i64> {
+    // Without leases and compactions, because the log is rebuilt from events, which do not show them.
+    let load = recorded::Config {
         seed: config.seed,
-        keyspace: load::Keyspace::Whole,
-        writers: 8,
         writes_per_second: config.writes_per_second,
         reads_per_second: config.reads_per_second,
         keys: config.keys.clamp(1, KEYS_MAX),
-        // The log is rebuilt from events, which do not show leases and compactions.
-        leases_and_compactions: false,
         sort_ties: operator.setup.program.kind() != "etcd",
         watch_pause: Duration::from_secs(1),
+        ..Default::default()
     };
 
     let limit = Duration::from_secs(config.minutes_max.saturating_mul(60));
     let mut plan = repeat_n(Who::Leader, config.kills).chain(repeat_n(Who::All, config.all_kills));
-    let next = |state: &RunState| {
-        ensure!(state.epoch.elapsed() < limit, "not done within {limit:?}");
+    let begun = operator.begun;
+    let next = |_| {
+        ensure!(begun.elapsed() < limit, "not done within {limit:?}");
         Ok(plan.next().map(|who| {
             let kill = Step::Fault(who, Fault::KILL);
             vec![Step::Wait(PAUSE), kill, Step::Wait(DOWN), Step::Resume(Who::All)]
         }))
     };
-    let gaps = rounds::run(operator, &load, report, next).await?;
+    let (last, gaps) = rounds::run(operator, load, report, next).await?;
 
     let (leader_gaps, all_gaps) = gaps.split_at(config.kills);
     report.figure("kills of the leader", leader_gaps.len());
@@ -105,26 +102,29 @@ async fn kill_under_load(
     report.figure("processes killed", operator.clients.count(Fault::KILL.name()));
     report.figure("no write acknowledged, leader killed", spread(leader_gaps));
     report.figure("no write acknowledged, all killed", spread(all_gaps));
-    Ok(())
+    Ok(last)
 }
 
-/// Checks the members' final state and the recorded history.
-async fn check(operator: &mut Operator, report: &mut Report) -> anyhow::Result<()> {
-    let endpoints = &operator.endpoints(&operator.members());
-    let last = report.counts.revisions;
-    eprintln!("torture: reading the history, {last} revisions");
-    let events = final_state::events(endpoints, last, &mut report.faults).await;
-    final_state::compare_member_lists(endpoints, &mut report.faults).await;
+/// Checks the recorded history by the first member's events, and that the others have the same state.
+async fn check(operator: &mut Operator, last: i64, report: &mut Report) -> anyhow::Result<()> {
+    eprintln!("torture: checking {} calls and {last} revisions", report.history.operations.len());
+    let mut histories = Vec::new();
+    for n in operator.members() {
+        let events = events_until(&mut watch_from(&operator.clients.of(n), 1, true), last).await;
+        histories.push(events.with_context(|| format!("in the history of member {n}"))?);
+    }
 
     let history = &mut report.history;
-    eprintln!("torture: checking {} calls", history.operations.len());
-    let rebuilt = drystone_judge::rebuild_log(history, &events);
+    let rebuilt = drystone_judge::rebuild_log(history, &histories[0]);
     let verdicts = [drystone_judge::revisions(history), rebuilt, drystone_judge::check(history)];
     report.faults.extend(verdicts.iter().flat_map(report::violations));
 
-    for revision in [last / 3, last / 3 * 2, last] {
-        let (_, hash) = operator.check_hashes(Some(revision)).await?;
-        report.counts.hashes.push((revision, hash, endpoints.len()));
+    for (n, events) in histories.iter().enumerate() {
+        let difference = events.iter().zip(&histories[0]).find(|(one, other)| one != other);
+        ensure!(*events == histories[0], "member {n} has another history: {difference:?}");
     }
-    Ok(())
+    for revision in [last / 3, last / 3 * 2, last] {
+        report.hash(operator.check_hashes(Some(revision)).await?);
+    }
+    operator.check_member_lists().await
 }

@@ -93,11 +93,8 @@ async fn pause_in_repair(
     let answers = operator.clients.answers(n);
     operator.nodes[n].flags.clear();
     operator.step(Step::Restart(Member(n), Stop::Terminate)).await?;
-    let has_begun = async |operator: &mut Operator| {
-        ensure!(files::has_given_up_data(&operator.nodes[n].data_dir()), "no file was moved");
-        Ok(())
-    };
-    operator.until("a repair to begin", has_begun).await?;
+    let data_dir = operator.nodes[n].data_dir();
+    operator.until_true("a repair to begin", |_| files::has_given_up_data(&data_dir)).await?;
     operator.wait(life).await?;
     operator.step(Step::Fault(Member(n), Fault::Pause)).await?;
     Ok(operator.clients.answers(n) > answers)

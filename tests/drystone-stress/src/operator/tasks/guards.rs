@@ -3,7 +3,6 @@
 use super::invocation::Outcome;
 use crate::operator::cluster::Operator;
 use crate::operator::files;
-use crate::operator::manual::list;
 use crate::operator::node::Node;
 use crate::operator::plan::Who;
 use crate::operator::property::Property;
@@ -21,10 +20,7 @@ type Metadata = (Vec<pb::Member>, Restores);
 
 impl Operator {
     async fn metadata(&mut self) -> anyhow::Result<Metadata> {
-        let n = self.started()[0];
-        let mut members = self.until("a list", async |it| list(&it.clients.of(n)).await).await?;
-        members.sort_by_key(|member| member.id);
-        Ok((members, self.restores().await?))
+        Ok((self.member_list(self.started()[0]).await?, self.restores().await?))
     }
 
     async fn expect_metadata(&mut self, before: &Metadata, args: &[&str]) -> anyhow::Result<()> {

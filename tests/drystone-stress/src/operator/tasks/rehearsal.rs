@@ -108,9 +108,7 @@ impl Operator {
             && outcome.status.success()
             && CHECKING_ROOM.iter().any(|it| args.starts_with(it))
         {
-            for n in self.members() {
-                self.write_through(n, 1).await?;
-            }
+            self.write_through_all().await?;
             self.wait(FLUSH_TIME).await?;
         }
         self.nodes.iter_mut().try_for_each(Node::drain)

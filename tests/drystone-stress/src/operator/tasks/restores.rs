@@ -209,10 +209,7 @@ impl Operator {
     /// A write through each member follows whatever that member has proposed for the command.
     async fn settled_restores(&mut self) -> anyhow::Result<Restores> {
         self.wait(REQUEST_DELAY).await?;
-        for n in self.members() {
-            self.until_it_serves(n).await?;
-            self.write_through(n, 1).await?;
-        }
+        self.write_through_all().await?;
         self.restores().await
     }
 

@@ -51,12 +51,7 @@ impl Operator {
         self.has_skipped_revisions = true;
         self.setup.load.compacts = true;
         self.restart_load();
-
-        let has_begun = async |it: &mut Operator| {
-            ensure!(it.clients.count("compactions") > 0, "it has not written its key");
-            Ok(())
-        };
-        self.until("the compactor", has_begun).await
+        self.until_true("the compactor", |it| it.clients.count("compactions") > 0).await
     }
 
     pub(super) async fn revert(&mut self) -> anyhow::Result<()> {

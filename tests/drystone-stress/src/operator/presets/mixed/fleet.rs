@@ -13,7 +13,6 @@ use std::fmt;
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::sync::Arc;
-use tokio::time::Instant;
 
 pub(super) const MEMBERS: usize = 3;
 /// Entries between two snapshots of a member, and how many it keeps before the last one.
@@ -51,8 +50,6 @@ pub(super) type Kinds = Arc<Mutex<[Kind; MEMBERS]>>;
 
 pub(super) struct Fleet<'a> {
     pub(super) operator: &'a mut Operator,
-    /// Recorded times count from here.
-    pub(super) epoch: Instant,
     pub(super) kinds: Kinds,
     pub(super) etcd: Program,
     pub(super) random: SmallRng,
@@ -70,7 +67,6 @@ impl<'a> Fleet<'a> {
         Fleet {
             etcd: std::mem::replace(&mut operator.setup.program, drystone),
             operator,
-            epoch: Instant::now(),
             kinds: Arc::new(Mutex::new([Kind::Etcd; MEMBERS])),
             random: SmallRng::seed_from_u64(seed),
             log: Log::default(),
@@ -91,7 +87,11 @@ impl<'a> Fleet<'a> {
     /// Prints and counts what has happened to a member.
     pub(super) fn count(&mut self, n: usize, what: impl Into<String>) {
         let what = what.into();
-        eprintln!("mixed: {:.1?}: {}: {what}", self.epoch.elapsed(), self.member(n).name());
+        eprintln!(
+            "mixed: {:.1?}: {}: {what}",
+            self.operator.begun.elapsed(),
+            self.member(n).name()
+        );
         *self.happened.entry(what).or_default() += 1;
     }
 

@@ -261,7 +261,7 @@ impl Fleet<'_> {
         self.count(n, format!("paused {who}"));
         self.wait_up_to(6_000).await;
         if self.kind(n) == Etcd {
-            self.evidence.woken.push(self.epoch.elapsed());
+            self.evidence.woken.push(self.operator.begun.elapsed());
         }
         Ok(self.member(n).signal(Signal::CONT)?)
     }

@@ -18,11 +18,11 @@ const VALUE_BYTES_MAX: u64 = 120;
 
 /// Where the load's keys are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Keyspace {
+pub(in crate::operator) enum Keyspace {
     /// Nobody else uses the cluster.
     Whole,
     /// Other clients use it too. The load has a prefix of its own, which is empty before `first_revision`.
-    Shared { id: u32, first_revision: i64 },
+    Shared { id: u64, first_revision: i64 },
 }
 
 impl Keyspace {
