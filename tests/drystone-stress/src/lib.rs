@@ -34,13 +34,11 @@
 //! * Processes, mounts and namespaces are removed when a run ends.
 
 pub mod audit;
-mod bulk_writer;
 mod churn;
 pub mod client_load;
 mod commit_log;
 pub mod list;
 mod members;
-mod normal_client;
 pub mod operator;
 pub mod options;
 mod report;

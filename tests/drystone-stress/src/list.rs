@@ -1,8 +1,8 @@
 //! The memory that a server needs to list all of its keys: in chunks, and at once.
 
-use crate::bulk_writer::value;
 use crate::options::Server;
 use crate::report::{Report, mib};
+use crate::traffic::value;
 use anyhow::{Context as _, ensure};
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use drystone_api::etcdserverpb as pb;

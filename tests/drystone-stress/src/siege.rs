@@ -18,9 +18,9 @@ mod slow_clients;
 mod slow_readers;
 mod table;
 
-use crate::normal_client::{Latencies, NormalClient};
 use crate::options;
 use crate::report::Report;
+use crate::traffic::{Latencies, Traffic};
 use attack::{PLANS, Plan};
 use attacker::{Attacker, Seen};
 use busy_thread::BusyThread;
@@ -97,7 +97,8 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
             continue;
         }
         let server = Server::start(&program, secure, &config.server.flags).await?;
-        let client = NormalClient::begin(server.client()?, config.rate).await?;
+        let client = Traffic::normal(server.client()?);
+        let _running = client.measure(config.rate, true).await?;
         for plan in plans {
             let row = measure(&server, &client, plan, config).await?;
             eprintln!("{row}");
@@ -111,7 +112,7 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
 /// Runs one attack in turns with a baseline.
 async fn measure(
     server: &Server,
-    client: &NormalClient,
+    client: &Traffic,
     mut plan: Plan,
     config: &Config,
 ) -> anyhow::Result<Row> {

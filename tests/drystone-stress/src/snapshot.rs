@@ -1,10 +1,10 @@
 //! A snapshot of a large store is saved while puts go on. Their latency and the server's memory are
 //! compared with those without a snapshot.
 
-use crate::bulk_writer::BulkWriter;
-use crate::normal_client::{Latencies, NormalClient};
+use crate::members::retrying_client;
 use crate::options::Server;
 use crate::report::Report;
+use crate::traffic::{Latencies, Traffic};
 use anyhow::Context as _;
 use drystone_cluster::{Cluster, process};
 use std::path::PathBuf;
@@ -50,10 +50,11 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
     let pid = member.pid().context("the server has no process")?;
     eprintln!("snapshot: the store is filled with {} MiB", config.store_mib);
     let keys = (config.store_mib << 20) / VALUE_BYTES as u64;
-    let writer = BulkWriter::new(&cluster.endpoints(), keys, VALUE_BYTES);
+    let writer = Traffic::new(retrying_client(&cluster.endpoints()), "bulk", keys, VALUE_BYTES);
     writer.fill(keys, FILL_CLIENTS, STEP_MAX).await?;
 
-    let puts = NormalClient::begin_puts(member.client(), config.puts_per_second).await?;
+    let puts = Traffic::normal(member.client());
+    let _running = puts.measure(config.puts_per_second, false).await?;
     // The disk and the allocator are still busy with the filling, which would raise the baseline.
     tokio::time::sleep(Duration::from_secs(config.calm_seconds)).await;
     let calm = puts.watch(Duration::from_secs(config.calm_seconds)).await;

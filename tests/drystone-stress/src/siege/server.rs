@@ -3,21 +3,22 @@
 use super::attack::{Plan, Transport};
 use super::attacker::TlsConnectors;
 use crate::members::metrics;
+use crate::traffic::Traffic;
 use anyhow::Context as _;
-use drystone_api::etcdserverpb::PutRequest;
 use drystone_client::Client;
 use drystone_cluster::{Cluster, Launch, Program, SecureCluster, free_ports};
 use drystone_tls::testing::Authority;
 use drystone_tls::{Connector, Pair, Settings};
-use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 /// Keys that the attacks list, and bytes of each value.
-const FILL_KEYS: usize = 2_000;
+const FILL_KEYS: u64 = 2_000;
 const FILL_VALUE_BYTES: usize = 1 << 10;
 /// Puts under way at once.
 const FILL_CLIENTS: usize = 32;
+const FILL_MAX: Duration = Duration::from_secs(600);
 /// The metric of connections that the server closed, by reason.
 const ENDED: &str = "drystone_client_connections_ended_total{";
 
@@ -94,8 +95,8 @@ impl Server {
             (Process::Plain(cluster), address, None)
         };
         let server = Server { process, address, probes, connectors };
-        fill(&server.client()?).await?;
-        Ok(server)
+        let traffic = Traffic::new(server.client()?, "siege", FILL_KEYS, FILL_VALUE_BYTES);
+        traffic.fill(FILL_KEYS, FILL_CLIENTS, FILL_MAX).await.map(|()| server)
     }
 
     /// A client that has not attacked the server.
@@ -135,17 +136,6 @@ fn connectors(cluster: &SecureCluster) -> anyhow::Result<TlsConnectors> {
     let good = Settings { client_pair: Some(pair), ..none.clone() };
     let connector = |settings| Connector::new(settings, &["h2"]);
     Ok(TlsConnectors { good: connector(&good)?, none: connector(&none)? })
-}
-
-async fn fill(client: &Client) -> anyhow::Result<()> {
-    let puts = (0..FILL_KEYS).map(|n| {
-        let key = format!("siege/{n:05}").into();
-        let put =
-            PutRequest { key, value: vec![b'v'; FILL_VALUE_BYTES].into(), ..Default::default() };
-        client.put(put)
-    });
-    let filling = futures::stream::iter(puts).buffer_unordered(FILL_CLIENTS);
-    filling.try_for_each(|_| async { Ok(()) }).await.context("cannot fill the store")
 }
 
 #[cfg(test)]

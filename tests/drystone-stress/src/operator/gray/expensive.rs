@@ -1,11 +1,11 @@
 //! Load that keeps the members busy.
 
-use drystone_api::etcdserverpb as pb;
+use crate::traffic::Traffic;
 use drystone_client::{Client, Keys};
 use futures::future::try_join_all;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 pub(super) const CALL_MAX: Duration = Duration::from_secs(60);
 /// How long the apply thread is kept busy: more than twice the TTL of the observed leases.
@@ -17,7 +17,6 @@ const SAMPLE: u32 = 10;
 const COMPARISONS_MAX: u128 = 120;
 const TRANSACTIONS_MAX: u128 = 1_000;
 const WRITERS: usize = 128;
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Transactions that each compare all keys of the ballast many times.
 pub(super) struct Backlog {
@@ -73,14 +72,11 @@ impl Backlog {
 
 /// Starts writers that never pause.
 pub(super) fn saturate(clients: &[Client], tasks: &mut JoinSet<()>) {
-    for (n, client) in clients.iter().cloned().cycle().take(WRITERS).enumerate() {
-        let key = format!("saturation/{n}").into();
-        let put = pb::PutRequest { key, value: vec![0; 256].into(), ..Default::default() };
+    for client in clients.iter().cloned().cycle().take(WRITERS) {
+        let traffic = Traffic::new(client, "saturation", WRITERS as u64, 256);
         tasks.spawn(async move {
             loop {
-                if client.put(put.clone()).await.is_err() {
-                    sleep(RETRY_PAUSE).await;
-                }
+                drop(traffic.write().await);
             }
         });
     }

@@ -4,6 +4,7 @@
 use crate::members::http_get;
 use crate::operator::clients::Clients;
 use crate::operator::cluster::Operator;
+use crate::traffic::open_loop;
 use anyhow::ensure;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
@@ -109,12 +110,7 @@ impl Observer {
     }
 
     async fn repeat<F: Future<Output = ()> + Send + 'static>(self, call: impl Fn(Observer) -> F) {
-        let mut calls = JoinSet::new();
-        loop {
-            calls.spawn(call(self.clone()));
-            sleep(PAUSE).await;
-            while calls.try_join_next().is_some() {}
-        }
+        open_loop(PAUSE, move |_| call(self.clone())).await;
     }
 
     /// Records a call when it is sent, and again when it returns.

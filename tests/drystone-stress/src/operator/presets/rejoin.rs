@@ -1,10 +1,11 @@
 //! One member is down for more writes than the log keeps, and must catch up by a snapshot while
 //! writes go on: of a small store, or of one of many gigabytes on a disk that is frozen now and then.
 
-use crate::bulk_writer::BulkWriter;
+use crate::members::retrying_client;
 use crate::operator::cluster::{Operator, Setup};
 use crate::options::Server;
 use crate::report::{Report, mib};
+use crate::traffic::Traffic;
 use crate::volume::Freeze;
 use anyhow::{Context as _, ensure};
 use drystone_cluster::{Program, Stop, process};
@@ -152,7 +153,7 @@ async fn fall_behind(
     config: &Config,
     operator: &mut Operator,
     report: &mut Report,
-) -> anyhow::Result<(BulkWriter, u64)> {
+) -> anyhow::Result<(Traffic, u64)> {
     if operator.until_there_is_a_leader().await? == DOWN {
         operator.move_leader(DOWN + 1).await?;
     }
@@ -162,7 +163,7 @@ async fn fall_behind(
 
     let fills = config.store_mib.is_some();
     let keys = if fills { config.fill_mib() * u64::from(VALUES_PER_MIB) } else { 50_000 };
-    let mut writer = BulkWriter::new(&endpoints, keys, config.value_bytes());
+    let mut writer = Traffic::new(retrying_client(&endpoints), "bulk", keys, config.value_bytes());
     writer.random_bytes = config.value_bytes() * usize::from(config.random_percent) / 100;
     // This allows for a disk that writes only 2 MiB/s.
     let time_max = Duration::from_secs(15 * 60 + config.fill_mib() / 2);
@@ -200,14 +201,14 @@ async fn rejoin(
 
     let mut stalls = 0;
     let returning = async {
-        writer.acknowledged.set(0);
+        drop(writer.take());
         let begun = Instant::now();
         let disk = operator.nodes[DOWN].volume.as_ref().map(|it| it.root().to_owned());
         tokio::select! {
             done = catch_up(config, operator) => done?,
             Err(error) = stall(disk, config.stall_seconds, &mut stalls) => return Err(error),
         }
-        let seen = (begun.elapsed(), writer.acknowledged.get());
+        let seen = (begun.elapsed(), writer.take().count() as u64);
         eprintln!("rejoin: it has caught up after {:.2?}", begun.elapsed());
         sleep(AFTER).await;
         Ok(seen)
