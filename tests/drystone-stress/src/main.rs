@@ -240,25 +240,11 @@ async fn dispatch(run: Run) -> anyhow::Result<ExitCode> {
             spawn_blocking(move || operator(&config)).await?
         }
         Run::Chaos(ChaosArgs { mode: None, config }) => {
-            spawn_blocking(move || inject_faults(config)).await?
+            finish("chaos", &spawn_blocking(move || chaos::run(&config)).await??)
         }
         Run::Client(ClientArgs { server, rounds }) => {
-            let counts =
-                spawn_blocking(move || chaos::run_client(&server, rounds.into())).await??;
-            print(&format!("{counts:#?}\n"))?;
-            Ok(ExitCode::SUCCESS)
-        }
-    }
-}
-
-/// Tests one cluster after another, until the time is over or one fails.
-fn inject_faults(mut config: chaos::Config) -> anyhow::Result<ExitCode> {
-    loop {
-        let begun = std::time::Instant::now();
-        let status = finish("chaos", &chaos::run(&config)?)?;
-        match config.remainder(begun.elapsed()) {
-            Some(next) if status == ExitCode::SUCCESS => config = next,
-            _ => return Ok(status),
+            let report = spawn_blocking(move || chaos::run_client(&server, rounds.into()));
+            finish("client", &report.await??)
         }
     }
 }

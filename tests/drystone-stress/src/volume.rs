@@ -7,6 +7,7 @@ use rustix::fs::{FallocateFlags, fallocate, statvfs, syncfs};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use tokio::task::spawn_blocking;
 
 /// The programs that making and freezing file systems needs.
 pub(crate) const PROGRAMS: [&str; 5] = ["timeout", "mount", "umount", "mkfs.ext4", "fsfreeze"];
@@ -50,12 +51,7 @@ impl Volume {
         Ok(volume)
     }
 
-    /// Where it is mounted.
-    pub(crate) fn root(&self) -> &Path {
-        &self.root
-    }
-
-    pub(crate) fn mount(&mut self) -> anyhow::Result<()> {
+    fn mount(&mut self) -> anyhow::Result<()> {
         let image = tools::path_arg(&self.image)?;
         let root = tools::path_arg(&self.root)?;
         fs::create_dir_all(root).with_context(|| format!("cannot make {root}"))?;
@@ -64,8 +60,12 @@ impl Volume {
         Ok(())
     }
 
-    /// Unmounts it, once no process uses it any more.
-    pub(crate) fn unmount(&mut self) -> anyhow::Result<()> {
+    /// Ends a power cut, once no process uses it any more.
+    pub(crate) fn remount(&mut self) -> anyhow::Result<()> {
+        self.unmount().and_then(|()| self.mount())
+    }
+
+    fn unmount(&mut self) -> anyhow::Result<()> {
         if !self.mounted {
             return Ok(());
         }
@@ -136,10 +136,11 @@ impl Volume {
         fs::write(&trigger, "1").with_context(|| format!("cannot write {}", trigger.display()))
     }
 
-    /// Blocks every write and every sync on it, as a hung disk does, until the [`Freeze`] is thawed or
-    /// dropped. What was written before is on the disk.
-    pub(crate) fn freeze(&self) -> anyhow::Result<Freeze> {
-        Freeze::begin(&self.root)
+    /// Blocks every write and every sync on it, as a hung disk does, until the [`Freeze`] is dropped.
+    /// It first flushes the disk, which must not hold up the caller's other work.
+    pub(crate) async fn freeze(&self) -> anyhow::Result<Freeze> {
+        let root = tools::path_arg(&self.root)?.to_owned();
+        spawn_blocking(move || tools::run(["fsfreeze", "-f", &root]).map(|_| Freeze(root))).await?
     }
 
     /// Checks and repairs it, once no process uses it any more.
@@ -157,36 +158,12 @@ impl Volume {
 
 /// A frozen file system. A process that waits for it cannot be killed.
 #[derive(Debug)]
-pub(crate) struct Freeze {
-    root: PathBuf,
-    frozen: bool,
-}
-
-impl Freeze {
-    /// Freezes the file system that is mounted here.
-    pub(crate) fn begin(root: &Path) -> anyhow::Result<Freeze> {
-        let freeze = Freeze { root: root.to_owned(), frozen: true };
-        tools::run(["fsfreeze", "-f", tools::path_arg(root)?])?;
-        Ok(freeze)
-    }
-
-    /// Unfreezes it.
-    pub(crate) fn thaw(mut self) -> anyhow::Result<()> {
-        self.release()
-    }
-
-    fn release(&mut self) -> anyhow::Result<()> {
-        if std::mem::take(&mut self.frozen) {
-            tools::run(["fsfreeze", "-u", tools::path_arg(&self.root)?])?;
-        }
-        Ok(())
-    }
-}
+pub(crate) struct Freeze(String);
 
 impl Drop for Freeze {
     fn drop(&mut self) {
-        if let Err(error) = self.release() {
-            eprintln!("chaos: {} may be left frozen: {error:#}", self.root.display());
+        if let Err(error) = tools::run(["fsfreeze", "-u", &self.0]) {
+            eprintln!("chaos: {} may be left frozen: {error:#}", self.0);
         }
     }
 }
@@ -228,10 +205,10 @@ mod tests {
         other.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
 
         volume.refuse_writes().unwrap();
-        assert!(fs::write(volume.root().join("file"), "data").is_err());
+        assert!(fs::write(volume.root.join("file"), "data").is_err());
 
         volume.repair().unwrap();
-        fs::write(volume.root().join("file"), "data").unwrap();
+        fs::write(volume.root.join("file"), "data").unwrap();
         other.wait().unwrap();
     }
 }

@@ -3,7 +3,7 @@
 use super::cluster::Operator;
 use super::plan::Fault;
 use crate::trace::{Syncs, Tracer};
-use crate::volume::cut_power;
+use crate::volume::{Volume, cut_power};
 use anyhow::ensure;
 use drystone_cluster::Stop;
 use rustix::process::Signal;
@@ -47,7 +47,7 @@ impl Operator {
             Fault::FailedSync => self.fail_sync(n).await,
             Fault::SlowDisk(delay) => self.set_sync_delay(n, delay),
             Fault::HungDisk => {
-                node.freeze = Some(node.volume()?.freeze()?);
+                node.freeze = Some(node.volume()?.freeze().await?);
                 Ok(())
             }
             Fault::FullDisk(free_mib) => node.fill_but(free_mib << 20),
@@ -95,10 +95,7 @@ impl Operator {
         cut_power(members.iter().filter_map(|n| self.nodes[*n].volume.as_ref()))?;
         self.kill_at_once(members).await?;
         for n in members {
-            self.nodes[*n]
-                .volume
-                .iter_mut()
-                .try_for_each(|it| it.unmount().and_then(|()| it.mount()))?;
+            self.nodes[*n].volume.iter_mut().try_for_each(Volume::remount)?;
         }
         Ok(())
     }

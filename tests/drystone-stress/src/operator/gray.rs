@@ -11,6 +11,7 @@ use super::property::Property;
 use anyhow::{Context as _, anyhow};
 use drystone_judge::liveness::{self, Conditions, Voter};
 use expensive::Backlog;
+use futures::FutureExt as _;
 use observer::Observer;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -18,7 +19,8 @@ use tokio::task::JoinSet;
 /// One round of gray failures, from [`Gray::Observe`] to [`Gray::Judge`].
 pub(super) struct Observation {
     observer: Observer,
-    backlog: Backlog,
+    /// Without the ballast, no transaction is expensive.
+    backlog: Option<Backlog>,
     is_busy: bool,
     /// They end when this is dropped.
     clients: JoinSet<()>,
@@ -43,7 +45,8 @@ impl Operator {
                 let client = self.clients.patient(n, expensive::CALL_MAX);
                 let observation = self.observation()?;
                 observation.is_busy = true;
-                observation.backlog.send(&client, &mut observation.extra_load);
+                let backlog = observation.backlog.as_ref().context("there is no ballast")?;
+                backlog.send(&client, &mut observation.extra_load);
                 Ok(())
             }
             Gray::Saturate => {
@@ -55,6 +58,15 @@ impl Operator {
             Gray::Heal => self.heal().await,
             Gray::Judge => self.judge_observation(),
         }
+    }
+
+    /// Has a member grant leases whose clients die at once.
+    pub(super) fn abandon_leases(&mut self, n: usize, ttls: &[i64]) -> anyhow::Result<()> {
+        let Observation { observer, clients, .. } = self.observation()?;
+        for ttl in ttls {
+            clients.spawn(observer.clone().abandon_lease(n, *ttl).map(drop));
+        }
+        Ok(())
     }
 
     fn observation(&mut self) -> anyhow::Result<&mut Observation> {
@@ -81,7 +93,12 @@ impl Operator {
         // A transfer of the leadership must be over, or it would count as an election.
         self.write_through_all().await?;
         let measure = async |it: &mut Operator| {
-            Backlog::measure(&it.clients.patient(0, expensive::CALL_MAX)).await
+            let client = it.clients.patient(0, expensive::CALL_MAX);
+            if it.setup.options.has_ballast {
+                Backlog::measure(&client).await.map(Some)
+            } else {
+                Ok(None)
+            }
         };
         let backlog = self.until("an expensive transaction", measure).await?;
 

@@ -165,7 +165,7 @@ impl Node {
 
     /// Ends a pause of its process, and a freeze of its disk.
     pub(super) fn thaw(&mut self) -> anyhow::Result<()> {
-        self.freeze.take().map(Freeze::thaw).transpose()?;
+        self.freeze = None;
         self.is_paused = false;
         Ok(self.process.signal(Signal::CONT)?)
     }
@@ -210,9 +210,8 @@ impl Node {
         Ok(())
     }
 
-    /// The same, but it must have been running, and must end by that signal. After SIGTERM it may also exit with 0.
-    pub(super) async fn stop_cleanly(&mut self, how: Stop) -> anyhow::Result<()> {
-        self.stop(how).await?;
+    /// It must have run until it was stopped, and ended by that signal. After SIGTERM it may also exit with 0.
+    pub(super) fn check_end(&self, how: Stop) -> anyhow::Result<()> {
         let signal = if how == Stop::Kill { Signal::KILL } else { Signal::TERM };
         let status = self.stopped_with.context("the member was not running")?;
         let is_clean = (how == Stop::Terminate && status.success())

@@ -125,9 +125,9 @@ impl Operator {
         self.load.shutdown().await;
         for n in members.iter().copied() {
             self.write_through(n, WRITES_BETWEEN_SNAPSHOTS).await?;
-            let freeze = self.nodes[n].volume()?.freeze()?;
+            let freeze = self.nodes[n].volume()?.freeze().await?;
             files::copy(&self.nodes[n].data_dir(), &snapshot(n))?;
-            freeze.thaw()?;
+            drop(freeze);
         }
 
         self.give_up_cluster().await?;

@@ -179,15 +179,15 @@ impl Observer {
     async fn abandon_leases(self) {
         for n in (0..self.members.len()).cycle() {
             // The member may be cut off.
-            let _ = self.abandon_lease(n).await;
+            let _ = self.clone().abandon_lease(n, ABANDONED_TTL_SECONDS).await;
             sleep(PAUSE).await;
         }
     }
 
     /// Takes a lease as a client that then dies, and waits until the lease has ended.
-    async fn abandon_lease(&self, n: usize) -> anyhow::Result<()> {
+    pub(super) async fn abandon_lease(self, n: usize, ttl: i64) -> anyhow::Result<()> {
         let client = &self.members[n].0;
-        let (at, lease) = self.grant(n, ABANDONED_TTL_SECONDS).await?;
+        let (at, lease) = self.grant(n, ttl).await?;
         let key = format!("abandoned/{lease:x}");
         client.put(pb::PutRequest { key: key.clone().into(), lease, ..Default::default() }).await?;
 

@@ -44,7 +44,7 @@ impl Fault {
         }
     }
 
-    /// Whether a member may exit because of it.
+    /// Whether the disk stops working, so that its member may exit.
     pub(in crate::operator) fn may_stop_member(self) -> bool {
         matches!(
             self,

@@ -24,7 +24,7 @@ use crate::options::{Server, or_random};
 use crate::report::{self, Report};
 use crate::{commit_log, tools, volume};
 use drystone_cluster::Stop;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Rounds begin no later than this before the end of a run: one takes about this long.
 const ROUND_USUAL: Duration = Duration::from_secs(10);
@@ -57,19 +57,8 @@ pub struct Config {
     reads_per_second: u32,
 }
 
-impl Config {
-    /// The run that uses the remaining time, if this one has ended early because its log was full.
-    #[must_use]
-    pub fn remainder(&self, elapsed: Duration) -> Option<Self> {
-        // A run that has used its time may still end up to one round early.
-        let used = (elapsed + ROUND_USUAL).as_secs() / 60;
-        let minutes = self.minutes.checked_sub(used).filter(|minutes| *minutes > 0)?;
-        Some(Self { minutes, seed: self.seed.map(|seed| seed.wrapping_add(1)), ..self.clone() })
-    }
-}
-
-/// Runs it, with its progress on standard error. Blocks its thread; must not be called on a
-/// runtime's own.
+/// Tests one cluster after another, until the time is over or one fails. Prints each report but the last, which it
+/// returns. Blocks its thread; must not be called on a runtime's own.
 ///
 /// # Errors
 /// What kept it from being done; what it found is in the [`Report`].
@@ -79,7 +68,19 @@ pub fn run(config: &Config) -> anyhow::Result<Report> {
     let injectors = machine::compile_injectors()?;
     setup.injectors = Some(injectors.path().to_owned());
     setup.options.has_slow_disks = true;
-    in_network(setup, async |operator, report| run_inside(config, operator, report).await)
+
+    let until = Instant::now() + Duration::from_secs(config.minutes.saturating_mul(60));
+    let mut seed = or_random(config.seed);
+    loop {
+        let report = in_network(setup.clone(), async |operator, report| {
+            run_inside(config, (seed, until), operator, report).await
+        })?;
+        if !report.faults.is_empty() || Instant::now() + ROUND_USUAL > until {
+            return Ok(report);
+        }
+        eprintln!("{report}");
+        seed = seed.wrapping_add(1);
+    }
 }
 
 /// Gives each member a namespace and a file system, and runs `work` among the clients.
@@ -96,10 +97,10 @@ fn in_network(
 
 async fn run_inside(
     config: &Config,
+    (seed, until): (u64, Instant),
     operator: &mut Operator,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let seed = or_random(config.seed);
     eprintln!("chaos: {} with seed {seed}", operator.setup.program.title());
     report.figure("seed", seed);
 
@@ -110,10 +111,9 @@ async fn run_inside(
         leases_and_compactions: true,
         ..Default::default()
     };
-    let time = Duration::from_secs(config.minutes.saturating_mul(60));
-    let (mut plan, begun) = (chaos_rounds(seed, operator.nodes.len()), operator.begun);
+    let mut plan = chaos_rounds(seed, operator.nodes.len());
     let next = |acknowledged| {
-        let has_time = begun.elapsed() + ROUND_USUAL < time;
+        let has_time = Instant::now() + ROUND_USUAL < until;
         Ok(plan.next().filter(|_| has_time && acknowledged <= WRITES_MAX))
     };
     let mut done = rounds::run(operator, load, report, next).await.map(drop);
@@ -138,28 +138,12 @@ async fn collect_log(operator: &mut Operator, report: &mut Report) -> anyhow::Re
 
     let mut logs = Vec::new();
     for (node, status) in operator.nodes.iter_mut().zip(&statuses) {
-        node.stop_cleanly(Stop::Terminate).await?;
+        node.stop(Stop::Terminate).await?;
+        node.check_end(Stop::Terminate)?;
         let header = status.header.unwrap_or_default();
         logs.push(commit_log::read(&node.data_dir(), (header.cluster_id, header.member_id))?);
     }
     let commit = statuses.iter().map(|it| it.raft_applied_index).max().unwrap_or(0);
     report.history.log = commit_log::agree(&logs, commit, &mut report.faults);
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Config, Duration};
-    use clap::Parser as _;
-
-    #[test]
-    fn a_run_that_ends_early_is_continued_with_the_next_seed() {
-        let config = Config::parse_from(["chaos", "--minutes=60", "--seed=7"]);
-        let after = |seconds| {
-            config.remainder(Duration::from_secs(seconds)).map(|it| (it.minutes, it.seed))
-        };
-        assert_eq!(after(15 * 60 + 20), Some((45, Some(8))));
-        assert_eq!(after(60 * 60 - 9), None);
-        assert_eq!(after(62 * 60), None);
-    }
 }

@@ -7,7 +7,6 @@ mod log;
 mod steps;
 
 use crate::commit_log;
-use crate::members::leader;
 use crate::operator::clients::recorded::{self, RecordedWorkload, Recorder};
 use crate::operator::cluster::{Operator, Setup};
 use crate::options::{Server, or_random};
@@ -16,17 +15,13 @@ use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, Stop};
 use drystone_judge::{History, Request};
-use fleet::{Fleet, Kinds, LOG_ENTRIES, MEMBERS};
+use fleet::{Fleet, LOG_ENTRIES, MEMBERS};
 use rand::Rng as _;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Size of the values that fill the store.
 const FILL_VALUE_BYTES: u64 = 128 << 10;
-/// How often the members are asked who leads.
-const LEADER_POLL: Duration = Duration::from_millis(500);
 
 /// The options of the subcommand.
 #[derive(Clone, Debug, clap::Parser)]
@@ -85,13 +80,8 @@ async fn mix(
         ..Default::default()
     };
     let load = RecordedWorkload::start(&recorder, load);
-    let all = fleet.operator.clients.config(&fleet.operator.members());
-    let mut led = BTreeMap::new();
     let time = Duration::from_secs(config.minutes.saturating_mul(60));
-    let stepped = tokio::select! {
-        never = time_leaders(&all, fleet.kinds.clone(), &mut led) => never,
-        stepped = steps::run(&mut fleet, time) => stepped,
-    };
+    let stepped = steps::run(&mut fleet, time).await;
 
     let done = async {
         load.finish(stepped, report).await?;
@@ -103,7 +93,6 @@ async fn mix(
     };
     let done = done.await;
 
-    fleet.happened.extend(led.into_iter().map(|(name, time)| (name, time.as_secs())));
     fleet.happened.iter().for_each(|(name, times)| report.figure(name, times));
     done
 }
@@ -134,24 +123,6 @@ async fn fill(fleet: &mut Fleet<'_>, recorder: &Recorder, mib: u64) -> anyhow::R
     }
     let compaction = pb::CompactionRequest { revision: recorder.revision(), physical: false };
     client.call(Request::Compaction(compaction)).await.context("etcd does not compact").map(drop)
-}
-
-/// Adds up how long each kind leads.
-async fn time_leaders(
-    all: &drystone_client::Config,
-    kinds: Kinds,
-    led: &mut BTreeMap<String, Duration>,
-) -> anyhow::Result<()> {
-    loop {
-        let begun = Instant::now();
-        tokio::time::sleep(LEADER_POLL).await;
-        let Some(leader) = leader(all).await else { continue };
-        let kinds = *kinds.lock();
-        let kind = kinds[leader];
-        let cluster = if kinds == [kind; MEMBERS] { "only its kind" } else { "a mixed cluster" };
-        *led.entry(format!("seconds in which {kind} led {cluster}")).or_default() +=
-            begun.elapsed();
-    }
 }
 
 async fn stop(fleet: &mut Fleet<'_>) -> anyhow::Result<()> {

@@ -3,14 +3,14 @@
 
 use crate::members::retrying_client;
 use crate::operator::cluster::{Operator, Setup};
+use crate::operator::plan::{Fault, Step, Who};
 use crate::options::Server;
 use crate::report::{Report, mib};
 use crate::traffic::Traffic;
-use crate::volume::Freeze;
 use anyhow::{Context as _, ensure};
 use drystone_cluster::{Program, Stop, process};
 use futures::FutureExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -199,21 +199,17 @@ async fn rejoin(
     let goal = operator.status(leader).await?.raft_applied_index;
     eprintln!("rejoin: it starts again, and must reach index {goal} under writes");
 
-    let mut stalls = 0;
     let returning = async {
         drop(writer.take());
         let begun = Instant::now();
-        let disk = operator.nodes[DOWN].volume.as_ref().map(|it| it.root().to_owned());
-        tokio::select! {
-            done = catch_up(config, operator) => done?,
-            Err(error) = stall(disk, config.stall_seconds, &mut stalls) => return Err(error),
-        }
-        let seen = (begun.elapsed(), writer.take().count() as u64);
+        let stalls = catch_up(config, operator).await?;
+        let seen = (begun.elapsed(), writer.take().count() as u64, stalls);
         eprintln!("rejoin: it has caught up after {:.2?}", begun.elapsed());
         sleep(AFTER).await;
         Ok(seen)
     };
-    let (took, writes_on) = writer.write_during(config.writes_per_second(), returning).await?;
+    let (took, writes_on, stalls) =
+        writer.write_during(config.writes_per_second(), returning).await?;
 
     let peak = process::memory(operator.nodes[DOWN].pid()?).peak;
     let (revision, hash) = operator.check_hashes(None).await?;
@@ -241,31 +237,35 @@ async fn rejoin(
     Ok(Outcome { sendings, writes_on, memory_times, memory_times_max, line })
 }
 
-async fn catch_up(config: &Config, operator: &mut Operator) -> anyhow::Result<()> {
+/// Starts the member, and freezes its disk repeatedly until it serves. Returns how often.
+async fn catch_up(config: &Config, operator: &mut Operator) -> anyhow::Result<u64> {
     // This allows for a disk that receives only 4 MiB/s.
     let until = Instant::now() + Duration::from_secs(180 + config.fill_mib() / 4);
-    operator.start(DOWN)?;
-    while let Err(error) = operator.clients.read(DOWN).await {
-        ensure!(Instant::now() < until, "it does not catch up: {error:#}");
-        operator.wait(Duration::from_millis(20)).await?;
-    }
-    Ok(())
-}
+    let (clients, member) = (operator.clients.clone(), Who::Member(DOWN));
+    let serves = async {
+        while let Err(error) = clients.read(DOWN).await {
+            ensure!(Instant::now() < until, "it does not catch up: {error:#}");
+            sleep(Duration::from_millis(20)).await;
+        }
+        Ok(())
+    };
 
-/// Freezes the disk repeatedly. Dropping the future thaws it.
-async fn stall(disk: Option<PathBuf>, seconds: u64, count: &mut u32) -> anyhow::Result<()> {
-    let Some(disk) = disk else { return Ok(()) };
-    loop {
-        sleep(DISK_WORKS).await;
-
-        // A freeze first flushes the disk, which must not hold up the writers.
-        let root = disk.clone();
-        let freeze = tokio::task::spawn_blocking(move || Freeze::begin(&root)).await??;
-        *count += 1;
-        eprintln!("rejoin: the disk is frozen for {seconds}s");
-        sleep(Duration::from_secs(seconds)).await;
-        freeze.thaw()?;
+    let mut round = vec![Step::Resume(member), Step::Wait(DISK_WORKS)];
+    if config.stall_seconds > 0 {
+        let stall = Duration::from_secs(config.stall_seconds);
+        round.extend([Step::Fault(member, Fault::HungDisk), Step::Wait(stall)]);
     }
+    let faults = async {
+        loop {
+            operator.steps(&round).await?;
+            ensure!(operator.nodes[DOWN].exits == 0, "it has exited");
+        }
+    };
+    tokio::select! {
+        served = serves => served?,
+        failed = faults => return failed,
+    }
+    operator.resume(DOWN).await.map(|()| clients.count(Fault::HungDisk.name()))
 }
 
 /// The lines of a log that contain one of these texts.

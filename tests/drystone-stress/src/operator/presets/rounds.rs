@@ -4,7 +4,12 @@ use crate::operator::clients::recorded::{Config, RecordedWorkload, Recorder};
 use crate::operator::cluster::Operator;
 use crate::operator::plan::Step;
 use crate::report::{Report, spread};
-use std::time::Duration;
+use anyhow::ensure;
+use std::time::{Duration, Instant};
+
+const RECOVERY_MAX: Duration = Duration::from_secs(60);
+/// How long after its disk works again a member may still exit because of it.
+const LATE_EXIT_MAX: Duration = Duration::from_secs(10);
 
 /// `next` gets the number of acknowledged puts, and returns each round. Returns the last revision, and the longest
 /// time without an acknowledged put in each round.
@@ -18,10 +23,11 @@ pub(super) async fn run(
     let load = RecordedWorkload::start(recorder, load);
 
     let mut gaps = Vec::new();
+    let excused_until = &mut vec![Instant::now(); operator.nodes.len()];
     let rounds = async {
-        round(operator, recorder, &[]).await?;
+        round(operator, recorder, &[], excused_until).await?;
         while let Some(steps) = next(recorder.acknowledged())? {
-            let gap = round(operator, recorder, &steps).await?;
+            let gap = round(operator, recorder, &steps, excused_until).await?;
             eprintln!("round {}: no write for {gap:.2?} in {steps:?}", gaps.len() + 1);
             gaps.push(gap);
         }
@@ -41,19 +47,25 @@ async fn round(
     operator: &mut Operator,
     recorder: &Recorder,
     steps: &[Step],
+    excused_until: &mut [Instant],
 ) -> anyhow::Result<Duration> {
     let before = recorder.acknowledged();
-    operator.steps(steps).await?;
+    for step in steps {
+        operator.step(*step).await?;
+        for (node, until) in operator.nodes.iter_mut().zip(&mut *excused_until) {
+            if node.is_full || node.is_read_only {
+                *until = Instant::now() + LATE_EXIT_MAX;
+            }
+            node.had_disk_fault = Instant::now() < *until;
+        }
+    }
+
+    let (after, ended) = (recorder.acknowledged(), Instant::now());
     for n in operator.members() {
         let read = async |it: &mut Operator| Ok(it.clients.of(n).kv().get("ready").await?);
         operator.until(&format!("member {n} to serve"), read).await?;
     }
-    let after = recorder.acknowledged();
     operator.until_true("a write", |_| recorder.acknowledged() > after).await?;
-
-    // A member may notice a disk fault some seconds after its end, so the excuse lasts for one more round.
-    if !steps.iter().any(|step| matches!(step, Step::Fault(_, it) if it.may_stop_member())) {
-        operator.nodes.iter_mut().for_each(|node| node.had_disk_fault = false);
-    }
+    ensure!(ended.elapsed() < RECOVERY_MAX, "the cluster served only after {:?}", ended.elapsed());
     Ok(recorder.longest_gap(before))
 }

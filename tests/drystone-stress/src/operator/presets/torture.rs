@@ -96,6 +96,7 @@ async fn kill_under_load(
     };
     let (last, gaps) = rounds::run(operator, load, report, next).await?;
 
+    report.figure("last term", operator.status(0).await?.raft_term);
     let (leader_gaps, all_gaps) = gaps.split_at(config.kills);
     report.figure("kills of the leader", leader_gaps.len());
     report.figure("kills of all members", all_gaps.len());

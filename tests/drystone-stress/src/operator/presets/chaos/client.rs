@@ -1,11 +1,12 @@
 //! The load of [`client_load`] while members are killed and cut off.
 
 use super::in_network;
-use crate::client_load::{self, Counts};
+use crate::client_load;
 use crate::operator::cluster::{Operator, Setup};
 use crate::operator::network::Cut;
 use crate::operator::plan::{Fault, Step, Who};
 use crate::options::Server;
+use crate::report::Report;
 use drystone_client::Client;
 use std::time::Duration;
 
@@ -20,19 +21,17 @@ const CALM: Duration = Duration::from_secs(3);
 /// as [`run`](super::run) does.
 ///
 /// # Errors
-/// A violation, or what kept the run from being done.
-pub fn run_client(server: &Server, rounds: usize) -> anyhow::Result<Counts> {
-    let mut counts = Counts::default();
+/// What kept it from being done; what it found is in the [`Report`].
+pub fn run_client(server: &Server, rounds: usize) -> anyhow::Result<Report> {
     let setup = Setup::new(&server.program()?, MEMBERS, &server.flags);
-    let report = in_network(setup, async |operator, _| {
+    in_network(setup, async |operator, report| {
         let config = operator.clients.config(&operator.members());
         let clients = (0..CLIENTS).map(|_| Ok(Client::new(config.clone())?.kv()));
         let clients = clients.collect::<anyhow::Result<Vec<_>>>()?;
-        counts = client_load::run(&clients, CALL_PAUSE, faults(operator, rounds)).await?;
+        let counts = client_load::run(&clients, CALL_PAUSE, faults(operator, rounds)).await?;
+        report.lines.push(format!("{counts:#?}"));
         Ok(())
-    })?;
-    anyhow::ensure!(report.faults.is_empty(), "{} {:?}", report.faults.concat(), report.kept);
-    Ok(counts)
+    })
 }
 
 async fn faults(operator: &mut Operator, rounds: usize) -> anyhow::Result<()> {

@@ -5,14 +5,11 @@ use super::log::Log;
 use crate::operator::cluster::Operator;
 use anyhow::{bail, ensure};
 use drystone_cluster::{Member, Program, Stop};
-use parking_lot::Mutex;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
-use std::sync::Arc;
 
 pub(super) const MEMBERS: usize = 3;
 /// Entries between two snapshots of a member, and how many it keeps before the last one.
@@ -39,18 +36,8 @@ pub(super) enum Kind {
     Drystone,
 }
 
-impl fmt::Display for Kind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if *self == Kind::Etcd { "etcd" } else { "Drystone" })
-    }
-}
-
-/// What each member runs, or ran last.
-pub(super) type Kinds = Arc<Mutex<[Kind; MEMBERS]>>;
-
 pub(super) struct Fleet<'a> {
     pub(super) operator: &'a mut Operator,
-    pub(super) kinds: Kinds,
     pub(super) etcd: Program,
     pub(super) random: SmallRng,
     pub(super) log: Log,
@@ -67,7 +54,6 @@ impl<'a> Fleet<'a> {
         Fleet {
             etcd: std::mem::replace(&mut operator.setup.program, drystone),
             operator,
-            kinds: Arc::new(Mutex::new([Kind::Etcd; MEMBERS])),
             random: SmallRng::seed_from_u64(seed),
             log: Log::default(),
             evidence: Evidence::default(),
@@ -81,7 +67,7 @@ impl<'a> Fleet<'a> {
     }
 
     pub(super) fn kind(&self, n: usize) -> Kind {
-        self.kinds.lock()[n]
+        if self.operator.nodes[n].program == self.etcd { Kind::Etcd } else { Kind::Drystone }
     }
 
     /// Prints and counts what has happened to a member.
@@ -109,7 +95,6 @@ impl<'a> Fleet<'a> {
         let program = if kind == Kind::Etcd { &self.etcd } else { &self.operator.setup.program };
         self.operator.nodes[n].program = program.clone();
         self.output_from[n] = self.member(n).log_path().metadata()?.len();
-        self.kinds.lock()[n] = kind;
         Ok(())
     }
 
@@ -119,7 +104,13 @@ impl<'a> Fleet<'a> {
     }
 
     pub(super) async fn stop(&mut self, n: usize, how: Stop) -> anyhow::Result<()> {
-        self.operator.nodes[n].stop_cleanly(how).await?;
+        self.operator.nodes[n].stop(how).await?;
+        self.examine(n, how)
+    }
+
+    /// Checks how a member has ended, and reads its log.
+    pub(super) fn examine(&mut self, n: usize, how: Stop) -> anyhow::Result<()> {
+        self.operator.nodes[n].check_end(how)?;
         self.check_output(n)?;
         if self.kind(n) == Kind::Etcd {
             self.evidence.read(&self.output(n)?);
@@ -129,7 +120,7 @@ impl<'a> Fleet<'a> {
 
     fn check_output(&self, n: usize) -> anyhow::Result<()> {
         match self.output(n)?.lines().find(|line| FORBIDDEN.iter().any(|it| line.contains(it))) {
-            Some(line) => bail!("{} ({}) logged: {line}", self.member(n).name(), self.kind(n)),
+            Some(line) => bail!("{} ({:?}) logged: {line}", self.member(n).name(), self.kind(n)),
             None => Ok(()),
         }
     }
@@ -143,6 +134,12 @@ impl<'a> Fleet<'a> {
             errors.retain(|error| !error.contains("no leader"));
             ensure!(errors.is_empty(), "{} reports {errors:?}", self.member(n).name());
         }
+
+        let leader = self.operator.until_there_is_a_leader().await?;
+        let (kind, is_mixed) =
+            (self.kind(leader), (1..MEMBERS).any(|n| self.kind(n) != self.kind(0)));
+        let cluster = if is_mixed { "a mixed cluster" } else { "only its kind" };
+        *self.happened.entry(format!("checks while {kind:?} led {cluster}")).or_default() += 1;
         Ok(hash)
     }
 }

@@ -4,12 +4,12 @@ use super::fleet::Kind::{self, Drystone, Etcd};
 use super::fleet::{Fleet, LOG_ENTRIES, MEMBERS};
 use crate::operator::cluster::Operator;
 use crate::operator::node::WAIT_MAX;
+use crate::operator::plan::Fault;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::Stop;
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
-use rustix::process::Signal;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -31,10 +31,8 @@ enum Step {
         to: Kind,
         kill: Option<End>,
     },
-    KillLeader(Kind),
-    PauseLeader(Kind),
-    KillAny,
-    PauseAny,
+    /// Hits a leader of that kind, or else any member.
+    Fault(Option<Kind>, Fault),
     KillAll,
     FinishAndReopen,
 }
@@ -46,11 +44,16 @@ enum End {
 }
 
 fn all_steps() -> Vec<Step> {
-    let mut steps = vec![Step::KillAny, Step::PauseAny, Step::KillAll, Step::FinishAndReopen];
+    let mut steps = vec![Step::KillAll, Step::FinishAndReopen];
+    for kind in [None, Some(Etcd), Some(Drystone)] {
+        steps.extend([Fault::KILL, Fault::Pause].map(|fault| Step::Fault(kind, fault)));
+    }
     for (kind, to) in [(Etcd, Drystone), (Drystone, Etcd)] {
-        let each = [Step::Become, Step::Replace, Step::KillLeader, Step::PauseLeader];
-        steps.extend(each.map(|step| step(kind)));
-        steps.push(Step::KillConversion { then: kind });
+        steps.extend([
+            Step::Become(kind),
+            Step::Replace(kind),
+            Step::KillConversion { then: kind },
+        ]);
         let kills = [None, Some(End::Sender), Some(End::Receiver)];
         steps.extend(kills.map(|kill| Step::Snapshot { from: kind, to, kill }));
     }
@@ -85,20 +88,14 @@ impl Fleet<'_> {
             Step::KillConversion { then } => self.kill_conversion(then).await,
             Step::Replace(kind) => self.replace(any, kind).await,
             Step::Snapshot { from, to, kill } => self.snapshot(from, to, kill).await,
-            Step::KillLeader(kind) | Step::PauseLeader(kind) => {
+            Step::Fault(Some(kind), fault) => {
                 let n = self.one_of(kind, None).await?;
                 self.lead(n).await?;
                 self.wait_up_to(2_000).await;
-                let who = format!("{kind} as leader");
-                if matches!(step, Step::KillLeader(_)) {
-                    self.kill(&[n], &who).await
-                } else {
-                    self.pause(n, &who).await
-                }
+                self.hit(&[n], fault, &format!("{kind:?} as leader")).await
             }
-            Step::KillAny => self.kill(&[any], "any member").await,
-            Step::PauseAny => self.pause(any, "any member").await,
-            Step::KillAll => self.kill(&Vec::from_iter(0..MEMBERS), "all members").await,
+            Step::Fault(None, fault) => self.hit(&[any], fault, "any member").await,
+            Step::KillAll => self.hit(&self.operator.members(), Fault::KILL, "all members").await,
             Step::FinishAndReopen => self.finish_and_reopen().await,
         }
     }
@@ -138,7 +135,7 @@ impl Fleet<'_> {
             self.operator.export_in_place(n).await?;
         }
         self.start(n, kind)?;
-        self.count(n, format!("changed to {kind} in place after {signal}"));
+        self.count(n, format!("changed to {kind:?} in place after {signal}"));
         self.verify().await.map(drop)
     }
 
@@ -179,7 +176,7 @@ impl Fleet<'_> {
         } else {
             ("while it copied", then)
         };
-        self.count(n, format!("conversion killed {when}, then {then} started"));
+        self.count(n, format!("conversion killed {when}, then {then:?} started"));
         self.start(n, then)
     }
 
@@ -189,7 +186,7 @@ impl Fleet<'_> {
             return Ok(());
         }
         self.operator.until("the leader to move", async |it| it.move_leader(n).await).await?;
-        self.count(n, format!("leader moved from {} to {}", self.kind(from), self.kind(n)));
+        self.count(n, format!("leader moved from {:?} to {:?}", self.kind(from), self.kind(n)));
         Ok(())
     }
 
@@ -211,7 +208,7 @@ impl Fleet<'_> {
             Etcd => format!(r#""remote-snapshot-sender-id":"{id}""#),
             Drystone => r#""step":"receive""#.to_owned(),
         };
-        let what = format!("snapshot from {from} to {to}");
+        let what = format!("snapshot from {from:?} to {to:?}");
         // etcd keeps its log for 30 seconds after it has sent a snapshot.
         let begun = self.logs(n, &[&begins]).await?;
         let Some(end) = kill.filter(|_| begun) else {
@@ -220,7 +217,6 @@ impl Fleet<'_> {
         };
         self.wait_a_moment().await;
         let (victim, who) = if end == End::Sender { (sender, "sender") } else { (n, "receiver") };
-        self.member(victim).signal(Signal::KILL)?;
         let when = if self.has_logged(n, &["installed a snapshot", "\"applied snapshot"])? {
             "after its end"
         } else if self.has_logged(n, &["received and saved"])? {
@@ -228,8 +224,7 @@ impl Fleet<'_> {
         } else {
             "during the transfer"
         };
-        self.count(victim, format!("{what}: {who} killed {when}"));
-        self.restart(&[victim]).await
+        self.hit(&[victim], Fault::KILL, &format!("the {who} of a {what}, {when}")).await
     }
 
     /// The learner takes over the addresses, so that clients and watches go on with it.
@@ -238,32 +233,26 @@ impl Fleet<'_> {
         self.install(n, kind)?;
         self.operator.replace(&[n]).await?;
         ensure!(self.operator.nodes[n].exits == 0, "the learner has exited");
-        self.count(n, format!("replaced by a learner that runs {kind}"));
+        self.count(n, format!("replaced by a learner that runs {kind:?}"));
         Ok(())
     }
 
-    async fn kill(&mut self, members: &[usize], who: &str) -> anyhow::Result<()> {
-        members.iter().try_for_each(|n| self.member(*n).signal(Signal::KILL))?;
-        self.count(members[0], format!("killed {who}"));
-        self.restart(members).await
-    }
+    /// Kills or pauses members for a while.
+    async fn hit(&mut self, members: &[usize], fault: Fault, who: &str) -> anyhow::Result<()> {
+        self.operator.inject(members, fault).await?;
+        self.count(members[0], format!("{} of {who}", fault.name()));
+        self.wait_up_to(if fault == Fault::Pause { 6_000 } else { 2_000 }).await;
 
-    async fn restart(&mut self, killed: &[usize]) -> anyhow::Result<()> {
-        for n in killed {
-            self.stop(*n, Stop::Kill).await?;
+        for n in members.iter().copied() {
+            if fault == Fault::KILL {
+                self.examine(n, Stop::Kill)?;
+                self.install(n, self.kind(n))?;
+            } else if self.kind(n) == Etcd {
+                self.evidence.woken.push(self.operator.begun.elapsed());
+            }
+            self.operator.resume(n).await?;
         }
-        self.wait_up_to(2_000).await;
-        killed.iter().try_for_each(|n| self.start(*n, self.kind(*n)))
-    }
-
-    async fn pause(&mut self, n: usize, who: &str) -> anyhow::Result<()> {
-        self.member(n).signal(Signal::STOP)?;
-        self.count(n, format!("paused {who}"));
-        self.wait_up_to(6_000).await;
-        if self.kind(n) == Etcd {
-            self.evidence.woken.push(self.operator.begun.elapsed());
-        }
-        Ok(self.member(n).signal(Signal::CONT)?)
+        Ok(())
     }
 
     async fn finish_and_reopen(&mut self) -> anyhow::Result<()> {
