@@ -207,7 +207,7 @@ impl Operator {
         if self.setup.volume_bytes.is_some() {
             tools::check_for(&PROGRAMS)?;
         }
-        // An earlier run may have failed with faults active.
+        // The run on etcd may have failed with faults active.
         self.setup.network.as_deref().map(Network::restore_all).transpose()?;
         std::fs::create_dir_all(&self.dir)?;
         for (name, digit) in [("key", "1"), ("other-key", "2")] {

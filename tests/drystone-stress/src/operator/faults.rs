@@ -42,7 +42,7 @@ impl Operator {
         match fault {
             Fault::Stop(how) => node.stop(how).await,
             Fault::Pause => node.pause(),
-            Fault::Cut(cut) => self.network()?.cut(cut.moved_to(n)),
+            Fault::Cut(cut) => self.network()?.cut(n, cut),
             Fault::PowerCut => self.cut_power(&[n]).await,
             Fault::FailedSync => self.fail_sync(n).await,
             Fault::SlowDisk(delay) => self.set_sync_delay(n, delay),

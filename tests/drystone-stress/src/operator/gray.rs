@@ -74,10 +74,9 @@ impl Operator {
     }
 
     pub(super) fn conditions(&self) -> Conditions {
-        let cuts = self.network().map(Network::cuts).unwrap_or_default();
         Conditions {
             voters: self.nodes.iter().map(voter).collect(),
-            cuts: cuts.into_iter().flat_map(|cut| cut.links(self.nodes.len())).collect(),
+            cuts: self.network().map(Network::cuts).unwrap_or_default(),
             is_busy: self.observation.as_ref().is_some_and(|it| it.is_busy),
         }
     }

@@ -68,7 +68,7 @@ pub(crate) struct Network {
     prefix: String,
     made: Vec<String>,
     addresses: Addresses,
-    cuts: Mutex<Vec<Cut>>,
+    cuts: Mutex<Vec<(usize, Cut)>>,
 }
 
 impl Network {
@@ -135,14 +135,16 @@ impl Network {
     }
 
     /// Begins a fault.
-    pub(crate) fn cut(&self, cut: Cut) -> anyhow::Result<()> {
-        self.cuts.lock().push(cut);
+    pub(crate) fn cut(&self, host: usize, cut: Cut) -> anyhow::Result<()> {
+        // A plan cannot know whether the peer that it names will be the leader that it hits.
+        let next = Cut::Between((host + 1) % self.addresses.members.len());
+        self.cuts.lock().push((host, if cut == Cut::Between(host) { next } else { cut }));
         self.filter_all()
     }
 
-    /// Ends the faults whose first member is `host`.
+    /// Ends the faults of a host.
     pub(crate) fn restore(&self, host: usize) -> anyhow::Result<()> {
-        let ended = self.cuts.lock().extract_if(.., |cut| cut.member() == host).count();
+        let ended = self.cuts.lock().extract_if(.., |it| it.0 == host).count();
         if ended > 0 { self.filter_all() } else { Ok(()) }
     }
 
@@ -152,9 +154,15 @@ impl Network {
         self.filter_all()
     }
 
-    /// The active faults.
-    pub(crate) fn cuts(&self) -> Vec<Cut> {
-        self.cuts.lock().clone()
+    /// The pairs of hosts whose link has a fault.
+    pub(crate) fn cuts(&self) -> Vec<(usize, usize)> {
+        let mut links = Vec::new();
+        for (host, cut) in self.cuts.lock().iter().copied() {
+            let others =
+                (0..self.addresses.members.len()).filter(|it| *it != host && cut.affects(*it));
+            links.extend(others.map(|other| (host, other)));
+        }
+        links
     }
 
     fn filter_all(&self) -> anyhow::Result<()> {
@@ -162,7 +170,7 @@ impl Network {
     }
 
     fn filter(&self, host: usize) -> anyhow::Result<()> {
-        let rules = ruleset(host, &self.cuts(), &self.addresses);
+        let rules = ruleset(host, &self.cuts.lock(), &self.addresses);
         let launcher = self.launcher(host);
         let args = launcher.iter().map(String::as_str).chain(["nft", "-f", "-"]);
         tools::feed(args, &rules).map(drop)

@@ -152,15 +152,6 @@ impl Step {
 
     pub(super) fn who_mut(&mut self) -> Option<&mut Who> {
         match self {
-            Step::Wait(_)
-            | Step::RestoreAll(_)
-            | Step::Probe
-            | Step::SwapDirectories(_)
-            | Step::Drill(_)
-            | Step::Task(_)
-            | Step::OnSecond(_)
-            | Step::Gray(_)
-            | Step::Recover => None,
             Step::MoveLeader(who)
             | Step::ChangePeerUrl(who)
             | Step::Replace(who)
@@ -181,6 +172,7 @@ impl Step {
             | Step::ForkByCopies(who)
             | Step::ForeignDirectory(who)
             | Step::RestoreSome(who, ..) => Some(who),
+            _ => None,
         }
     }
 }

@@ -2,66 +2,33 @@
 
 use std::net::Ipv4Addr;
 
-/// One fault of the network. Members are named by their hosts.
+/// A fault of one member's links. Members are named by their hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cut {
-    /// No traffic between a member and all others.
-    Isolated(usize),
-    /// No traffic from the others to a member.
-    Inbound(usize),
-    /// No traffic from a member to the others.
-    Outbound(usize),
-    /// No traffic between two members.
-    Between(usize, usize),
-    /// Two members answer each other's packets with TCP resets.
-    Refused(usize, usize),
-    /// Large packets from the first member to the second are dropped, as on a path with a wrong MTU.
-    LargePackets(usize, usize),
-    /// This percentage of the packets to a member is dropped, from every sender.
-    Lossy(usize, u32),
-    /// No traffic between a member and clients.
-    Clients(usize),
+    /// No traffic between it and all others.
+    Isolated,
+    /// No traffic from the others to it.
+    Inbound,
+    /// No traffic from it to the others.
+    Outbound,
+    /// No traffic between it and this member.
+    Between(usize),
+    /// It and this member answer each other's packets with TCP resets.
+    Refused(usize),
+    /// Its large packets to this member are dropped, as on a path with a wrong MTU.
+    LargePackets(usize),
+    /// This percentage of the packets to it is dropped, from every sender.
+    Lossy(u32),
+    /// No traffic between it and the clients.
+    Clients,
 }
 
 impl Cut {
-    /// The first member that it names.
-    pub(crate) fn member(self) -> usize {
-        let (Cut::Isolated(n)
-        | Cut::Inbound(n)
-        | Cut::Outbound(n)
-        | Cut::Between(n, _)
-        | Cut::Refused(n, _)
-        | Cut::LargePackets(n, _)
-        | Cut::Lossy(n, _)
-        | Cut::Clients(n)) = self;
-        n
-    }
-
-    /// The same fault, with member `n` and its first member swapped.
-    pub(crate) fn moved_to(self, n: usize) -> Cut {
-        let peer = |peer| if peer == n { self.member() } else { peer };
+    /// Whether it keeps its member from exchanging full-size messages reliably with another.
+    pub(crate) fn affects(self, other: usize) -> bool {
         match self {
-            Cut::Isolated(_) => Cut::Isolated(n),
-            Cut::Inbound(_) => Cut::Inbound(n),
-            Cut::Outbound(_) => Cut::Outbound(n),
-            Cut::Between(_, other) => Cut::Between(n, peer(other)),
-            Cut::Refused(_, other) => Cut::Refused(n, peer(other)),
-            Cut::LargePackets(_, other) => Cut::LargePackets(n, peer(other)),
-            Cut::Lossy(_, percent) => Cut::Lossy(n, percent),
-            Cut::Clients(_) => Cut::Clients(n),
-        }
-    }
-
-    /// The pairs of members that it keeps from exchanging full-size messages reliably.
-    pub(crate) fn links(self, members: usize) -> Vec<(usize, usize)> {
-        match self {
-            Cut::Isolated(n) | Cut::Inbound(n) | Cut::Outbound(n) | Cut::Lossy(n, _) => {
-                (0..members).filter(|other| *other != n).map(|other| (n, other)).collect()
-            }
-            Cut::Between(one, other) | Cut::Refused(one, other) | Cut::LargePackets(one, other) => {
-                vec![(one, other)]
-            }
-            Cut::Clients(_) => Vec::new(),
+            Cut::Between(peer) | Cut::Refused(peer) | Cut::LargePackets(peer) => peer == other,
+            cut => cut != Cut::Clients,
         }
     }
 }
@@ -81,37 +48,37 @@ const TABLE: &str = "inet chaos";
 const SMALL_PACKET_BYTES: usize = 1_000;
 
 /// The whole ruleset of one member, for `nft -f -`: it replaces the one before at once.
-pub(crate) fn ruleset(host: usize, cuts: &[Cut], addresses: &Addresses) -> String {
+pub(crate) fn ruleset(host: usize, cuts: &[(usize, Cut)], addresses: &Addresses) -> String {
     let mut others = addresses.members.clone();
     others.remove(host);
     let clients = std::slice::from_ref(&addresses.clients);
 
     let mut input = String::new();
     let mut output = String::new();
-    for cut in cuts {
-        let (sources, destinations): (&[Ipv4Addr], &[Ipv4Addr]) = match *cut {
-            Cut::Isolated(member) if member == host => (&others, &others),
-            Cut::Inbound(member) if member == host => (&others, &[]),
-            Cut::Outbound(member) if member == host => (&[], &others),
-            Cut::Clients(member) if member == host => (clients, clients),
-            Cut::Between(one, other) if one == host => {
+    for (member, cut) in cuts.iter().copied() {
+        let (sources, destinations): (&[Ipv4Addr], &[Ipv4Addr]) = match cut {
+            Cut::Isolated if member == host => (&others, &others),
+            Cut::Inbound if member == host => (&others, &[]),
+            Cut::Outbound if member == host => (&[], &others),
+            Cut::Clients if member == host => (clients, clients),
+            Cut::Between(other) if member == host => {
                 let other = &addresses.members[other..=other];
                 (other, other)
             }
-            Cut::Refused(one, other) if host == one || host == other => {
-                let peer = addresses.members[if host == one { other } else { one }];
+            Cut::Refused(other) if host == member || host == other => {
+                let peer = addresses.members[if host == member { other } else { member }];
                 // The peer's own resets must arrive.
                 input +=
                     &format!("    ip saddr {peer} tcp flags & rst == 0 reject with tcp reset\n");
                 continue;
             }
             // At the receiver, because a sender's TCP is told about packets that its own host drops.
-            Cut::LargePackets(from, to) if to == host => {
-                let from = addresses.members[from];
+            Cut::LargePackets(to) if to == host => {
+                let from = addresses.members[member];
                 input += &format!("    ip saddr {from} meta length > {SMALL_PACKET_BYTES} drop\n");
                 continue;
             }
-            Cut::Lossy(member, percent) if member == host => {
+            Cut::Lossy(percent) if member == host => {
                 input += &format!("    iif != lo numgen random mod 100 < {percent} drop\n");
                 continue;
             }

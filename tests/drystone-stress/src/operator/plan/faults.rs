@@ -12,7 +12,6 @@ use std::time::Duration;
 pub(in crate::operator) enum Fault {
     Stop(Stop),
     Pause,
-    /// The member that the step hits takes the place of the cut's first member.
     Cut(Cut),
     /// Loses whatever was not synced.
     PowerCut,
@@ -72,7 +71,7 @@ impl Draw {
             let delay = Duration::from_millis(self.random.random_range(200..2_000));
             let (who, fault) = self.weighted(&[
                 ((who, fault), 18),
-                ((Who::Leader, Fault::Cut(Cut::Clients(0))), 1),
+                ((Who::Leader, Fault::Cut(Cut::Clients)), 1),
                 ((who, Fault::SlowDisk(delay)), 1),
             ]);
             steps.push(Step::Fault(who, fault));
@@ -96,14 +95,13 @@ impl Draw {
         let one = self.weighted(&[(member, 1), (Who::Leader, 1)]);
         let some = self.weighted(&[(one, 4), (Who::Majority(first), 1), (Who::All, 2)]);
 
-        let other = self.random.random_range(1..self.members.max(2));
         let percent = self.random.random_range(5..=50);
         let cut = self.weighted(&[
-            (Cut::Isolated(0), 3),
-            (Cut::Inbound(0), 1),
-            (Cut::Outbound(0), 1),
-            (Cut::Between(0, other), 1),
-            (Cut::Lossy(0, percent), 1),
+            (Cut::Isolated, 3),
+            (Cut::Inbound, 1),
+            (Cut::Outbound, 1),
+            (Cut::Between(first), 1),
+            (Cut::Lossy(percent), 1),
         ]);
 
         self.weighted(&[

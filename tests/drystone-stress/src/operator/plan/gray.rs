@@ -55,7 +55,7 @@ impl Draw {
 
         let mut steps = vec![Step::MoveLeader(Who::Member(members[0])), Step::Gray(Gray::Observe)];
         steps.push(Step::Wait(CALM));
-        steps.extend(cuts.iter().copied().map(cut_step));
+        steps.extend(&cuts);
         if !cuts.is_empty() && !faults.is_empty() {
             steps.push(Step::Wait(self.seconds(0, 5)));
         }
@@ -78,26 +78,26 @@ impl Draw {
         self.weighted(&[(members[0], 3), (follower, 1)])
     }
 
-    fn cuts(&mut self, members: &[usize]) -> Vec<Cut> {
+    fn cuts(&mut self, members: &[usize]) -> Vec<Step> {
         let victim = self.victim(members);
         let others = Vec::from_iter(members.iter().copied().filter(|n| *n != victim));
         // The largest minority leaves the victim just enough votes.
         let minority = others.len() / 2;
         let some = &others[..self.weighted(&[(minority, 3), (1, 1)])];
-        let with = |cut: fn(usize, usize) -> Cut, peers: &[usize]| {
-            Vec::from_iter(peers.iter().map(|peer| cut(victim, *peer)))
+        let with = |cut: fn(usize) -> Cut, peers: &[usize]| {
+            Vec::from_iter(peers.iter().map(|peer| cut_step(victim, cut(*peer))))
         };
 
         self.weighted(&[
             (with(Cut::Between, some), 12),
             (with(Cut::Refused, some), 2),
             (with(Cut::Refused, &others), 1),
-            (vec![Cut::Isolated(victim)], 1),
-            (vec![Cut::Inbound(victim)], 1),
-            (vec![Cut::Outbound(victim)], 1),
+            (vec![cut_step(victim, Cut::Isolated)], 1),
+            (vec![cut_step(victim, Cut::Inbound)], 1),
+            (vec![cut_step(victim, Cut::Outbound)], 1),
             (with(Cut::LargePackets, &others), 3),
             (with(Cut::LargePackets, some), 1),
-            (with(|to, from| Cut::LargePackets(from, to), &others), 1),
+            (others.iter().map(|from| cut_step(*from, Cut::LargePackets(victim))).collect(), 1),
         ])
     }
 
@@ -114,7 +114,7 @@ impl Draw {
             (vec![Step::Fault(Who::All, Fault::Pause)], 2),
             // A host that refuses connections, and a silent one.
             (vec![kill], 1),
-            (vec![cut_step(Cut::Isolated(victim)), kill], 1),
+            (vec![cut_step(victim, Cut::Isolated), kill], 1),
         ]);
 
         // Five members can lose another one.
@@ -130,8 +130,8 @@ impl Draw {
     }
 }
 
-fn cut_step(cut: Cut) -> Step {
-    Step::Fault(Who::Member(cut.member()), Fault::Cut(cut))
+fn cut_step(member: usize, cut: Cut) -> Step {
+    Step::Fault(Who::Member(member), Fault::Cut(cut))
 }
 
 fn sync_delay(step: &Step) -> Option<Duration> {

@@ -61,8 +61,7 @@ fn gray_plans_often_hang_a_partly_cut_leader_and_keep_a_healthy_cluster_busy() {
     for plan in (0..100).map(|seed| Plan::select(seed, Selection::Gray)) {
         for round in plan.steps.split_inclusive(|step| *step == Step::Recover) {
             let Step::MoveLeader(Who::Member(leader)) = round[0] else { panic!("{round:?}") };
-            let is_cut =
-                matches!(round[3], Step::Fault(_, Fault::Cut(Cut::Between(n, _))) if n == leader);
+            let is_cut = matches!(round[3], Step::Fault(Who::Member(n), Fault::Cut(Cut::Between(_))) if n == leader);
             if is_cut && round.contains(&Step::Fault(Who::Member(leader), Fault::HungDisk)) {
                 hung.push(plan.members);
             }

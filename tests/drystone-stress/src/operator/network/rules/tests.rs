@@ -8,7 +8,7 @@ fn addresses() -> Addresses {
 }
 
 /// The rules of both chains.
-fn rules(host: usize, cuts: &[Cut]) -> (Vec<String>, Vec<String>) {
+fn rules(host: usize, cuts: &[(usize, Cut)]) -> (Vec<String>, Vec<String>) {
     let text = ruleset(host, cuts, &addresses());
     let chain = |name: &str| {
         let after = text.split(&format!("chain {name} {{")).nth(1).unwrap();
@@ -23,21 +23,21 @@ fn rules(host: usize, cuts: &[Cut]) -> (Vec<String>, Vec<String>) {
 
 #[test]
 fn a_member_that_no_fault_names_drops_nothing() {
-    assert_eq!(rules(2, &[Cut::Isolated(0), Cut::Between(0, 1)]), (vec![], vec![]));
+    assert_eq!(rules(2, &[(0, Cut::Isolated), (0, Cut::Between(1))]), (vec![], vec![]));
 }
 
 #[test]
 fn one_way_cuts_drop_one_way() {
     let from = vec!["ip saddr 10.0.0.1 drop".to_owned(), "ip saddr 10.0.0.3 drop".to_owned()];
     let to = vec!["ip daddr 10.0.0.1 drop".to_owned(), "ip daddr 10.0.0.3 drop".to_owned()];
-    assert_eq!(rules(1, &[Cut::Inbound(1)]), (from.clone(), vec![]));
-    assert_eq!(rules(1, &[Cut::Outbound(1)]), (vec![], to.clone()));
-    assert_eq!(rules(1, &[Cut::Isolated(1)]), (from, to));
+    assert_eq!(rules(1, &[(1, Cut::Inbound)]), (from.clone(), vec![]));
+    assert_eq!(rules(1, &[(1, Cut::Outbound)]), (vec![], to.clone()));
+    assert_eq!(rules(1, &[(1, Cut::Isolated)]), (from, to));
 }
 
 #[test]
 fn rules_of_several_faults_add_up() {
-    let (from, to) = rules(0, &[Cut::Between(0, 2), Cut::Lossy(0, 30), Cut::Clients(0)]);
+    let (from, to) = rules(0, &[(0, Cut::Between(2)), (0, Cut::Lossy(30)), (0, Cut::Clients)]);
     assert_eq!(
         from,
         [
@@ -51,7 +51,7 @@ fn rules_of_several_faults_add_up() {
 
 #[test]
 fn both_ends_refuse_and_only_the_receiver_drops_large_packets() {
-    let cuts = [Cut::Refused(0, 1), Cut::LargePackets(0, 2)];
+    let cuts = [(0, Cut::Refused(1)), (0, Cut::LargePackets(2))];
     let reject = |n| format!("ip saddr 10.0.0.{n} tcp flags & rst == 0 reject with tcp reset");
     assert_eq!(rules(0, &cuts), (vec![reject(2)], vec![]));
     assert_eq!(rules(1, &cuts), (vec![reject(1)], vec![]));

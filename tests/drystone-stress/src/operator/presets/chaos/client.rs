@@ -39,8 +39,8 @@ async fn faults(operator: &mut Operator, rounds: usize) -> anyhow::Result<()> {
         eprintln!("client: round {round} of {rounds}, faults of member {member}");
         // The member that was isolated no longer leads, so the next one is killed.
         let faults = [
-            (member, Fault::Cut(Cut::Clients(member))),
-            (member, Fault::Cut(Cut::Isolated(member))),
+            (member, Fault::Cut(Cut::Clients)),
+            (member, Fault::Cut(Cut::Isolated)),
             ((member + 1) % MEMBERS, Fault::KILL),
         ];
         for (n, fault) in faults {
