@@ -3,6 +3,7 @@
 use crate::options::Server;
 use crate::report::{Report, mib};
 use crate::trace::{Syncs, Tracer};
+use crate::traffic::Latencies;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
@@ -94,7 +95,7 @@ async fn slow_disk(
     for (name, fast, slow) in
         [("put", fast.puts, slow.puts), ("lease grant and put", fast.leased, slow.leased)]
     {
-        let [fast, slow] = [fast, slow].map(median);
+        let [fast, slow] = [fast, slow].map(|mut it| it.percentile(50).unwrap_or_default());
         let ratio = slow.div_duration_f64(fast);
         report.lines.push(format!("| {name} | {fast:.2?} | {slow:.2?} | {ratio:.2} |"));
         if ratio > RATIO_MAX {
@@ -108,8 +109,8 @@ async fn slow_disk(
 
 #[derive(Default)]
 struct Times {
-    puts: Vec<Duration>,
-    leased: Vec<Duration>,
+    puts: Latencies,
+    leased: Latencies,
 }
 
 impl Times {
@@ -119,22 +120,17 @@ impl Times {
         while Instant::now() < end {
             let began = Instant::now();
             kv.put("/plain", "v").await?;
-            self.puts.push(began.elapsed());
+            self.puts.times.push(began.elapsed());
 
             let began = Instant::now();
             let lease = client.lease_grant(pb::LeaseGrantRequest { ttl: 3_600, id: 0 }).await?.id;
             client
                 .put(pb::PutRequest { key: "/leased".into(), lease, ..Default::default() })
                 .await?;
-            self.leased.push(began.elapsed());
+            self.leased.times.push(began.elapsed());
         }
         Ok(())
     }
-}
-
-fn median(mut times: Vec<Duration>) -> Duration {
-    times.sort();
-    times[times.len() / 2]
 }
 
 /// Writes a rotated file, and returns its number of lines.

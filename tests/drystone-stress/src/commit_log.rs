@@ -3,14 +3,13 @@
 
 use anyhow::Context as _;
 use drystone_api::etcdserverpb::InternalRaftRequest;
-use drystone_judge::{Committed, History, Outcome, Request, StreamMessage, Verdict};
+use drystone_judge::{Committed, History, Model, Outcome, Request, StreamMessage, Verdict};
 use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, MemberId};
 use drystone_wal::{Config, FsDisk, Identity, Wal};
 use prost::Message as _;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The proposal id of the cluster's own commands, which no client's request has.
 const OF_CLUSTER: u64 = 0;
@@ -63,25 +62,7 @@ fn committed(entry: &Entry, faults: &mut Vec<String>) -> Committed {
 
 /// Bytes that are equal for equal requests, as the log has them.
 fn encode(request: &Request) -> Option<Vec<u8>> {
-    let tagged = |tag: u8, mut bytes: Vec<u8>| {
-        bytes.push(tag);
-        Some(bytes)
-    };
-    match request {
-        Request::Put(request) => tagged(0, request.encode_to_vec()),
-        Request::DeleteRange(request) => tagged(1, request.encode_to_vec()),
-        Request::Txn(request) => tagged(2, request.encode_to_vec()),
-        Request::Compaction(request) => tagged(3, request.revision.to_le_bytes().to_vec()),
-        Request::LeaseGrant(request) => tagged(4, request.id.to_le_bytes().to_vec()),
-        Request::LeaseRevoke(request) => tagged(5, request.id.to_le_bytes().to_vec()),
-        Request::Range(_)
-        | Request::LeaseKeepAlive(_)
-        | Request::LeaseTimeToLive(_)
-        | Request::LeaseLeases
-        | Request::Alarm(_)
-        | Request::Members(_)
-        | Request::Auth(_) => None,
-    }
+    request.command().map(|command| command.encode_to_vec())
 }
 
 /// The request that a command of the log carries out.
@@ -139,61 +120,29 @@ pub(crate) fn check(history: &mut History) -> Verdict {
 /// Notes when the revokes of expired leases had been applied at the latest: when a client saw their
 /// revision. This is for the checker of leases alone; for the others it would be too late.
 pub(crate) fn time_expiries(history: &mut History) {
-    let seen = first_seen(history);
-    let points = revisions(&history.log);
-    for (entry, (before, after)) in history.log.iter_mut().zip(points) {
-        let revoke = entry.command.as_ref().and_then(|command| command.lease_revoke);
-        if revoke.is_some() && id(entry) == OF_CLUSTER && after > before {
-            let after = usize::try_from(after).unwrap_or(0);
-            entry.applied_at = seen.get(after).copied().flatten();
-        }
-    }
-}
+    let answers = history.operations.iter().filter_map(|operation| match &operation.outcome {
+        Outcome::Answered(answer) => Some((operation.returned_at, answer.revision()?)),
+        _ => None,
+    });
+    let messages = history.streams.iter().flat_map(|stream| &stream.events);
+    let events = messages.filter_map(|event| match &event.what {
+        StreamMessage::Response { response, .. } => Some((event.at, response.header?.revision)),
+        _ => None,
+    });
+    let mut seen = Vec::from_iter(answers.chain(events));
+    seen.sort_unstable();
 
-/// The revision before and after each entry.
-fn revisions(log: &[Committed]) -> Vec<(i64, i64)> {
-    let mut model = drystone_judge::Model::default();
-    log.iter()
-        .map(|entry| {
-            let before = model.revision();
-            if let Some(command) = &entry.command {
-                // Refusals change nothing.
-                let _ = model.apply(command);
-            }
-            (before, model.revision())
-        })
-        .collect()
-}
-
-/// By revision, when a client first saw it or a later one.
-fn first_seen(history: &History) -> Vec<Option<Duration>> {
-    let mut seen: Vec<Option<Duration>> = Vec::new();
-    let mut note = |revision: i64, at: Duration| {
-        let Ok(revision) = usize::try_from(revision) else { return };
-        if seen.len() <= revision {
-            seen.resize(revision + 1, None);
-        }
-        seen[revision] = Some(seen[revision].map_or(at, |before| before.min(at)));
-    };
-    for operation in &history.operations {
-        if let Outcome::Answered(answer) = &operation.outcome {
-            note(answer.revision().unwrap_or(0), operation.returned_at);
+    let (mut model, mut seen) = (Model::default(), seen.into_iter().peekable());
+    for entry in &mut history.log {
+        let Some(command) = &entry.command else { continue };
+        // Refusals change nothing.
+        let _ = model.apply(command);
+        let is_expiry = command.lease_revoke.is_some() && id(entry) == OF_CLUSTER;
+        if is_expiry && !model.last_events().is_empty() {
+            while seen.next_if(|(_, revision)| *revision < model.revision()).is_some() {}
+            entry.applied_at = seen.peek().map(|(at, _)| *at);
         }
     }
-    for event in history.streams.iter().flat_map(|stream| &stream.events) {
-        if let StreamMessage::Response { response, .. } = &event.what {
-            note(response.header.map_or(0, |header| header.revision), event.at);
-        }
-    }
-    let mut earliest: Option<Duration> = None;
-    for at in seen.iter_mut().rev() {
-        earliest = match (earliest, *at) {
-            (Some(one), Some(other)) => Some(one.min(other)),
-            (one, other) => one.or(other),
-        };
-        *at = earliest;
-    }
-    seen
 }
 
 #[cfg(test)]

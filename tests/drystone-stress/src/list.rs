@@ -1,5 +1,6 @@
 //! The memory that a server needs to list all of its keys: in chunks, and at once.
 
+use crate::members::everything;
 use crate::options::Server;
 use crate::report::{Report, mib};
 use crate::traffic::value;
@@ -126,10 +127,6 @@ async fn rest(pid: i32) {
         last = now;
     }
     eprintln!("list: the server rests at {}", mib(last));
-}
-
-fn everything() -> pb::RangeRequest {
-    pb::RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() }
 }
 
 /// Chunks and bytes of a list by `RangeStream`.

@@ -41,16 +41,47 @@ enum Run {
     Rotate(rotation::Config),
     /// Add a member and remove the leader under load; wipe the disks of some members and see them
     /// rejoin automatically.
-    Turnover(TurnoverArgs),
+    Turnover {
+        #[command(flatten)]
+        server: Server,
+        /// Members whose disks are wiped.
+        #[arg(long, default_value_t = 2)]
+        wipes: u32,
+        /// How often each of them is killed while it rejoins.
+        #[arg(long, default_value_t = 3)]
+        crashes: u32,
+        /// Seed of the times at which they are killed.
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
     /// Add a second and a third member right after the start of the first, under load.
     Grow(UpkeepArgs),
     /// Replace a member's data directory by an old copy while another member is down.
     OldDisk(UpkeepArgs),
     /// Restart members by SIGTERM while etcd's own Go client writes. Needs Go.
-    RollingRestart(RollingArgs),
+    RollingRestart {
+        #[command(flatten)]
+        upkeep: UpkeepArgs,
+        /// Begin with this earlier release, and upgrade member by member. Then no request may fail, and
+        /// the cluster must reach the newest feature level.
+        #[arg(long, value_name = "PROGRAM", conflicts_with = "etcd")]
+        from: Option<PathBuf>,
+    },
     /// Upgrade a cluster member by member under load: once by the manual, with its rollbacks, and
     /// then while one member is quarantined or in the middle of a repair.
-    Upgrade(UpgradeArgs),
+    Upgrade {
+        #[command(flatten)]
+        server: Server,
+        /// The earlier release.
+        #[arg(long, value_name = "PROGRAM")]
+        from: PathBuf,
+        /// How often; twelve runs in a row have every variant.
+        #[arg(long, default_value_t = 12)]
+        runs: u64,
+        /// Seed of the first run; each later run has the next.
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
     /// Corrupt one byte after another under load. Each member must come back without help.
     Flip(UpkeepArgs),
     /// Change the members of a cluster between etcd and Drystone under load, and kill them during
@@ -69,10 +100,22 @@ enum Run {
     /// checked. Needs root.
     Chaos(ChaosArgs),
     /// Kill members and cut them off while drystone-client writes, watches and locks. Needs root.
-    Client(ClientArgs),
+    Client {
+        #[command(flatten)]
+        server: Server,
+        /// Rounds of nine faults, 90 seconds each.
+        #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+        rounds: u8,
+    },
     /// Freeze the leader's disk under load: it must lose the leadership within two election
     /// timeouts, and catch up afterwards. Needs root and loop devices.
-    FrozenLeader(FrozenArgs),
+    FrozenLeader {
+        #[command(flatten)]
+        server: Server,
+        /// Seconds for which the disk is frozen.
+        #[arg(long, default_value_t = 12)]
+        seconds: u64,
+    },
     /// Archive a busy cluster while leaders are killed, then restore many revisions and compare their
     /// hashes.
     Archive(archive::Config),
@@ -84,21 +127,6 @@ enum Run {
     /// Run denial-of-service tests against a server that this starts, and hold its memory and the
     /// p99 of a normal client to limits.
     Siege(siege::Config),
-}
-
-#[derive(Debug, Args)]
-struct TurnoverArgs {
-    #[command(flatten)]
-    server: Server,
-    /// Members whose disks are wiped.
-    #[arg(long, default_value_t = 2)]
-    wipes: u32,
-    /// How often each of them is killed while it rejoins.
-    #[arg(long, default_value_t = 3)]
-    crashes: u32,
-    /// Seed of the times at which they are killed.
-    #[arg(long, default_value_t = 1)]
-    seed: u64,
 }
 
 #[derive(Debug, Args)]
@@ -123,31 +151,6 @@ impl UpkeepArgs {
     }
 }
 
-#[derive(Debug, Args)]
-struct RollingArgs {
-    #[command(flatten)]
-    upkeep: UpkeepArgs,
-    /// Begin with this earlier release, and upgrade member by member. Then no request may fail, and
-    /// the cluster must reach the newest feature level.
-    #[arg(long, value_name = "PROGRAM", conflicts_with = "etcd")]
-    from: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-struct UpgradeArgs {
-    #[command(flatten)]
-    server: Server,
-    /// The earlier release.
-    #[arg(long, value_name = "PROGRAM")]
-    from: PathBuf,
-    /// How often; twelve runs in a row have every variant.
-    #[arg(long, default_value_t = 12)]
-    runs: u64,
-    /// Seed of the first run; each later run has the next.
-    #[arg(long, default_value_t = 1)]
-    seed: u64,
-}
-
 #[derive(Debug, Subcommand)]
 enum ChaosMode {
     /// Do right and wrong things to one new cluster after the other, and damage files. No answer may
@@ -164,29 +167,11 @@ struct ChaosArgs {
     config: chaos::Config,
 }
 
-#[derive(Debug, Args)]
-struct ClientArgs {
-    #[command(flatten)]
-    server: Server,
-    /// Rounds of nine faults, 90 seconds each.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
-    rounds: u8,
-}
-
-#[derive(Debug, Args)]
-struct FrozenArgs {
-    #[command(flatten)]
-    server: Server,
-    /// Seconds for which the disk is frozen.
-    #[arg(long, default_value_t = 12)]
-    seconds: u64,
-}
-
 #[tokio::main]
 async fn main() -> anyhow::Result<ExitCode> {
     match Cli::parse().run {
         // They run on threads of their own, which handle signals.
-        run @ (Run::Chaos(_) | Run::Client(_)) => dispatch(run).await,
+        run @ (Run::Chaos(_) | Run::Client { .. }) => dispatch(run).await,
         run => until_signalled(dispatch(run)).await,
     }
 }
@@ -203,15 +188,15 @@ async fn dispatch(run: Run) -> anyhow::Result<ExitCode> {
         Run::List(config) => finish("list", &list::run(&config).await?),
         Run::Siege(config) => finish("siege", &siege::run(&config).await?),
 
-        Run::Turnover(TurnoverArgs { server, wipes, crashes, seed }) => {
+        Run::Turnover { server, wipes, crashes, seed } => {
             let turnover = Preset::Turnover { writes: 2_000, wipes, crashes };
             preset(turnover, &server.program()?, &server, seed, 1).await
         }
-        Run::FrozenLeader(FrozenArgs { server, seconds }) => {
+        Run::FrozenLeader { server, seconds } => {
             let frozen = Preset::FrozenLeader(Duration::from_secs(seconds));
             preset(frozen, &server.program()?, &server, 1, 1).await
         }
-        Run::Upgrade(UpgradeArgs { server, from, runs, seed }) => {
+        Run::Upgrade { server, from, runs, seed } => {
             let from = Program::named(Some(&from))?;
             let to = server.program()?;
             let guide = preset(Preset::UpgradeGuide(to.clone()), &from, &server, seed, 1).await?;
@@ -222,10 +207,10 @@ async fn dispatch(run: Run) -> anyhow::Result<ExitCode> {
         Run::Grow(args) => upkeep(Preset::Grow, &args.program()?, &args).await,
         Run::OldDisk(args) => upkeep(Preset::OldDisk, &args.program()?, &args).await,
 
-        Run::RollingRestart(RollingArgs { upkeep: args, from: None }) => {
+        Run::RollingRestart { upkeep: args, from: None } => {
             upkeep(Preset::RollingRestart(None), &args.program()?, &args).await
         }
-        Run::RollingRestart(RollingArgs { upkeep: args, from }) => {
+        Run::RollingRestart { upkeep: args, from } => {
             let from = Program::named(from.as_deref())?;
             upkeep(Preset::RollingRestart(Some(args.server.program()?)), &from, &args).await
         }
@@ -242,7 +227,7 @@ async fn dispatch(run: Run) -> anyhow::Result<ExitCode> {
         Run::Chaos(ChaosArgs { mode: None, config }) => {
             finish("chaos", &spawn_blocking(move || chaos::run(&config)).await??)
         }
-        Run::Client(ClientArgs { server, rounds }) => {
+        Run::Client { server, rounds } => {
             let report = spawn_blocking(move || chaos::run_client(&server, rounds.into()));
             finish("client", &report.await??)
         }

@@ -54,11 +54,6 @@ pub(crate) async fn leader(all: &Config) -> Option<usize> {
     found.map(|(_, member)| member)
 }
 
-/// A member's HTTP response with all its metrics.
-pub(crate) async fn metrics(endpoint: &str) -> anyhow::Result<String> {
-    http_get(endpoint, "/metrics").await
-}
-
 /// A member's HTTP response, with its head.
 pub(crate) async fn http_get(endpoint: &str, path: &str) -> anyhow::Result<String> {
     let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
@@ -74,14 +69,13 @@ pub(crate) async fn http_get(endpoint: &str, path: &str) -> anyhow::Result<Strin
 
 /// The value of a member's metric that has no labels.
 pub(crate) async fn metric(endpoint: &str, name: &str) -> anyhow::Result<f64> {
-    let metrics = metrics(endpoint).await?;
+    let metrics = http_get(endpoint, "/metrics").await?;
     let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     Ok(value.with_context(|| format!("{endpoint} has no {name}"))?.parse()?)
 }
 
-pub(crate) async fn all_pairs(client: &Client) -> anyhow::Result<pb::RangeResponse> {
-    let all = pb::RangeRequest { key: ALL, range_end: ALL, ..Default::default() };
-    Ok(client.range(all).await?)
+pub(crate) fn everything() -> pb::RangeRequest {
+    pb::RangeRequest { key: ALL, range_end: ALL, ..Default::default() }
 }
 
 pub(crate) fn watch_from(client: &Client, start_revision: i64, prev_kv: bool) -> Watch {

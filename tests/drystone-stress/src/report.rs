@@ -1,10 +1,8 @@
 //! The result of a run, and what it leaves behind when something was wrong.
 
 use anyhow::Context as _;
-use drystone_judge::{History, VIOLATIONS_MAX, Verdict};
+use drystone_judge::{History, Verdict};
 use std::fmt;
-use std::fs::File;
-use std::io::{BufWriter, Write as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -39,11 +37,7 @@ impl fmt::Display for Run {
 
 /// The violations that the checkers found, a line for each.
 pub(crate) fn violations(verdict: &Verdict) -> Vec<String> {
-    let mut faults: Vec<String> = verdict.violations().iter().map(ToString::to_string).collect();
-    if verdict.left_out() > 0 {
-        faults.push(format!("{} violations more than {VIOLATIONS_MAX}", verdict.left_out()));
-    }
-    faults
+    verdict.to_string().lines().map(str::to_owned).collect()
 }
 
 /// The median and the maximum.
@@ -87,12 +81,8 @@ impl Report {
         let history = &self.history;
         let Some(dir) = &self.kept else { return Ok(()) };
         let write = |name: &str, lines: &mut dyn Iterator<Item = String>| {
-            let written = File::create(dir.join(name)).map(BufWriter::new).and_then(|mut file| {
-                for line in lines {
-                    writeln!(file, "{line}")?;
-                }
-                file.flush()
-            });
+            let text = String::from_iter(lines.map(|line| line + "\n"));
+            let written = std::fs::write(dir.join(name), text);
             written.with_context(|| format!("cannot write {name} in {}", dir.display()))
         };
 

@@ -23,7 +23,6 @@ use crate::report::Report;
 use crate::traffic::{Latencies, Traffic};
 use attack::{PLANS, Plan};
 use attacker::{Attacker, Seen};
-use busy_thread::BusyThread;
 use drystone_cluster::process;
 use server::Server;
 use std::time::Duration;
@@ -138,9 +137,9 @@ async fn measure(
         seen = attacker.seen();
         share = tokio::task::spawn_blocking(move || attacker.end()).await?;
         sleep(REST).await;
-        let busy_thread = BusyThread::begin(share)?;
+        let busy_thread = busy_thread::spawn(share, config.seconds);
         baseline.add(&client.watch(config.seconds).await);
-        tokio::task::spawn_blocking(move || drop(busy_thread)).await?;
+        tokio::task::spawn_blocking(move || drop(busy_thread.join())).await?;
     }
     let peak = process::memory(server.pid()?).peak;
     let counted = server.counts().await?.since(&counted).text();

@@ -177,7 +177,7 @@ impl Traffic {
 /// Latencies of the requests in a period, and errors of those that failed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Latencies {
-    times: Vec<Duration>,
+    pub(crate) times: Vec<Duration>,
     pub(crate) failed: Vec<String>,
 }
 

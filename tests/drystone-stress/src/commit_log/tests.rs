@@ -4,6 +4,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_judge::{Operation, Response, StreamEnd, StreamEvent, WatchStream};
 use drystone_types::Term;
+use std::time::Duration;
 
 fn entry(index: u64, data: &[u8]) -> Entry {
     let data = data.to_vec().into();

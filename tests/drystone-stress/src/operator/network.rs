@@ -34,7 +34,6 @@ pub(super) fn inside<T: Send>(
     work: impl AsyncFnOnce(Arc<Network>) -> anyhow::Result<T> + Send,
 ) -> anyhow::Result<T> {
     static NETWORKS: AtomicU32 = AtomicU32::new(0);
-    tools::check_for(&["ip", "nft", "nsenter"])?;
     let number = NETWORKS.fetch_add(1, Ordering::Relaxed);
     let network =
         Network::create(format!("drystone-chaos-{}-{number}", std::process::id()), members)?;

@@ -166,7 +166,7 @@ impl Operator {
     async fn others_have_all(&mut self, n: usize) -> anyhow::Result<bool> {
         let others = self.others(n);
         let until = Instant::now() + WITHOUT_MAX;
-        let mut have_all = !others.is_empty() && others == self.intact_but(n);
+        let mut have_all = !others.is_empty() && others.iter().all(|it| self.intact().contains(it));
         for other in others {
             // A member that acknowledges a write has applied the log up to it.
             while have_all && self.clients.write(other, &self.clients.of(other)).await.is_err() {
@@ -178,10 +178,6 @@ impl Operator {
             self.note("left out: it may have the only copy of a write");
         }
         Ok(have_all)
-    }
-
-    fn intact_but(&self, n: usize) -> Vec<usize> {
-        self.intact().into_iter().filter(|other| *other != n).collect()
     }
 
     async fn damage(&mut self, n: usize, damage: Damage) -> anyhow::Result<()> {

@@ -24,6 +24,8 @@ use rand::rngs::SmallRng;
 
 /// The feature level for online restores, and for replacing a removed member by name.
 const TASK_LEVEL: f64 = 8.0;
+/// The error after a run that failed but has created its user or tenant.
+const EXISTS: Option<&str> = Some("already exists");
 
 /// False for etcd and Drystone 0.2.
 pub(super) fn are_supported_by(program: &Program) -> anyhow::Result<bool> {
@@ -37,7 +39,7 @@ impl Operator {
         let options = self.setup.options;
         self.until_writes_go_on().await?;
         if options.security >= Security::Auth {
-            self.create(&["ctl", "user", "add", ROOT, "--no-password"]).await?;
+            self.accomplish(&["ctl", "user", "add", ROOT, "--no-password"], EXISTS).await?;
             self.expect_success(&["ctl", "user", "grant-role", ROOT, ROOT]).await?;
             self.expect_success(&["ctl", "auth", "enable"]).await?;
         }
@@ -70,13 +72,6 @@ impl Operator {
         self.first_backup = self.backup;
         std::fs::copy(self.path("snapshot.db"), self.path("first.db"))?;
         Ok(())
-    }
-
-    /// A run that failed may have created it.
-    async fn create(&mut self, args: &[&str]) -> anyhow::Result<()> {
-        self.invoke_until(args, |it| it.status.success() || it.stderr.contains("already exists"))
-            .await
-            .map(drop)
     }
 
     pub(super) async fn task(&mut self, order: Order) -> anyhow::Result<()> {

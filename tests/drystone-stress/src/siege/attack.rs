@@ -2,7 +2,6 @@
 
 use super::attacker::{Stream, Target};
 use super::{floods, slow_clients, slow_readers};
-use std::fmt;
 
 /// How an attack connects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,9 +38,6 @@ pub(super) enum Attack {
     Idle,
     HalfHandshake,
     Handshakes,
-    SecureSettings,
-    SecureHeaderLists,
-    SecureIdle,
 }
 
 /// An attack with its size.
@@ -89,7 +85,7 @@ impl Plan {
 
     /// Whether each connection waits for the server's SETTINGS frame.
     pub(super) fn waits_for_settings(&self) -> bool {
-        matches!(self.attack, Attack::Idle | Attack::SecureIdle)
+        self.attack == Attack::Idle
     }
 
     /// Whether a user's filter selects this one.
@@ -124,9 +120,9 @@ pub(super) const PLANS: [Plan; 25] = [
     plan(Attack::Idle, "10,000 idle connections", Transport::Plain, 10_000).from(16),
     plan(Attack::HalfHandshake, "TLS, half a handshake", Transport::TcpToTls, 1_000),
     plan(Attack::Handshakes, "TLS, handshakes without a certificate", Transport::TcpToTls, FEW),
-    plan(Attack::SecureSettings, "SETTINGS over TLS", Transport::Tls, FEW),
-    plan(Attack::SecureHeaderLists, "header bomb over TLS", Transport::Tls, FEW).calling(),
-    plan(Attack::SecureIdle, "1,000 idle connections over TLS", Transport::Tls, 1_000).from(16),
+    plan(Attack::Settings, "SETTINGS over TLS", Transport::Tls, FEW),
+    plan(Attack::HeaderLists, "header bomb over TLS", Transport::Tls, FEW).calling(),
+    plan(Attack::Idle, "1,000 idle connections over TLS", Transport::Tls, 1_000).from(16),
 ];
 
 impl Attack {
@@ -136,7 +132,7 @@ impl Attack {
             Attack::SilentTcp => slow_clients::silence(stream, b"").await,
             Attack::HttpDrip => slow_clients::http_drip(stream).await,
             Attack::PrefaceDrip => slow_clients::preface_drip(stream).await,
-            Attack::Idle | Attack::SecureIdle => slow_clients::idle(&target.counters, stream).await,
+            Attack::Idle => slow_clients::idle(&target.counters, stream).await,
             Attack::HalfHandshake => slow_clients::half_handshake(stream).await,
             Attack::Handshakes => target.handshake_without_certificate(stream).await,
             Attack::Churn => slow_clients::connect_and_close(stream).await,
@@ -146,11 +142,9 @@ impl Attack {
             Attack::PingUnread => floods::unread(stream, floods::pings()).await,
             Attack::RapidReset => floods::rapid_resets(&target.counters, stream).await,
             Attack::LateReset => floods::late_resets(&target.counters, stream).await,
-            Attack::HeaderLists | Attack::SecureHeaderLists => {
-                floods::header_lists(&target.counters, stream).await;
-            }
+            Attack::HeaderLists => floods::header_lists(&target.counters, stream).await,
             Attack::Hpack => floods::hpack_bombs(&target.counters, stream).await,
-            Attack::Settings | Attack::SecureSettings => {
+            Attack::Settings => {
                 floods::repeat(&target.counters, stream, vec![], floods::settings()).await;
             }
             Attack::Ping => floods::repeat(&target.counters, stream, vec![], floods::pings()).await,
@@ -175,12 +169,6 @@ impl Attack {
     }
 }
 
-impl fmt::Display for Plan {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -188,8 +176,8 @@ mod tests {
     #[test]
     fn names_are_unique() {
         for (n, plan) in PLANS.iter().enumerate() {
-            assert!(PLANS[n + 1..].iter().all(|other| other.name != plan.name), "{plan}");
-            assert!(plan.connections >= usize::from(plan.addresses), "{plan}");
+            assert!(PLANS[n + 1..].iter().all(|other| other.name != plan.name), "{plan:?}");
+            assert!(plan.connections >= usize::from(plan.addresses), "{plan:?}");
         }
     }
 }

@@ -5,58 +5,26 @@
 //! has such a thread too.
 
 use super::attacker::{lower_priority, processor_time};
-use anyhow::Context as _;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// How often its processor time is checked.
 const PERIOD: Duration = Duration::from_millis(10);
 
-/// A busy thread. It ends when this is dropped.
-pub(super) struct BusyThread {
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl BusyThread {
-    /// Begins to use this share of a processor, 0 to 1.
-    ///
-    /// # Errors
-    /// The thread cannot be started.
-    pub(super) fn begin(share: f64) -> anyhow::Result<BusyThread> {
-        let stop = Arc::new(AtomicBool::new(false));
-        let stopped = stop.clone();
-        let thread = std::thread::Builder::new()
-            .name("busy_thread".into())
-            .spawn(move || run(share, &stopped))
-            .context("cannot start the busy thread")?;
-        Ok(BusyThread { stop, thread: Some(thread) })
-    }
-}
-
-impl Drop for BusyThread {
-    fn drop(&mut self) {
-        self.stop.store(true, Ordering::Release);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
-
-fn run(share: f64, stopped: &AtomicBool) {
-    lower_priority();
+/// Uses this share of a processor, 0 to 1, for that `time`.
+pub(super) fn spawn(share: f64, time: Duration) -> JoinHandle<()> {
     let begun = Instant::now();
-    let used = processor_time();
-    while !stopped.load(Ordering::Acquire) {
-        let due = begun.elapsed().mul_f64(share.clamp(0.0, 1.0));
-        if processor_time() - used < due {
-            std::hint::spin_loop();
-        } else {
-            std::thread::sleep(PERIOD);
+    std::thread::spawn(move || {
+        lower_priority();
+        let used = processor_time();
+        while begun.elapsed() < time {
+            if processor_time() - used < begun.elapsed().mul_f64(share.clamp(0.0, 1.0)) {
+                std::hint::spin_loop();
+            } else {
+                std::thread::sleep(PERIOD);
+            }
         }
-    }
+    })
 }
 
 #[cfg(test)]
@@ -66,7 +34,7 @@ mod tests {
     #[test]
     fn it_ends_whatever_its_share() {
         for share in [0.0, 0.5, 1.0, f64::INFINITY] {
-            drop(BusyThread::begin(share).unwrap());
+            spawn(share, PERIOD).join().unwrap();
         }
     }
 }

@@ -109,13 +109,7 @@ fn has_goaway(mut bytes: &[u8]) -> bool {
 fn streams(mut piece: impl FnMut(u32) -> Vec<u8>) -> impl Iterator<Item = Vec<u8>> {
     let rounds = (1 << 30) / CALLS;
     (0..rounds).map(move |round| {
-        let pieces = (0..CALLS).map(|number| piece(stream(CALLS * round + number)));
-        pieces
-            .reduce(|mut all, piece| {
-                all.extend_from_slice(&piece);
-                all
-            })
-            .unwrap_or_default()
+        Vec::from_iter((0..CALLS).map(|number| piece(stream(CALLS * round + number)))).concat()
     })
 }
 

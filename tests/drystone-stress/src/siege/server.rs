@@ -2,7 +2,7 @@
 
 use super::attack::{Plan, Transport};
 use super::attacker::TlsConnectors;
-use crate::members::metrics;
+use crate::members::http_get;
 use crate::traffic::Traffic;
 use anyhow::Context as _;
 use drystone_client::Client;
@@ -126,7 +126,7 @@ impl Server {
 
     /// The server's counters, from the metrics listener, which no attack uses.
     pub(super) async fn counts(&self) -> anyhow::Result<Counts> {
-        Ok(Counts::parse(&metrics(&self.probes.to_string()).await.context("no metrics")?))
+        Ok(Counts::parse(&http_get(&self.probes.to_string(), "/metrics").await?))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::Config;
 use super::attacker::Seen;
+use crate::report::mib;
 use std::fmt;
 use std::time::Duration;
 
@@ -76,10 +77,6 @@ impl fmt::Display for Row {
 
 fn ms(time: Option<Duration>) -> String {
     time.map_or_else(|| "-".to_owned(), |time| format!("{:.1}", time.as_secs_f64() * 1e3))
-}
-
-fn mib(bytes: u64) -> String {
-    format!("{:.0} MiB", bytes as f64 / f64::from(1 << 20))
 }
 
 pub(super) fn heading(program: &str, config: &Config) -> String {

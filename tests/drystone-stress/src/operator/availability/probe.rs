@@ -2,9 +2,9 @@
 
 use crate::operator::clients::Clients;
 use crate::operator::cluster::Operator;
+use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 /// A cluster that keeps losing its leader still completes a write now and then.
@@ -12,6 +12,8 @@ const WRITES_IN_A_ROW: usize = 3;
 /// Longer than the servers' own request timeout, so that they decide when a write has failed.
 const WRITE_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(250);
+/// Longer than any probe.
+const DAY: Duration = Duration::from_secs(86_400);
 
 impl Operator {
     /// Returns the last error of each member that does not begin to serve within `patience`.
@@ -22,34 +24,22 @@ impl Operator {
     ) -> anyhow::Result<BTreeMap<usize, String>> {
         // On slow disks, the probes would queue behind the background load.
         self.load.shutdown().await;
-        let begun = Instant::now();
-        let mut probes = JoinSet::new();
-        for n in members.iter().copied() {
-            let clients = self.clients.clone();
-            probes.spawn(async move {
-                loop {
-                    match serves(&clients, n).await {
-                        Ok(()) => return None,
-                        Err(error) if begun.elapsed() > patience => {
-                            return Some((n, error.to_string()));
-                        }
-                        Err(_) => sleep(PAUSE).await,
-                    }
-                }
-            });
-        }
-
-        let mut failures = BTreeMap::new();
-        while !probes.is_empty() {
-            self.wait(PAUSE).await?;
-            while let Some(failure) = probes.try_join_next() {
-                failures.extend(failure?);
+        let (begun, clients) = (Instant::now(), self.clients.clone());
+        let probe = async |n: &usize| loop {
+            let error = serves(&clients, *n).await.err()?;
+            if begun.elapsed() > patience {
+                return Some((*n, error.to_string()));
             }
-        }
+            sleep(PAUSE).await;
+        };
+        let failures = tokio::select! {
+            failures = join_all(members.iter().map(&probe)) => failures,
+            Err(error) = self.wait(DAY) => return Err(error),
+        };
 
         self.supervise()?;
         self.restart_load();
-        Ok(failures)
+        Ok(failures.into_iter().flatten().collect())
     }
 }
 

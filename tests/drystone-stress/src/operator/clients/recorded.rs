@@ -65,7 +65,7 @@ impl Default for Config {
     fn default() -> Config {
         Config {
             seed: 0,
-            keyspace: Keyspace::Whole,
+            keyspace: Keyspace::WHOLE,
             writers: 8,
             writes_per_second: 200,
             reads_per_second: 200,
@@ -200,7 +200,7 @@ fn clients(recorder: &Recorder, config: Config) -> JoinSet<()> {
         tasks.spawn(read(recorder.client(target), random, config, serializable, period));
     }
 
-    if config.keyspace == Keyspace::Whole {
+    if config.keyspace == Keyspace::WHOLE {
         tasks.spawn(probe(recorder.client(None), config.keys));
     }
     if config.leases_and_compactions {
@@ -250,9 +250,9 @@ async fn read(
     loop {
         turns.tick().await;
         let past = client.recorder.revision() - random.random_range(0..REVISIONS_BACK_MAX);
-        let past = past.max(config.keyspace.first_revision());
+        let past = past.max(config.keyspace.first_revision);
         let request = match random.random_range(0..100) {
-            0 if config.keyspace == Keyspace::Whole => Request::LeaseLeases,
+            0 if config.keyspace == Keyspace::WHOLE => Request::LeaseLeases,
             1..6 => range(&mut random, &config, (serializable, past)),
             _ => range(&mut random, &config, (serializable, 0)),
         };
@@ -263,7 +263,7 @@ async fn read(
 /// Writes whether or not earlier writes have been answered, so that the time without a response is the cluster's.
 async fn probe(all: RecordedClient, keys: u16) {
     let write = |n: u64| {
-        let key = Keyspace::Whole.key(u16::try_from(n % u64::from(keys)).unwrap_or(0));
+        let key = Keyspace::WHOLE.key(u16::try_from(n % u64::from(keys)).unwrap_or(0));
         let (mut client, request) = (all.another(), put(key, all.recorder.serial(), (0, false)));
         async move { drop(client.call(request).await) }
     };

@@ -67,7 +67,7 @@ impl Clients {
         let client = Client::new(self.config(&self.all()))?;
         let now = client.kv().range("segment").await?.header.unwrap_or_default().revision;
         let (seed, start_revision) = (rand::random(), now + 1);
-        let keyspace = Keyspace::Shared { id: seed, first_revision: start_revision };
+        let keyspace = Keyspace { id: seed, first_revision: start_revision };
         let light =
             Config { writers: 4, writes_per_second: 12, reads_per_second: 14, ..Config::default() };
 

@@ -50,7 +50,7 @@ pub(super) async fn run(
     }
     load.run(&connect(member).await?).await.context("on the restored etcd")?;
     let auth = if has_auth { "with" } else { "without" };
-    Ok(format!("{hashes} equal hashes, {} revisions watched, {auth} auth", load.revision()))
+    Ok(format!("{hashes} equal hashes, {} revisions watched, {auth} auth", load.revision))
 }
 
 async fn enable_auth(client: &Client) -> anyhow::Result<()> {

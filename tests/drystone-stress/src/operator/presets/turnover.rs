@@ -73,13 +73,10 @@ async fn wipe_one(
         let life = random.random_range(Duration::ZERO..LIFE_MAX);
         operator.steps(&[Step::Wait(life), Step::Restart(Member(n), Stop::Kill)]).await?;
     }
-    let votes = async |operator: &mut Operator| {
-        let listed = operator.listed(n).await?;
-        ensure!(listed.as_ref().is_some_and(|it| !it.is_learner && it.id != old), "{listed:?}");
-        Ok(())
-    };
-    operator.until("the wiped member to vote under a new id", votes).await?;
-    operator.until_it_serves(n).await?;
+    let is_new =
+        async |it: &mut Operator| it.listed(n).await?.filter(|it| it.id != old).context("no");
+    operator.until("the wiped member to get a new ID", is_new).await?;
+    operator.until_it_votes(n).await?;
     ensure!(operator.nodes[n].exits == 0, "member {n} has exited while it rejoined");
     operator.forget_harm(n);
     Ok(())

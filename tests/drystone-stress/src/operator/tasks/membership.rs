@@ -72,7 +72,7 @@ impl Operator {
     }
 
     /// Waits until a member has got itself promoted and serves. Returns its ID.
-    async fn until_it_votes(&mut self, n: usize) -> anyhow::Result<u64> {
+    pub(in crate::operator) async fn until_it_votes(&mut self, n: usize) -> anyhow::Result<u64> {
         let votes = async |it: &mut Operator| {
             let member = it.listed(n).await?.context("it is not listed")?;
             ensure!(!member.is_learner, "it is a learner");

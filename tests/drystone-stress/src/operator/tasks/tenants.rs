@@ -1,6 +1,6 @@
 //! A tenant, its commands, and the second cluster. The tenant's clients keep trying the members of both.
 
-use super::TASK_LEVEL;
+use super::{EXISTS, TASK_LEVEL};
 use crate::operator::clients::Clients;
 use crate::operator::cluster::{Operator, Setup};
 use crate::operator::plan::{Move, Options, Order, Overlap, Security, TenantSource};
@@ -44,7 +44,9 @@ impl Operator {
         let clients = Clients::new(TENANT, self.certificates.of(TENANT), self.begun);
         for cluster in [&mut *self, &mut second] {
             cluster.until_feature_level(TASK_LEVEL).await?;
-            cluster.create(&["ctl", "tenant", "add", "neighbor", "--quota=1MiB"]).await?;
+            cluster
+                .accomplish(&["ctl", "tenant", "add", "neighbor", "--quota=1MiB"], EXISTS)
+                .await?;
             cluster.add_pool_tenants().await?;
             clients.state().endpoints.extend_from_slice(&cluster.clients.state().endpoints);
             let stays = Vec::from_iter((cluster.number == 0).then_some(0..=i64::MAX));
@@ -57,7 +59,7 @@ impl Operator {
         self.second = Some(Box::new(second));
 
         let quota = if self.setup.options.has_similar_values { "1GiB" } else { "1MiB" };
-        self.create(&["ctl", "tenant", "add", TENANT, "--quota", quota]).await?;
+        self.accomplish(&["ctl", "tenant", "add", TENANT, "--quota", quota], EXISTS).await?;
         while clients.acknowledged() < FIRST_WRITES {
             self.until_tenant_is_served().await?;
         }
@@ -177,10 +179,12 @@ impl Operator {
         *stay = *stay.start()..=left_at;
 
         for verb in ["remove", "purge"].into_iter().filter(|_| how.purges_source) {
-            self.cluster(source).has_purged_tenant = true;
+            let cluster = self.cluster(source);
+            cluster.has_purged_tenant = true;
+            cluster.clients.state().ledger.has_large_restores =
+                cluster.setup.options.has_similar_values;
             let args = ["ctl", "tenant", verb, TENANT, "--endpoints", &from, "--yes"];
-            self.invoke_until(&args, |it| it.status.success() || it.stderr.contains("not found"))
-                .await?;
+            self.accomplish(&args, Some("not found")).await?;
         }
         Ok(())
     }

@@ -28,7 +28,7 @@ pub(super) async fn hold(mut client: RecordedClient, holder: u16, mut random: Sm
         if client.call(grant).await.is_none() {
             continue;
         }
-        let (key, serial) = (Keyspace::Whole.leased(holder), client.recorder.serial());
+        let (key, serial) = (Keyspace::WHOLE.leased(holder), client.recorder.serial());
         client.call(put(key, serial, (id, random.random_ratio(1, 4)))).await;
         if revoke {
             client.call(Request::LeaseRevoke(pb::LeaseRevokeRequest { id })).await;

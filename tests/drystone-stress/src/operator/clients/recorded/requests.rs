@@ -16,33 +16,24 @@ const RANGE_KEYS: u16 = 16;
 /// Lengths of values go up to about this, in bytes.
 const VALUE_BYTES_MAX: u64 = 120;
 
-/// Where the load's keys are.
+/// The prefix of the load's keys, which is empty before `first_revision`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::operator) enum Keyspace {
-    /// Nobody else uses the cluster.
-    Whole,
-    /// Other clients use it too. The load has a prefix of its own, which is empty before `first_revision`.
-    Shared { id: u64, first_revision: i64 },
+pub(in crate::operator) struct Keyspace {
+    pub(crate) id: u64,
+    pub(crate) first_revision: i64,
 }
 
 impl Keyspace {
+    /// For a cluster that nobody else uses.
+    pub(crate) const WHOLE: Keyspace = Keyspace { id: 0, first_revision: 1 };
+
     fn named(self, rest: &str) -> Bytes {
-        match self {
-            Keyspace::Whole => format!("stress{rest}").into(),
-            Keyspace::Shared { id, .. } => format!("stress/{id:x}{rest}").into(),
-        }
+        format!("stress/{:x}{rest}", self.id).into()
     }
 
     /// The start and the end of all keys of the load.
     pub(crate) fn range(self) -> (Bytes, Bytes) {
         (self.named("/"), self.named("0"))
-    }
-
-    pub(crate) fn first_revision(self) -> i64 {
-        match self {
-            Keyspace::Whole => 1,
-            Keyspace::Shared { first_revision, .. } => first_revision,
-        }
     }
 
     pub(crate) fn key(self, number: u16) -> Bytes {

@@ -42,13 +42,13 @@ struct Watcher {
 /// key, and one that begins again and again at another revision after a pause.
 pub(super) fn start(recorder: &Recorder, config: &Config, tasks: &mut JoinSet<()>) {
     let ((key, range_end), start_revision) =
-        (config.keyspace.range(), config.keyspace.first_revision());
+        (config.keyspace.range(), config.keyspace.first_revision);
     let base = pb::WatchCreateRequest { prev_kv: true, start_revision, ..Default::default() };
     let prefix = pb::WatchCreateRequest { key, range_end, fragment: true, ..base.clone() };
     let filters = vec![FilterType::Nodelete.into()];
     let one = pb::WatchCreateRequest { key: config.keyspace.key(0), filters, ..base };
     let mut all = pb::WatchCreateRequest { prev_kv: false, fragment: false, ..prefix.clone() };
-    if config.keyspace == Keyspace::Whole {
+    if config.keyspace == Keyspace::WHOLE {
         (all.key, all.range_end) = ("\0".into(), "\0".into());
     }
 

@@ -6,7 +6,6 @@ use crate::operator::cluster::Operator;
 use crate::operator::node::WAIT_MAX;
 use crate::operator::plan::Fault;
 use anyhow::{Context as _, ensure};
-use drystone_api::etcdserverpb as pb;
 use drystone_cluster::Stop;
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
@@ -141,10 +140,9 @@ impl Fleet<'_> {
 
     /// Waits until the member has logged one of these; false if it serves without.
     async fn logs(&mut self, n: usize, texts: &[&str]) -> anyhow::Result<bool> {
-        let client = self.operator.clients.of(n);
+        let clients = self.operator.clients.clone();
         let serves = async {
-            let read = pb::RangeRequest { key: "ready".into(), ..Default::default() };
-            while client.range(read.clone()).await.is_err() {
+            while clients.read(n).await.is_err() {
                 sleep(POLL * 20).await;
             }
         };

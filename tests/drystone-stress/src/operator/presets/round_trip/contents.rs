@@ -1,6 +1,6 @@
 //! Everything that a snapshot must carry over, as a client sees it.
 
-use crate::members::{all_pairs, events_until, watch_from};
+use crate::members::{events_until, everything, watch_from};
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
@@ -18,7 +18,7 @@ impl Contents {
             let compacted = found.compact_revision;
             lines.push(format!("hash {hash} at revision {revision}, compacted at {compacted}"));
         }
-        lines.extend(all_pairs(client).await?.kvs.iter().map(|pair| format!("{pair:?}")));
+        lines.extend(client.range(everything()).await?.kvs.iter().map(|pair| format!("{pair:?}")));
         let (first, last) = revisions.first().zip(revisions.last()).context("no revisions")?;
         let events = events_until(&mut watch_from(client, *first, false), *last).await?;
         lines.extend(events.iter().map(|event| format!("{event:?}")));

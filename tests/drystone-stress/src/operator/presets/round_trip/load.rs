@@ -1,7 +1,7 @@
 //! Random changes, and a watcher that follows them from one server to the next.
 
 use crate::churn::Churn;
-use crate::members::{all_pairs, events_until, watch_from};
+use crate::members::{events_until, everything, watch_from};
 use anyhow::ensure;
 use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
@@ -24,7 +24,7 @@ const SAMPLES: usize = 30;
 pub(super) struct RandomWorkload {
     churn: Churn,
     /// The last revision that the watcher has seen, and the pairs according to its events.
-    revision: i64,
+    pub(super) revision: i64,
     pairs: BTreeMap<Bytes, KeyValue>,
     compacted: i64,
     users: Vec<String>,
@@ -35,10 +35,6 @@ impl RandomWorkload {
         let churn = Churn::new(random, KEYS, VALUE_BYTES_MAX);
         let (pairs, users) = Default::default();
         RandomWorkload { churn, revision: 1, pairs, compacted: 1, users }
-    }
-
-    pub(super) fn revision(&self) -> i64 {
-        self.revision
     }
 
     /// Revisions that are not compacted, in ascending order.
@@ -74,7 +70,7 @@ impl RandomWorkload {
                 };
             }
         }
-        let is_equal = all_pairs(client).await?.kvs.iter().eq(self.pairs.values());
+        let is_equal = client.range(everything()).await?.kvs.iter().eq(self.pairs.values());
         ensure!(is_equal, "the watched events do not add up to the pairs of the server");
         Ok(())
     }
