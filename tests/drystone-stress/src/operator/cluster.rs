@@ -155,7 +155,7 @@ pub(super) struct Operator {
     /// Whether an online restore or `utl recover` was run, so that history may be compacted and other states kept.
     pub(super) has_skipped_revisions: bool,
     pub(super) has_purged_tenant: bool,
-    /// These three are from the current task's order. Its main command takes the last two.
+    /// These three are from the current task's order. The last two are for its main command.
     pub(super) dice: SmallRng,
     pub(super) overlap: Option<Overlap>,
     pub(super) room_percent: Option<u64>,
@@ -457,8 +457,13 @@ impl Operator {
             || node.mistake.is_some()
             || node.membership == Membership::Joining;
         if node.is_full && !has_excuse {
-            let error = anyhow!("a command was accepted without enough room, and {exit}");
-            return Err(Property::Guards.broken_by(error));
+            // With larger disks, the run can continue. Its verdict will have the violation.
+            let text = format!("a command was accepted without enough room, and {exit}");
+            let _ = self
+                .clients
+                .judge("exits", |_| Err::<(), _>(Promise::HonestCommands.violation(text)));
+            self.nodes.iter_mut().for_each(|node| node.had_disk_fault = true);
+            return self.end_tightness();
         }
         if has_intact_majority && !has_excuse {
             return Err(Property::Quorum.broken_by(anyhow!("though intact, {exit}")));

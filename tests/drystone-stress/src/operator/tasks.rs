@@ -13,7 +13,6 @@ mod upkeep;
 pub(super) use tenants::Tenant;
 
 use super::cluster::Operator;
-use super::node::Node;
 use super::plan::{Order, Security, Task};
 use super::property::Property;
 use super::security::ROOT;
@@ -103,8 +102,8 @@ impl Operator {
         };
 
         // A task that was left out or refused has not used them.
-        (self.overlap, self.room_percent) = (None, None);
-        done.and_then(|()| self.nodes.iter_mut().try_for_each(Node::drain))
+        self.overlap = None;
+        done.and_then(|()| self.end_tightness())
     }
 
     pub(super) fn name(&self, n: usize) -> String {

@@ -77,6 +77,12 @@ impl Operator {
             line.extend([format!("--backup={}", self.archive_url())]);
             line.extend(self.archive_flags().await?);
         }
+        // That flag is only for a point in the archive.
+        if let Some(at) =
+            line.0.iter().position(|it| it == "--to").filter(|_| line.has("--backup-cluster"))
+        {
+            line.0[at + 1].insert_str(0, "backup:");
+        }
         Ok(())
     }
 }

@@ -1,6 +1,5 @@
 //! Commands that must change nothing: status checks, dry runs, and whatever has to be refused.
 
-use super::invocation::Outcome;
 use crate::operator::cluster::Operator;
 use crate::operator::files;
 use crate::operator::node::Node;
@@ -16,14 +15,18 @@ use std::time::Duration;
 const WAITING_TIME: Duration = Duration::from_secs(4);
 
 /// What commands can change besides keys and revisions, which the ledger checks.
-type Metadata = (Vec<pb::Member>, Restores);
+pub(super) type Metadata = (Vec<pb::Member>, Restores);
 
 impl Operator {
-    async fn metadata(&mut self) -> anyhow::Result<Metadata> {
+    pub(super) async fn metadata(&mut self) -> anyhow::Result<Metadata> {
         Ok((self.member_list(self.started()[0]).await?, self.restores().await?))
     }
 
-    async fn expect_metadata(&mut self, before: &Metadata, args: &[&str]) -> anyhow::Result<()> {
+    pub(super) async fn expect_metadata(
+        &mut self,
+        before: &Metadata,
+        args: &[&str],
+    ) -> anyhow::Result<()> {
         let after = self.metadata().await?;
         if after != *before {
             let error = anyhow!("`{}` changed {before:?} to {after:?}", args.join(" "));
@@ -38,18 +41,6 @@ impl Operator {
         let outcome = self.invoke_until(&args, |it| it.status.code() <= Some(code)).await?;
         ensure!(outcome.status.code() == Some(code), "expected exit code {code} from {outcome}");
         Ok(())
-    }
-
-    /// Repeats a dry run until it passes or `is_refused`.
-    pub(super) async fn dry_run(
-        &mut self,
-        args: &[&str],
-        is_refused: impl Fn(&Outcome) -> bool,
-    ) -> anyhow::Result<Outcome> {
-        let args = [args, &["--dry-run"]].concat();
-        let before = self.metadata().await?;
-        let outcome = self.invoke_until(&args, |it| it.status.success() || is_refused(it)).await?;
-        self.expect_metadata(&before, &args).await.map(|()| outcome)
     }
 
     /// The error must contain `reason`, so that a timeout does not pass for a refusal.

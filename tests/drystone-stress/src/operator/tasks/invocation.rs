@@ -16,6 +16,7 @@ const POLL: Duration = Duration::from_millis(50);
 const PLAN_POLL: Duration = Duration::from_millis(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const PANIC_EXIT_CODE: i32 = 101;
+const BAD_ARGUMENTS_EXIT_CODE: i32 = 128;
 /// These print a plan even with `--yes`. The others print nothing before their first change.
 const PLANNING_COMMANDS: [&[&str]; 4] =
     [&["ctl", "cluster"], &["ctl", "member"], &["ctl", "revert"], &["utl", "recover"]];
@@ -194,10 +195,14 @@ impl Operator {
         let is_done = |it: &Outcome| {
             it.status.success() || has_done.is_some_and(|text| it.stderr.contains(text))
         };
-        if !is_done(&self.execute(args).await?) {
-            self.invoke_until(args, is_done).await?;
+        let begun = Instant::now();
+        loop {
+            let outcome = self.execute(args).await?;
+            if is_done(&outcome) {
+                return self.end_tightness();
+            }
+            self.pause_after(&outcome, begun).await?;
         }
-        Ok(())
     }
 
     /// Starts a command, and returns `delay` after it has printed its plan.
@@ -233,10 +238,16 @@ impl Operator {
             if is_final(&outcome) {
                 return Ok(outcome);
             }
-            ensure!(begun.elapsed() < patience::current(), "gave up on {outcome}");
-            self.note(format!("trying again after {outcome}"));
-            self.wait(RETRY_PAUSE).await?;
+            self.pause_after(&outcome, begun).await?;
         }
+    }
+
+    /// Fails if trying again is hopeless.
+    async fn pause_after(&mut self, outcome: &Outcome, begun: Instant) -> anyhow::Result<()> {
+        let is_valid = outcome.status.code() != Some(BAD_ARGUMENTS_EXIT_CODE);
+        ensure!(is_valid && begun.elapsed() < patience::current(), "gave up on {outcome}");
+        self.note(format!("trying again after: {}", outcome.error().unwrap_or_default().trim()));
+        self.wait(RETRY_PAUSE).await
     }
 
     pub(in crate::operator) async fn expect_success(

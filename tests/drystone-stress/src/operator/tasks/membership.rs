@@ -210,7 +210,7 @@ impl Operator {
         let best = self.best_survivor(&survivors).await?;
         let candidates = if how.runs_everywhere { survivors } else { vec![best] };
         let best = self.recover_by_command(&candidates, applied).await?;
-        self.room_percent = None;
+        self.end_tightness()?;
         for (n, old) in ids.into_iter().filter(|(n, _)| *n != best) {
             self.replace_by_command(n, old, condition).await?;
         }

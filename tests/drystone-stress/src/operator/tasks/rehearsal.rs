@@ -11,9 +11,11 @@ use std::time::Duration;
 const SLACK_BYTES: u64 = 44 << 20;
 /// Lets the store flush what a command has written.
 const FLUSH_TIME: Duration = Duration::from_secs(3);
+
 /// Once these have begun, they must not stop a member for lack of room.
-const CHECKING_ROOM: [&[&str]; 3] =
-    [&["ctl", "cluster", "restore"], &["ctl", "cluster", "rollback"], &["utl", "recover"]];
+fn checks_room(args: &[&str]) -> bool {
+    matches!(args, ["ctl", "cluster", "restore" | "rollback", ..] | ["utl", "recover", ..])
+}
 
 /// A refusal for which the run has given a cause, with the words by which it is recognized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +50,11 @@ impl Operator {
                 let error = outcome.error()?;
                 refusals.iter().copied().find(|it| error.contains(it.text()))
             };
-            let plan = self.dry_run(&line.args(), |it| refusal(it).is_some()).await?;
+            let (args, before) =
+                ([line.args(), vec!["--dry-run"]].concat(), self.metadata().await?);
+            let is_final = |it: &Outcome| it.status.success() || refusal(it).is_some();
+            let plan = self.invoke_until(&args, is_final).await?;
+            self.expect_metadata(&before, &args).await?;
             let Some(refusal) = refusal(&plan) else { return Ok(Some(plan.stderr + &plan.stdout)) };
 
             // Free space changes by itself, so the command need not agree with its dry run about that.
@@ -58,7 +64,7 @@ impl Operator {
             }
 
             match refusal {
-                Refusal::NoRoom => self.nodes.iter_mut().try_for_each(Node::drain)?,
+                Refusal::NoRoom => self.end_tightness()?,
                 Refusal::NeedsFlag("--force") => line.extend(["--force"]),
                 Refusal::NeedsFlag(flag) => {
                     line.extend([format!("{flag}={}", self.cluster_id().await?)]);
@@ -74,9 +80,10 @@ impl Operator {
     fn possible_refusals(&self, line: &CommandLine) -> Vec<Refusal> {
         let options = self.setup.options;
         let is_switch = line.args().starts_with(&["ctl", "cluster"]);
+        let is_move = line.args().starts_with(&["ctl", "tenant", "move"]);
         let causes = [
             (Refusal::NoRoom, self.nodes.iter().any(|node| node.is_full)),
-            (Refusal::NeedsFlag("--force"), is_switch && options.has_similar_values),
+            (Refusal::NeedsFlag("--force"), is_move && self.has_skipped_revisions),
             (Refusal::NeedsFlag("--backup-cluster"), is_switch && options.has_archive),
             (Refusal::TenantsCollide, is_switch && self.has_purged_tenant),
         ];
@@ -85,13 +92,14 @@ impl Operator {
         possible.map(|(refusal, _)| refusal).collect()
     }
 
-    /// Takes the free space away if the task's order says so, and has not been followed yet.
+    /// Takes the free space away if the task's order says so.
     pub(super) fn tighten_disks(&mut self, args: &[&str]) -> anyhow::Result<()> {
-        let Some(percent) = self.room_percent.take() else { return Ok(()) };
+        let Some(percent) = self.room_percent else { return Ok(()) };
         for n in self.started() {
             let node = &mut self.nodes[n];
             let store_bytes = files::store_bytes(&node.data_dir());
-            node.had_disk_fault |= !CHECKING_ROOM.iter().any(|it| args.starts_with(it));
+            node.drain()?;
+            node.had_disk_fault |= !checks_room(args);
             node.fill_but(SLACK_BYTES + store_bytes * percent / 100)?;
         }
         Ok(())
@@ -103,14 +111,21 @@ impl Operator {
         args: &[&str],
         outcome: &Outcome,
     ) -> anyhow::Result<()> {
-        let is_tight = self.nodes.iter().any(|node| node.is_full);
-        if is_tight
-            && outcome.status.success()
-            && CHECKING_ROOM.iter().any(|it| args.starts_with(it))
-        {
-            self.write_through_all().await?;
-            self.wait(FLUSH_TIME).await?;
+        if self.room_percent.is_some() && checks_room(args) {
+            if outcome.error().is_some_and(|error| !error.contains(Refusal::NoRoom.text())) {
+                // The next run must meet tight disks too.
+                return self.nodes.iter_mut().try_for_each(Node::drain);
+            }
+            if outcome.status.success() {
+                self.write_through_all().await?;
+                self.wait(FLUSH_TIME).await?;
+            }
         }
+        self.end_tightness()
+    }
+
+    pub(in crate::operator) fn end_tightness(&mut self) -> anyhow::Result<()> {
+        self.room_percent = None;
         self.nodes.iter_mut().try_for_each(Node::drain)
     }
 }

@@ -149,6 +149,7 @@ impl Operator {
             }
         }
 
+        self.end_tightness()?;
         if self.restores().await?.kept.len() == KEPT_MAX {
             self.drop_states(Dropped::Oldest).await?;
         }

@@ -150,7 +150,7 @@ impl Operator {
 
         // With --yes, a move prints nothing before its end. Its first change comes after the work of a dry run.
         let began = Instant::now();
-        self.dry_run(&line.args(), |_| false).await?;
+        self.rehearse(&mut line).await?;
         if let Some(Overlap::Abort { delay } | Overlap::Fault { delay: Some(delay), .. }) =
             &mut self.overlap
         {
@@ -169,7 +169,7 @@ impl Operator {
             self.cluster(target).check_all().await?;
             self.cluster(source).check_all().await?;
         }
-        self.expect_success(&args).await?;
+        self.accomplish(&line.args(), None).await?;
         self.until_tenant_is_served().await?;
 
         self.tenant().clients.conclude(0..=0)?;
