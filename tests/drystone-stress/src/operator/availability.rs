@@ -255,7 +255,7 @@ impl Operator {
         let removed = retain(pending, |n| required.contains(n));
 
         if removed > 0 {
-            let reasons: Vec<_> = exemptions.iter().flatten().map(|it| it.reason()).collect();
+            let reasons: Vec<_> = exemptions.iter().flatten().map(|it| it.0).collect();
             self.note(format!("only {required:?} must serve: {}", reasons.join("; ")));
         }
         removed

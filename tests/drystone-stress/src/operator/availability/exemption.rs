@@ -5,7 +5,7 @@ use crate::operator::plan::Mistake;
 
 /// The sentence of `docs/reference/differences.md` that allows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Exemption(&'static str);
+pub(super) struct Exemption(pub(super) &'static str);
 
 type Condition = fn(&Node) -> bool;
 
@@ -27,9 +27,5 @@ pub(super) const EXEMPTIONS: [(Exemption, Condition); 4] = [
 impl Exemption {
     pub(super) fn of(node: &Node) -> Option<Exemption> {
         EXEMPTIONS.iter().find(|(_, applies)| applies(node)).map(|(exemption, _)| *exemption)
-    }
-
-    pub(super) fn reason(self) -> &'static str {
-        self.0
     }
 }

@@ -7,7 +7,7 @@ const EXEMPT: Option<Exemption> = Some(EXEMPTIONS[0].0);
 fn every_exemption_is_a_documented_difference() {
     let page = include_str!("../../../../../docs/reference/differences.md");
     for (exemption, _) in EXEMPTIONS {
-        let item = format!("\n- {}", exemption.reason());
+        let item = format!("\n- {}", exemption.0);
         assert!(page.contains(&item), "differences.md lacks the item:{item}");
     }
 }

@@ -38,12 +38,8 @@ async fn faults(operator: &mut Operator, rounds: usize) -> anyhow::Result<()> {
     for (round, member) in (1..=rounds).flat_map(|round| (0..MEMBERS).map(move |n| (round, n))) {
         eprintln!("client: round {round} of {rounds}, faults of member {member}");
         // The member that was isolated no longer leads, so the next one is killed.
-        let faults = [
-            (member, Fault::Cut(Cut::Clients)),
-            (member, Fault::Cut(Cut::Isolated)),
-            ((member + 1) % MEMBERS, Fault::KILL),
-        ];
-        for (n, fault) in faults {
+        let cuts = [Cut::Clients, Cut::Isolated].map(|cut| (member, Fault::Cut(cut)));
+        for (n, fault) in cuts.into_iter().chain([((member + 1) % MEMBERS, Fault::KILL)]) {
             let fault = Step::Fault(Who::Member(n), fault);
             let resume = Step::Resume(Who::Member(n));
             operator.steps(&[Step::Wait(CALM), fault, Step::Wait(FAULT), resume]).await?;
