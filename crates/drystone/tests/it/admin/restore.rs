@@ -97,6 +97,8 @@ fn the_backup_and_the_audit_log_continue_and_a_total_loss_is_restored_the_same_w
         id=$(ctl lease grant 600 | cut -d' ' -f2); ctl put lock/$id held --lease $id");
     site.wait_for_backup();
     assert_eq!(site.ok("ls backup/* | wc -l").trim(), "1");
+    // The audit log is written about a second later, independently of the backup.
+    site.eventually("grep cluster_rollback audit.json");
     let operations = site.ok(r#"grep -o '"cluster_r[a-z_]*"\|"gap"' audit.json | xargs"#);
     assert_eq!(operations, "cluster_restore_begin cluster_restore cluster_rollback\n");
 
