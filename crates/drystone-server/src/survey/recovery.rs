@@ -6,6 +6,7 @@ use drystone_admin::local::Request;
 use drystone_admin::recover::best_survivor;
 use drystone_admin::survey::label;
 use drystone_api::adminpb as pb;
+use drystone_machine::HistoryId;
 use drystone_machine::tenancy::Tenancy as _;
 use drystone_types::MemberId;
 use drystone_types::text::with_sources;
@@ -86,7 +87,10 @@ impl Surveyor {
         let ends = crate::backup::archived_ends(&cluster.config, cluster.id, LIST_TIMEOUT).await;
         let error = ends.as_ref().err().map(|error| format!("{error:#}")).unwrap_or_default();
         let history = cluster.membership().history();
-        let own = ends.iter().flatten().filter(|listing| listing.history() == history);
+
+        // The head of a new cluster's timeline names no history until it is next written.
+        let newest = ends.iter().flatten().last().filter(|it| it.history() == HistoryId::NONE);
+        let own = ends.iter().flatten().filter(|it| it.history() == history).chain(newest);
         let (end, timeline) = own.map(|it| (it.last(), it.timeline.id)).max().unwrap_or_default();
         let (revision, index) = (end.revision, end.index.0);
         Some(pb::Archived { url, error, revision, timeline, index, key_file })

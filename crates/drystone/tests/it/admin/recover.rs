@@ -106,7 +106,7 @@ fn a_recovery_points_to_a_backup_that_has_only_changed_a_user() {
     site.kill(1);
     site.wait_for_voters(2);
     site.ok("ctl user delete fired");
-    site.eventually("drystone utl backup log file://$PWD/backup | grep -i 'user.\\?delete'");
+    site.eventually("drystone utl backup log file://$PWD/backup | grep 'user_delete.*fired'");
 
     (2..=3).for_each(|n| site.kill(n));
     site.start(1, BACKUP);
