@@ -452,8 +452,9 @@ impl Operator {
         }
 
         let node = &self.nodes[n];
+        let has_disk_failed = node.had_disk_fault || node.may_lack_room;
         let has_excuse = node.data != Data::Intact
-            || node.had_disk_fault && status.code() > Some(0)
+            || has_disk_failed && status.code() > Some(0)
             || node.mistake.is_some()
             || node.membership == Membership::Joining;
         if node.is_full && !has_excuse {
@@ -474,7 +475,7 @@ impl Operator {
         let kept = files::kept_bytes(&node.data_dir());
         let least =
             if self.has_skipped_revisions { LIVE_BYTES.min(before / 4) } else { before / 4 };
-        if kept < least && !node.had_disk_fault && !self.setup.options.auto_join {
+        if kept < least && !has_disk_failed && !self.setup.options.auto_join {
             let error = anyhow!("{kept} of {before} bytes of its store are left when {exit}");
             return Err(Property::LastCopy.broken_by(error));
         }

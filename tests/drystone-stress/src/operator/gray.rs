@@ -11,7 +11,6 @@ use super::property::Property;
 use anyhow::{Context as _, anyhow};
 use drystone_judge::liveness::{self, Conditions, Voter};
 use expensive::Backlog;
-use futures::FutureExt as _;
 use observer::Observer;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -25,6 +24,7 @@ pub(super) struct Observation {
     /// They end when this is dropped.
     clients: JoinSet<()>,
     extra_load: JoinSet<()>,
+    abandoned_leases: JoinSet<anyhow::Result<()>>,
 }
 
 fn voter(node: &Node) -> Voter {
@@ -62,9 +62,9 @@ impl Operator {
 
     /// Has a member grant leases whose clients die at once.
     pub(super) fn abandon_leases(&mut self, n: usize, ttls: &[i64]) -> anyhow::Result<()> {
-        let Observation { observer, clients, .. } = self.observation()?;
+        let Observation { observer, abandoned_leases, .. } = self.observation()?;
         for ttl in ttls {
-            clients.spawn(observer.clone().abandon_lease(n, *ttl).map(drop));
+            abandoned_leases.spawn(observer.clone().abandon_lease(n, *ttl));
         }
         Ok(())
     }
@@ -103,9 +103,15 @@ impl Operator {
 
         let (observer, clients) =
             self.until("leases", async |it| Observer::start(it).await).await?;
-        let extra_load = JoinSet::new();
-        self.observation =
-            Some(Observation { observer, backlog, is_busy: false, clients, extra_load });
+        let (extra_load, abandoned_leases) = (JoinSet::new(), JoinSet::new());
+        self.observation = Some(Observation {
+            observer,
+            backlog,
+            is_busy: false,
+            clients,
+            extra_load,
+            abandoned_leases,
+        });
         Ok(())
     }
 
@@ -134,7 +140,12 @@ impl Operator {
     }
 
     fn judge_observation(&mut self) -> anyhow::Result<()> {
-        let observation = self.observation.take().context("the plan lacks an `Observe` step")?;
+        let mut observation =
+            self.observation.take().context("the plan lacks an `Observe` step")?;
+        while let Some(ended) = observation.abandoned_leases.try_join_next() {
+            ended?.context("cannot take a lease")?;
+        }
+
         let record = observation.observer.finish();
         drop(observation.clients);
 

@@ -83,6 +83,7 @@ impl Operator {
         }
         for node in &mut self.nodes {
             node.had_disk_fault = false;
+            node.may_lack_room = false;
             node.sync()?;
         }
         self.back_up(revision).await
@@ -307,7 +308,8 @@ impl Operator {
         let [n] = self.members()[..] else { return Ok(false) };
         let node = &mut self.nodes[n];
         let Some(missing) = node.missing.take() else { return Ok(false) };
-        if node.exits == 0 || node.had_disk_fault || self.clients.answers(n) > missing.answers {
+        let has_disk_failed = node.had_disk_fault || node.may_lack_room;
+        if node.exits == 0 || has_disk_failed || self.clients.answers(n) > missing.answers {
             return Ok(false);
         }
         node.stop(Stop::Kill).await?;

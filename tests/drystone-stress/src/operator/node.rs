@@ -82,6 +82,8 @@ pub(super) struct Node {
     pub(super) is_read_only: bool,
     /// Whether its disk has failed since all members were last checked.
     pub(super) had_disk_fault: bool,
+    /// Whether the last command that met a tight disk was one that does not check for room.
+    pub(super) may_lack_room: bool,
 
     pub(super) data: Data,
     /// The size of its store when the operator last started it, or damaged a file.
@@ -134,6 +136,7 @@ impl Node {
             is_full: false,
             is_read_only: false,
             had_disk_fault: false,
+            may_lack_room: false,
             data: Data::Intact,
             store_bytes: 0,
             missing: None,

@@ -30,7 +30,7 @@ impl Refusal {
         match self {
             Refusal::NoRoom => "disk space",
             Refusal::NeedsFlag(flag) => flag,
-            Refusal::TenantsCollide => "tenant",
+            Refusal::TenantsCollide => ": tenant ",
         }
     }
 }
@@ -99,7 +99,7 @@ impl Operator {
             let node = &mut self.nodes[n];
             let store_bytes = files::store_bytes(&node.data_dir());
             node.drain()?;
-            node.had_disk_fault |= !checks_room(args);
+            node.may_lack_room = !checks_room(args);
             node.fill_but(SLACK_BYTES + store_bytes * percent / 100)?;
         }
         Ok(())
