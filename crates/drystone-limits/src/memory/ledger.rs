@@ -34,11 +34,10 @@ const PARTS: usize = 40;
 /// How far the total may be above the limit and the separate reserves for each of these to grow. Large calls stop
 /// first, so whatever they release goes to watchers and connections before it goes to the next call.
 const LARGE_PARTS: usize = 4;
-const STATE_PARTS: usize = 6;
-const CONNECTION_PARTS: usize = 8;
-/// Separate reserves for small requests, small responses, small events, state and renewals, so that a flood of one
-/// kind cannot stop the others.
-const RESERVE_PARTS: [usize; 5] = [6, 4, 2, 2, 1];
+const LASTING_PARTS: usize = 6;
+/// Separate reserves for small requests, small responses, small events, state, renewals and connections, so that
+/// no amount of one kind can stop the others.
+const RESERVE_PARTS: [usize; 6] = [6, 4, 2, 2, 1, 2];
 /// What the buffers of all connections share at the limit. Each write may take a sixteenth of what is left of it.
 const BUFFER_PARTS: usize = 2;
 /// A connection's fixed cost covers a write of this size.
@@ -92,7 +91,8 @@ impl Kind {
             Self::Pinned => Some(2),
             Self::State => Some(3),
             Self::Renewal => Some(4),
-            Self::Connection | Self::Buffer => None,
+            Self::Connection => Some(5),
+            Self::Buffer => None,
         }
     }
 }
@@ -112,7 +112,7 @@ pub struct Usage {
     busy: [usize; 2],
     /// What was taken from each reserve. Only the entry that took it repays it, or a holder could keep its small
     /// calls and borrow again whenever a large one ends.
-    borrowed: [usize; 5],
+    borrowed: [usize; 6],
 }
 
 impl Usage {
@@ -175,7 +175,7 @@ pub(super) struct Ledger {
     limit: usize,
     pub(super) usage: Usage,
     /// What occupies each reserve.
-    borrowed: [usize; 5],
+    borrowed: [usize; 6],
     entries: Slab<Entry>,
     holders: Slab<Holder>,
     users: BTreeMap<Arc<str>, usize>,
@@ -186,6 +186,8 @@ pub(super) struct Ledger {
     served: [usize; 2],
     /// One small and one large call that may grow whatever the total is, usually until they end.
     overdrafts: [Option<Id>; 2],
+    /// How far above the limit the total was when the large overdraft last pinned events.
+    overpinned: usize,
     /// The largest refusal since the last sweep, and whether the anonymous callers' cap caused one.
     refused_bytes: usize,
     has_refused_anonymous: bool,
@@ -273,9 +275,14 @@ impl Ledger {
         // the overdraft, though, so it gets no more events while others wait.
         let may_overdraw =
             kind == Kind::Pinned && self.is_large(id, kind, bytes) && self.waiters.is_empty();
-        if self.grant(id, kind, bytes) || may_overdraw && self.overdraw(id, kind, bytes, 1) {
+        if self.grant(id, kind, bytes) {
             return Ok(());
         }
+        if may_overdraw && self.overdraw(id, kind, bytes, 1) {
+            self.overpinned = self.usage.bytes().saturating_sub(self.limit);
+            return Ok(());
+        }
+
         self.refused_bytes = self.refused_bytes.max(bytes);
         self.is_short = true;
         Err(Refused)
@@ -362,8 +369,7 @@ impl Ledger {
     /// stopped first, and each leaves room for smaller ones. `added` is the part that is not in the total yet.
     fn borrow(&mut self, id: Id, kind: Kind, bytes: usize, added: usize) -> bool {
         let is_large = self.is_large(id, kind, bytes);
-        let overdrawn = self.overdrafts[1].map_or(0, |it| self.entries[it].usage.calls);
-        let covered = self.limit + overdrawn + self.borrowed.iter().sum::<usize>();
+        let covered = self.limit + self.overdrawn() + self.borrowed.iter().sum::<usize>();
         let excess = self.usage.bytes().saturating_sub(covered);
         // A call leaves room for two more of its size, and a pin for none: its event is counted already.
         let needed = bytes + 2 * added;
@@ -373,14 +379,15 @@ impl Ledger {
         let holder = &self.holders[self.entries[id].holder];
         let is_cause = kind == Kind::State && self.usage.lasting > self.limit;
         let lasting = if is_cause { holder.usage.lasting } else { 0 };
-        let reserve = match kind.reserve() {
-            None => return fits(0, excess, CONNECTION_PARTS),
-            Some(_) if kind == Kind::Applied && fits(0, excess, CONNECTION_PARTS) => return true,
-            Some(_) if is_large => return fits(holder.usage.busy[1], excess, LARGE_PARTS),
-            Some(_) if kind == Kind::State && fits(lasting, excess, STATE_PARTS) => return true,
-            Some(reserve) => reserve,
-        };
+        if is_large {
+            return fits(holder.usage.busy[1], excess, LARGE_PARTS);
+        }
+        let goes_first = matches!(kind, Kind::State | Kind::Connection | Kind::Applied);
+        if goes_first && fits(lasting, excess, LASTING_PARTS) {
+            return true;
+        }
 
+        let Some(reserve) = kind.reserve() else { return false };
         let held = holder.usage.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
         // Slow receivers collect responses and events. They leave half of those reserves to holders that have hardly any.
         let is_busy = matches!(kind, Kind::Response | Kind::Pinned)
@@ -394,7 +401,13 @@ impl Ledger {
         has_room
     }
 
-    fn repay(&mut self, repaid: [usize; 5]) {
+    /// What the large overdraft adds to the total. Others lose no room to it, however long it takes.
+    fn overdrawn(&self) -> usize {
+        let usage = self.overdrafts[1].map(|id| &self.entries[id].usage);
+        usage.map_or(0, |usage| usage.calls + usage.pinned.min(self.overpinned))
+    }
+
+    fn repay(&mut self, repaid: [usize; 6]) {
         // What has found room below the limit no longer occupies a reserve.
         let excess = self.usage.bytes().saturating_sub(self.limit);
         self.borrowed = from_fn(|it| self.borrowed[it].saturating_sub(repaid[it]).min(excess));

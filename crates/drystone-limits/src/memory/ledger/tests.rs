@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 const MIB: usize = 1 << 20;
 const LIMIT: usize = 40 * MIB;
-const RESERVES: usize = LIMIT / PARTS * (CONNECTION_PARTS + 15);
+const RESERVES: usize = LIMIT / PARTS * (LASTING_PARTS + 17);
 const STEP: Duration = Duration::from_millis(250);
 
 /// What a call does next.
@@ -522,6 +522,27 @@ fn a_stream_can_always_pin_one_short_event_but_no_second_one() {
         [(); 2].map(|()| ledger.try_add(stream, Kind::Pinned, 1_500)),
         [Ok(()), Err(Refused)]
     );
+}
+
+#[test]
+fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
+    // The second is a replay, beside a first stream that has the same revision below the limit.
+    for revisions in [&[LIMIT * 3 / 2][..], &[LIMIT * 4 / 5; 2]] {
+        let ledger = &mut Ledger::new(LIMIT);
+        let events = ledger.open_connection("events".into());
+        for (stream, bytes) in revisions.iter().enumerate() {
+            ledger.add(events, Kind::Call, *bytes);
+            assert!(is_granted(ledger, "early", Kind::Connection, 16 << 10), "while it is encoded");
+            assert!(is_granted(ledger, &stream.to_string(), Kind::Pinned, *bytes));
+        }
+        let before = ledger.usage.bytes();
+
+        assert_eq!(ask(ledger, "reader", MIB).1, None);
+        assert!(is_granted(ledger, "watcher", Kind::Pinned, MIB));
+        (0..100).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::Call, 100_000));
+        assert!(flood(ledger, "new", Kind::Connection, 16 << 10) > 200);
+        assert!(ledger.usage.bytes() - before <= LIMIT / PARTS * (LASTING_PARTS + 2));
+    }
 }
 
 #[test]

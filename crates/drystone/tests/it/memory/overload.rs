@@ -1,11 +1,17 @@
 //! Ordinary clients that together want more memory than the member has.
 
+use super::flood;
 use super::proxy::Proxy;
 use super::receivers::{Asks, Encoding, KEY, Pace, Receiver};
 use super::requests::{Target, sized_for_256_mib, withstands};
 use crate::DRYSTONE;
-use drystone_client::{Client, Config};
+use drystone_api::etcdserverpb::watch_request::RequestUnion;
+use drystone_api::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use drystone_api::frames::framed;
+use drystone_client::{Client, Config, Keys};
 use futures::future::try_join_all;
+use prost::Message as _;
+use std::io::Read as _;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -109,5 +115,48 @@ fn writes_wait_until_their_responses_have_room() {
             assert_eq!(deleted.prev_kvs[0].value.len(), 1_000_000);
             assert_eq!(kv.get("w").await.unwrap().unwrap().version, 200, "each was applied once");
         });
+    });
+}
+
+#[test]
+fn a_slow_watcher_of_a_delete_beyond_the_limit_holds_back_nobody_else() {
+    withstands(sized_for_256_mib(), |target, _| {
+        let config = Config::new(vec![target.urls.client.parse().unwrap()]);
+        let config = config.with_password("reader", "secret").with_timeout(Duration::from_secs(60));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let revision = runtime.block_on(async {
+            let kv = Client::new(config.clone()).unwrap().kv();
+            for key in 0..145 {
+                kv.put(format!("k/{key}"), vec![7; 1_000_000]).await.unwrap();
+            }
+            kv.delete(Keys::prefix("k/")).await.unwrap().header.unwrap().revision
+        });
+
+        let (key, range_end) = ("k/".into(), "k0".into());
+        let create = WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() };
+        let create = WatchCreateRequest { start_revision: revision, ..create };
+        let watch = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        let token = target.token("reader");
+        let (path, _) = Asks::Watch.grpc();
+        let mut headers = vec![(":method", "POST"), (":scheme", "http"), (":path", path)];
+        headers.extend([("content-type", "application/grpc"), ("token", &token)]);
+        let request = flood::http2_bytes(&headers, &framed(&watch.encode_to_vec()));
+        let mut socket = flood::http1(target.address(), "", &request);
+        socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        let mut read_some = || socket.read_exact(&mut vec![0; 50_000]).unwrap();
+        read_some();
+
+        std::thread::scope(|scope| {
+            let others = scope.spawn(|| {
+                let config = config.with_password("root", "secret").with_attempts(1);
+                let put = async { Client::new(config)?.kv().put("large", vec![7; 500_000]).await };
+                runtime.block_on(put).unwrap();
+            });
+            while !others.is_finished() {
+                read_some();
+                std::thread::sleep(Duration::from_millis(50));
+            }
+        });
+        assert!(!target.member.log().contains(ENDED), "the watcher kept its events throughout");
     });
 }
