@@ -13,11 +13,10 @@
 mod lines;
 mod stalls;
 
-pub(super) use lines::Ticket;
 pub use stalls::Direction;
 
 use drystone_api::errors::EtcdError;
-use lines::{Place, Waiter};
+use lines::{Place, Ticket, Waiter};
 use slab::Slab;
 use stalls::Progress;
 use std::array::from_fn;

@@ -1,11 +1,12 @@
 //! The memory of one connection or call.
 
-use super::ledger::{Id, SMALL_BYTES_MAX, Ticket};
+use super::ledger::{Id, SMALL_BYTES_MAX};
 use super::{Demand, Kind, Memory, Payer};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
+use scopeguard::ScopeGuard;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -162,13 +163,16 @@ impl Reservation {
         let ticket = self.memory.with(|ledger| ledger.add_or_wait(self.id, kind, bytes));
         let Some(ticket) = ticket.or(Err(self.refusal()))? else { return Ok(()) };
 
-        let waiting = Waiting { call: self, ticket, kind, bytes };
+        // A call that is canceled leaves the line.
+        let waiting = scopeguard::guard(ticket, |ticket| {
+            self.memory.with(|ledger| ledger.cancel(self.id, ticket, kind, bytes));
+        });
         poll_fn(|cx| match self.memory.with(|ledger| ledger.is_served(ticket, cx.waker())) {
             true => Poll::Ready(()),
             false => Poll::Pending,
         })
         .await;
-        std::mem::forget(waiting);
+        ScopeGuard::into_inner(waiting);
         Ok(())
     }
 
@@ -292,21 +296,6 @@ impl Reservation {
 impl Drop for Reservation {
     fn drop(&mut self) {
         self.memory.with(|ledger| ledger.close(self.id));
-    }
-}
-
-/// Takes a canceled call out of the line.
-struct Waiting<'a> {
-    call: &'a Reservation,
-    ticket: Ticket,
-    kind: Kind,
-    bytes: usize,
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        let Self { call, ticket, kind, bytes } = *self;
-        call.memory.with(|ledger| ledger.cancel(call.id, ticket, kind, bytes));
     }
 }
 
