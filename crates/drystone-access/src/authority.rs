@@ -58,7 +58,8 @@ impl fmt::Debug for Authority {
 #[derive(Clone)]
 enum AuthState {
     ThisMember,
-    AuthOff,
+    /// With the user that the caller's certificate will stand for once authentication is enabled.
+    AuthOff(Option<Arc<str>>),
     /// The revision of users and roles, and what the caller needed then.
     Revision(u64, Cow<'static, [Need]>),
 }
@@ -179,6 +180,14 @@ impl Authority {
         self.tenant.as_ref().map_or(Ok(()), |tenant| answer.to_tenant(tenant))
     }
 
+    /// The user whose permissions a watcher follows, also if authentication is only enabled later.
+    pub fn watching_user(&self) -> Option<&str> {
+        match &self.auth_state {
+            AuthState::AuthOff(name) => name.as_deref(),
+            _ => self.who.as_ref().map(|who| &*who.user),
+        }
+    }
+
     /// The hash of the password that a watcher's login depends on.
     pub fn password_hash(&self) -> Option<&Bytes> {
         self.password_hash.as_ref()
@@ -193,7 +202,7 @@ impl Authority {
     pub fn holds(&self, auth: &Auth) -> Result<(), EtcdError> {
         let holds = match &self.auth_state {
             AuthState::ThisMember => true,
-            AuthState::AuthOff => !auth.is_enabled(),
+            AuthState::AuthOff(_) => !auth.is_enabled(),
             AuthState::Revision(revision, _) if auth.revision() == *revision => true,
             AuthState::Revision(_, needs) => {
                 self.check_tenant(auth, needs)?;
@@ -366,7 +375,8 @@ pub fn check(
     let tenant = tenant_of(auth, who.as_ref());
     let mut in_store = None;
     let auth_state = if !auth.is_enabled() {
-        AuthState::AuthOff
+        let is_user = |name: &Arc<str>| caller.token.is_none() && !name.is_empty();
+        AuthState::AuthOff(caller.common_name.clone().filter(is_user))
     } else if auth.is_open_to(who.as_ref()) {
         AuthState::Revision(auth.revision(), Cow::Borrowed(&ROOT_NEEDS))
     } else {

@@ -363,7 +363,7 @@ impl HubThread {
             Command::Close(stream) => watches.close(stream),
             Command::Create(stream, create) => {
                 let (request, authority) = create.into_parts();
-                let user = authority.who().map(|who| who.user.clone());
+                let user = authority.watching_user().map(str::to_owned);
                 if let Some(hash) = authority.password_hash() {
                     watches.end_with(stream, hash.clone());
                 }

@@ -1,7 +1,7 @@
-//! A denied watch on a member that cannot catch up.
+//! Watches that the user of a certificate may not have.
 
 use super::{TlsFiles, enable_auth, member, ready};
-use crate::{eventually, free_port};
+use crate::{eventually, free_port, put};
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::{
     self as pb, maintenance_client::MaintenanceClient, watch_client::WatchClient,
@@ -87,4 +87,37 @@ async fn a_denied_watch_on_a_lagging_member_does_not_hold_up_its_stream() {
         }
     }
     assert_eq!(created, [(-1, true), (1, false)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn enabling_authentication_ends_only_the_watchers_whose_certificates_lack_permission() {
+    let (files, data) = (TlsFiles::new(), tempfile::tempdir().unwrap());
+    for (serial, name) in (2..).zip(["root", "alice", "stranger"]) {
+        files.issue(name, serial, name);
+    }
+    let flags = ["--client-cert-auth", "--bcrypt-cost=4"].map(String::from);
+    let server = Server::start(files.server(data.path(), &flags)).await.unwrap();
+    let config = |name| files.client(&server, "https", Some(name));
+    let root = ready(&config("root")).await;
+
+    let mut watchers = Vec::new();
+    for (name, key, lasts) in
+        [("root", "b", true), ("alice", "a", true), ("alice", "b", false), ("stranger", "a", false)]
+    {
+        let mut client = WatchClient::new(Transport::new(&config(name)).unwrap());
+        let requests = tokio_stream::once(create(key));
+        let mut responses = client.watch(requests).await.unwrap().into_inner();
+        assert!(responses.message().await.unwrap().unwrap().created);
+        watchers.push((responses, lasts));
+    }
+
+    enable_auth(Transport::new(&config("root")).unwrap()).await;
+    for key in ["a", "b"] {
+        root.put(put(key, "1")).await.unwrap();
+    }
+    for (mut responses, lasts) in watchers {
+        let response = responses.message().await.unwrap().unwrap();
+        assert_eq!((response.events.len(), response.canceled), (usize::from(lasts), !lasts));
+    }
+    server.stop().await;
 }
