@@ -24,7 +24,7 @@ pub fn revision_after_loss(source_revision: i64, now_ms: u64) -> i64 {
     clock_above(source_revision, now_ms).unwrap_or(source_revision.saturating_add(MARGIN))
 }
 
-/// `revision` plus `margin`, or less if no cluster can have got that far yet.
-pub fn bumped_revision(revision: i64, margin: i64, now_ms: u64) -> i64 {
-    revision.saturating_add(margin).min(clock_above(revision, now_ms).unwrap_or(i64::MAX))
+/// `bump`, or less if it would take `revision` ahead of the clock.
+pub fn limited_bump(revision: i64, bump: i64, now_ms: u64) -> i64 {
+    clock_above(revision, now_ms).map_or(bump, |limit| bump.min(limit - revision))
 }

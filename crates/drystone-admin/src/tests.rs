@@ -2,7 +2,7 @@ use crate::findings::{Severity, findings};
 use crate::quorum::{can_stop, failures_tolerated};
 use crate::recover::{Promise, best_survivor};
 use crate::restore::plan::Plan;
-use crate::revisions::{bumped_revision, revision_after_loss};
+use crate::revisions::{limited_bump, revision_after_loss};
 use crate::{join, replace};
 use drystone_api::adminpb::{ClusterSurvey, Details, Member, Report};
 
@@ -142,10 +142,12 @@ fn a_second_total_loss_gets_a_higher_revision_from_the_same_snapshot() {
 #[test]
 fn no_default_bump_gets_ahead_of_the_restore_after_a_total_loss() {
     let (now, minute, bump) = (1_800_000_000_000, 60_000, 2_000_000_000);
-    assert_eq!(bumped_revision(500, bump, now), 2_000_000_500);
+    assert_eq!(limited_bump(500, bump, now), bump);
 
     let restored = revision_after_loss(500, now);
-    let resumed = bumped_revision(restored + 9, bump, now + minute);
+    let resumed = restored + 9 + limited_bump(restored + 9, bump, now + minute);
+    // A copy that was given the bump of the export's note stays below that, at 10,000 writes per second.
+    assert!(restored + 9 + limited_bump(restored + 9, bump / 2, now) + 600_000 < resumed);
     assert!(resumed > restored + 1_000_000);
     assert!(revision_after_loss(restored, now + 2 * minute) > resumed);
 
@@ -154,8 +156,8 @@ fn no_default_bump_gets_ahead_of_the_restore_after_a_total_loss() {
     assert!((restored + 1_000_001..revision_after_loss(500, now + minute)).contains(&recovered));
 
     // An explicit bump, or a wrong clock.
-    assert_eq!(bumped_revision(restored + bump, bump, now), restored + 2 * bump);
-    assert_eq!(bumped_revision(500, bump, 0), 2_000_000_500);
+    assert_eq!(limited_bump(restored + bump, bump, now), bump);
+    assert_eq!(limited_bump(500, bump, 0), bump);
 }
 
 #[test]

@@ -9,7 +9,7 @@ pub(crate) use relocate::relocate;
 pub(crate) use resume::resume;
 pub(crate) use transfer::{export, import, restore};
 
-use drystone_admin::revisions::bumped_revision;
+use drystone_admin::revisions::limited_bump;
 use drystone_api::drystonepb::{Tenant, TenantName, TenantSettings, tenancy_change::Change};
 use drystone_api::transferpb::Phase;
 use drystone_go::format_bytes;
@@ -25,30 +25,31 @@ const RAISED: &str = "Note: the cluster's revision was raised. Take new snapshot
                       this cluster, because restoring or importing an older one now requires a \
                       larger --bump-revision.";
 
-/// How far the revision is raised above one that the tenant's clients have seen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Bump {
-    Exactly(i64),
-    /// It stops at the clock, or a restore after a total loss would lower the revision.
-    AtMost(i64),
+/// The default of `tenant import`, and what the manual passes to etcdutl.
+const USUAL_BUMP: i64 = 1_000_000_000;
+
+fn given_bump(context: &Context<'_>) -> Option<i64> {
+    context.flags.changed("bump-revision").then(|| context.flags.int("bump-revision"))
 }
 
-impl Bump {
-    fn of(context: &Context<'_>) -> Self {
-        let amount = context.flags.int("bump-revision");
-        if context.flags.changed("bump-revision") {
-            Self::Exactly(amount)
-        } else {
-            Self::AtMost(amount)
-        }
+/// The `given` bump, or else the `usual` one. That is less after a recovery, because a revision ahead of the clock
+/// would fall in a restore after a total loss.
+async fn choose_bump(
+    context: &mut Context<'_>,
+    revision: i64,
+    given: Option<i64>,
+    usual: i64,
+) -> Result<i64, Failure> {
+    let bump = given.unwrap_or(limited_bump(revision, usual, drystone_inspect::now_ms()));
+    if given.is_none() && bump < usual {
+        let warning = format!(
+            "revision {revision} comes from a recent recovery or restore, so it is raised by only \
+             {bump}. If the tenant's clients have seen higher revisions elsewhere, restart those \
+             clients, or use `tenant resume` or `tenant import` with --bump-revision={usual}."
+        );
+        context.warn_and_ask(&warning).await?;
     }
-
-    fn above(self, revision: i64) -> i64 {
-        match self {
-            Self::Exactly(amount) => revision.saturating_add(amount),
-            Self::AtMost(amount) => bumped_revision(revision, amount, drystone_inspect::now_ms()),
-        }
-    }
+    Ok(bump)
 }
 
 fn name(context: &Context<'_>) -> Result<String, Failure> {

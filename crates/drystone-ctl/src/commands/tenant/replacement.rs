@@ -10,11 +10,11 @@ use drystone_api::transferpb::Phase;
 use drystone_inspect::tenancy::{self, Contents, Import, Method, Purpose, TenantSite};
 use drystone_inspect::text::{escape, shell_word};
 use drystone_inspect::{Inspector, View};
-use drystone_transfer::{Replaced, Site as _};
+use drystone_transfer::Replaced;
 use drystone_types::KeyRange;
 
-use super::resume::{RECLAIM_BUMP, exported_warning, reclaim};
-use super::{Bump, RAISED};
+use super::resume::{exported_warning, reclaim};
+use super::{RAISED, USUAL_BUMP, choose_bump};
 use crate::commands::inspect::{Field, Records, Waiter, keys};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -39,13 +39,13 @@ pub(super) struct Replacement {
 }
 
 impl Replacement {
-    /// `source` says what `file` is. The cluster's revision is raised to that of the file plus `bump`.
+    /// `source` says what `file` is. The cluster's revision is raised to that of the file plus `bump`, or the default.
     pub(super) async fn run(
         &mut self,
         context: &mut Context<'_>,
         file: &Path,
         source: &str,
-        bump: Bump,
+        bump: Option<i64>,
     ) -> Result<Exit, Failure> {
         let (tenant, mut import) = self.plan(context, file, bump).await?;
         self.inspector.progress().clear();
@@ -66,7 +66,7 @@ impl Replacement {
             };
             let mut version = version;
             if import.phase == Phase::Exported && import.method == Method::Restore {
-                version = self.waiter.wait(reclaim(&import.site, version, RECLAIM_BUMP)).await?;
+                version = self.waiter.wait(reclaim(context, &import.site, version, None)).await?;
             }
             self.has_begun = true;
             Ok::<_, Failure>((saved, self.waiter.wait(Box::pin(import.run(version))).await?))
@@ -98,7 +98,7 @@ impl Replacement {
         &mut self,
         context: &mut Context<'_>,
         file: &Path,
-        bump: Bump,
+        bump: Option<i64>,
     ) -> Result<(Tenant, Import), Failure> {
         let Self { inspector, waiter, name, .. } = self;
         let cluster = inspector.cluster()?;
@@ -117,7 +117,7 @@ impl Replacement {
         let contents =
             waiter.wait(Contents::read(file, folder, &tenant.prefix, inspector.progress())).await?;
         let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
-        let bump = bump.above(contents.revision()) - contents.revision();
+        let bump = waiter.wait(choose_bump(context, contents.revision(), bump, USUAL_BUMP)).await?;
         Ok((tenant.clone(), waiter.wait(Import::plan(site, &tenancy, contents, bump)).await?))
     }
 
@@ -273,8 +273,7 @@ async fn check_risks(
 
     match import.method {
         Method::Restore if import.phase == Phase::Exported => {
-            let revision = import.site.describe(false).await?.revision;
-            context.warn_and_ask(&exported_warning(name, RECLAIM_BUMP, revision)).await
+            context.warn_and_ask(&exported_warning(name)).await
         }
         Method::Rewrite if import.has_leases => {
             context

@@ -5,14 +5,10 @@ use drystone_api::transferpb::{Phase, step::Action};
 use drystone_inspect::tenancy::TenantSite;
 use drystone_transfer::{Site as _, Transfer, tenant_of};
 
-use super::Bump;
-use super::{RAISED, name, report};
+use super::{RAISED, USUAL_BUMP, choose_bump, given_bump, name, report};
 use crate::commands::inspect::open;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
-
-/// Twice the default bump of an import, which the tenant's clients may have seen elsewhere.
-pub(super) const RECLAIM_BUMP: Bump = Bump::AtMost(2_000_000_000);
 
 pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let name = name(context)?;
@@ -54,14 +50,14 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
     let name = site.name();
     let found = site.describe(false).await?;
     let version = tenant_of(&found).map_or(0, |it| it.version);
-    let bump = Bump::of(context);
+    let bump = given_bump(context);
     let is_forced = context.flags.bool("force");
     let refuse =
         |why| Err(Failure::new(Exit::ERROR, format!("cannot resume tenant {name}: {why}")));
 
     match found.phase() {
         Phase::Done | Phase::Held | Phase::Restoring | Phase::Importing => return Ok(()),
-        Phase::Exported if bump == Bump::Exactly(0) => return Ok(()),
+        Phase::Exported if bump == Some(0) => return Ok(()),
         Phase::Arriving => {
             return refuse(
                 "an unfinished move has copied only part of the tenant's data. Run the move again, \
@@ -80,9 +76,7 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
                  cluster has lost the tenant",
             );
         }
-        Phase::Exported => {
-            context.warn_and_ask(&exported_warning(name, bump, found.revision)).await?
-        }
+        Phase::Exported => context.warn_and_ask(&exported_warning(name)).await?,
         Phase::Moved | Phase::Ready => {
             context
                 .confirm(&format!(
@@ -93,33 +87,30 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
         }
     }
 
-    reclaim(site, version, bump).await?;
+    reclaim(context, site, version, bump).await?;
     context.err(RAISED);
     Ok(())
 }
 
-/// `revision` is the cluster's.
-pub(super) fn exported_warning(name: &str, bump: Bump, revision: i64) -> String {
-    let warning = format!(
+pub(super) fn exported_warning(name: &str) -> String {
+    format!(
         "tenant {name} was frozen and exported. If the exported copy is running on another \
          cluster, stop it there and restart the tenant's clients. Writes made on the other \
          cluster are not copied back."
-    );
-    match (bump, bump.above(revision) - revision) {
-        (Bump::AtMost(wanted), raise) if raise < wanted => format!(
-            "{warning} This cluster was recently recovered or restored, so its revision is raised \
-             by only {raise}. Clients of a copy with a larger bump, as from etcdutl, will see it \
-             fall, and must be restarted. To avoid that, run `drystone ctl tenant resume {name} \
-             --bump-revision={wanted}` while the tenant is frozen and exported."
-        ),
-        _ => warning,
-    }
+    )
 }
 
 /// Takes back a tenant with this version, above the revisions that its clients saw elsewhere. Returns its new version.
-pub(super) async fn reclaim(site: &TenantSite, version: u64, bump: Bump) -> Result<u64, Failure> {
+pub(super) async fn reclaim(
+    context: &mut Context<'_>,
+    site: &TenantSite,
+    version: u64,
+    bump: Option<i64>,
+) -> Result<u64, Failure> {
+    let revision = site.describe(false).await?.revision;
+    let bump = choose_bump(context, revision, bump, 2 * USUAL_BUMP).await?;
+
     let transfer = Transfer::new(site);
-    let seen = bump.above(site.describe(false).await?.revision);
-    transfer.step_from(version, Action::Reclaim(seen)).await?;
+    transfer.step_from(version, Action::Reclaim(revision.saturating_add(bump))).await?;
     Ok(tenant_of(&transfer.describe(false).await?).map_or(0, |it| it.version))
 }

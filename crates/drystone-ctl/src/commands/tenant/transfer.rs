@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use drystone_admin::revisions::limited_bump;
 use drystone_api::drystonepb::Tenant;
 use drystone_inspect::tenancy::{self, Contents, Exported, Purpose, TenantSite, TenantState};
 use drystone_inspect::text::shell_word;
 use drystone_inspect::{Inspector, KeySelection, Point, View};
 
-use super::name;
 use super::replacement::{Replacement, import_command, require_current};
+use super::{USUAL_BUMP, given_bump, name};
 use crate::commands::exact_args;
 use crate::commands::inspect::{Field, Waiter, keys, open_with_settings, required_point, warn_of};
 use crate::context::{Context, Limit};
@@ -33,6 +34,15 @@ pub(crate) async fn export(context: &mut Context<'_>) -> Result<Exit, Failure> {
         context.err(format!(
             "Note: this cluster no longer renews the leases of tenant {name}, so that another \
              cluster can take over those leases."
+        ));
+    }
+
+    // A resume is limited in the same way, and must still pass the copy's revision.
+    let bump = limited_bump(view.revision, USUAL_BUMP, drystone_inspect::now_ms());
+    if leaving.is_some() && bump < USUAL_BUMP {
+        context.err(format!(
+            "Note: this cluster was recently recovered or restored. If you restore the file with \
+             etcdutl, pass --bump-revision={bump}, so that the tenant can safely come back."
         ));
     }
 
@@ -110,7 +120,7 @@ async fn export_at(
 pub(crate) async fn import(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [name, file] =
         exact_args(context, "expected two arguments: a tenant name and a snapshot file")?;
-    let bump = super::Bump::of(context);
+    let bump = given_bump(context);
     let folder = context.flags.text("folder");
     if !folder.is_empty() && context.flags.bool("all-folders") {
         return Err(Failure::arguments("--folder and --all-folders cannot be used together"));
@@ -154,7 +164,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     // A snapshot or a backup may be from before a restore of the cluster, and have a higher revision.
     let mut replacement =
         Replacement { inspector, waiter, records, name, has_begun: resumed.is_some() };
-    let restored = replacement.run(context, &file, &source?, super::Bump::Exactly(0)).await;
+    let restored = replacement.run(context, &file, &source?, Some(0)).await;
     file.disable_cleanup(restored.is_err() && replacement.has_begun);
     restored
 }

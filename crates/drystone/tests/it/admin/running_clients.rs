@@ -84,17 +84,24 @@ fn keys_never_pass_to_another_tenant_of_the_same_name() {
 }
 
 #[test]
-fn a_resume_says_so_if_the_clock_limits_its_bump() {
+fn after_a_recovery_a_resume_still_passes_a_copy_with_the_bump_that_the_export_names() {
     let mut site = Site::started(2, "");
-    let resume = "first; ctl tenant freeze shop; rm -f shop.db; ctl tenant export shop shop.db
-        ctl tenant resume shop 2>&1";
+    let export =
+        "first; ctl tenant freeze shop; rm -f shop.db; ctl tenant export shop shop.db 2>&1";
+    let resume = "first; ctl tenant resume shop 2>&1";
     site.ok("ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k v");
-    assert!(!site.ok(resume).contains("--bump-revision=2000000000"));
+    assert!(![export, resume].iter().any(|it| site.ok(it).contains("--bump-revision=")));
 
     site.assert_equal_hashes();
     site.kill(2);
     site.eventually("drystone utl recover --data-dir d1 -y");
+    let note = site.ok(export);
+    let (_, rest) = note.split_once("--bump-revision=").expect(&note);
+    let bump: i64 = rest.split_once(',').unwrap().0.parse().unwrap();
+    let of_copy = site.revision() + bump;
+
     assert!(site.ok(resume).contains("--bump-revision=2000000000"));
+    assert!(site.revision() > of_copy);
 }
 
 #[test]
