@@ -37,6 +37,8 @@ const LASTING_PARTS: usize = 6;
 /// Separate reserves for small requests, small responses, small events, state, renewals and connections, so that
 /// no amount of one kind can stop the others.
 const RESERVE_PARTS: [usize; 6] = [6, 4, 2, 2, 1, 2];
+/// Events that are pinned on the overdraft are borrowed too, but from no reserve. So others lose no room to them.
+const OVERPINNED: usize = RESERVE_PARTS.len();
 /// What the buffers of all connections share at the limit. Each write may take a sixteenth of what is left of it.
 const BUFFER_PARTS: usize = 2;
 /// A connection's fixed cost covers a write of this size.
@@ -111,7 +113,7 @@ pub struct Usage {
     busy: [usize; 2],
     /// What was taken from each reserve. Only the entry that took it repays it, or a holder could keep its small
     /// calls and borrow again whenever a large one ends.
-    borrowed: [usize; 6],
+    borrowed: [usize; 7],
 }
 
 impl Usage {
@@ -174,7 +176,7 @@ pub(super) struct Ledger {
     limit: usize,
     pub(super) usage: Usage,
     /// What occupies each reserve.
-    borrowed: [usize; 6],
+    borrowed: [usize; 7],
     entries: Slab<Entry>,
     holders: Slab<Holder>,
     users: BTreeMap<Arc<str>, usize>,
@@ -185,8 +187,6 @@ pub(super) struct Ledger {
     served: [usize; 2],
     /// One small and one large call that may grow whatever the total is, usually until they end.
     overdrafts: [Option<Id>; 2],
-    /// How far above the limit the total was when the large overdraft last pinned events.
-    overpinned: usize,
     /// The largest refusal since the last sweep, and whether the anonymous callers' cap caused one.
     refused_bytes: usize,
     has_refused_anonymous: bool,
@@ -278,7 +278,7 @@ impl Ledger {
             return Ok(());
         }
         if may_overdraw && self.overdraw(id, kind, bytes, 1) {
-            self.overpinned = self.usage.bytes().saturating_sub(self.limit);
+            self.lend(id, OVERPINNED, bytes.min(self.usage.bytes().saturating_sub(self.limit)));
             return Ok(());
         }
 
@@ -299,7 +299,7 @@ impl Ledger {
             *usage.of(kind) -= bytes;
             // Calls and events repay last, because they change their form and their size while they are sent.
             usage.borrowed = from_fn(|reserve| match reserve {
-                ..=2 => debts[reserve].min(usage.calls + usage.pinned),
+                ..=2 | OVERPINNED => debts[reserve].min(usage.calls + usage.pinned),
                 _ if kind.reserve() == Some(reserve) => debts[reserve].saturating_sub(bytes),
                 _ => debts[reserve],
             });
@@ -368,7 +368,8 @@ impl Ledger {
     /// stopped first, and each leaves room for smaller ones. `added` is the part that is not in the total yet.
     fn borrow(&mut self, id: Id, kind: Kind, bytes: usize, added: usize) -> bool {
         let is_large = self.is_large(id, kind, bytes);
-        let covered = self.limit + self.overdrawn() + self.borrowed.iter().sum::<usize>();
+        let overdrawn = self.overdrafts[1].map_or(0, |it| self.entries[it].usage.calls);
+        let covered = self.limit + overdrawn + self.borrowed.iter().sum::<usize>();
         let excess = self.usage.bytes().saturating_sub(covered);
         // A call leaves room for two more of its size, and a pin for none: its event is counted already.
         let needed = bytes + 2 * added;
@@ -394,19 +395,17 @@ impl Ledger {
         let parts = RESERVE_PARTS[reserve] / if is_busy { 2 } else { 1 };
         let has_room = fits(held, self.borrowed[reserve], parts);
         if has_room {
-            self.update(id, |entry| entry.usage.borrowed[reserve] += bytes);
-            self.borrowed[reserve] += bytes;
+            self.lend(id, reserve, bytes);
         }
         has_room
     }
 
-    /// What the large overdraft adds to the total. Others lose no room to it, however long it takes.
-    fn overdrawn(&self) -> usize {
-        let usage = self.overdrafts[1].map(|id| &self.entries[id].usage);
-        usage.map_or(0, |usage| usage.calls + usage.pinned.min(self.overpinned))
+    fn lend(&mut self, id: Id, reserve: usize, bytes: usize) {
+        self.update(id, |entry| entry.usage.borrowed[reserve] += bytes);
+        self.borrowed[reserve] += bytes;
     }
 
-    fn repay(&mut self, repaid: [usize; 6]) {
+    fn repay(&mut self, repaid: [usize; 7]) {
         // What has found room below the limit no longer occupies a reserve.
         let excess = self.usage.bytes().saturating_sub(self.limit);
         self.borrowed = from_fn(|it| self.borrowed[it].saturating_sub(repaid[it]).min(excess));

@@ -546,6 +546,29 @@ fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
 }
 
 #[test]
+fn a_pin_on_the_overdraft_excuses_only_its_own_events_and_only_while_they_exist() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
+    let pin_and_flood = |ledger: &mut Ledger, bytes, round: usize| {
+        ledger.add(events, Kind::Call, bytes);
+        ledger.try_add(stream, Kind::Pinned, bytes).unwrap();
+        for user in 100 * round..100 * (round + 1) {
+            flood(ledger, &user.to_string(), Kind::Call, 100_000);
+        }
+    };
+    let room = LIMIT / PARTS * LARGE_PARTS;
+
+    pin_and_flood(ledger, 2 * LIMIT, 0);
+    (1..10).for_each(|round| pin_and_flood(ledger, 100, round));
+    assert!(ledger.usage.bytes() <= 2 * LIMIT + room + 1_000);
+
+    // A tenant's stream frees the events when it converts them, and keeps its pin.
+    ledger.release(events, Kind::Call, 2 * LIMIT);
+    pin_and_flood(ledger, 100, 10);
+    assert!(ledger.usage.bytes() <= LIMIT + room + 1_000);
+}
+
+#[test]
 fn events_that_move_from_a_queue_to_its_stream_stay_in_their_reserve() {
     let ledger = &mut Ledger::new(LIMIT);
     let events = ledger.open_connection("events".into());
