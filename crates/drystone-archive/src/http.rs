@@ -9,6 +9,7 @@ pub(crate) use drystone_go::proxy::{Proxies, Proxy};
 
 use async_trait::async_trait;
 use connect::Connector;
+use drystone_types::text::with_sources;
 use http::header::PROXY_AUTHORIZATION;
 use http::uri::Scheme;
 use http_body_util::BodyExt;
@@ -83,7 +84,7 @@ impl HttpService for Http {
         let answer = self.client.request(request).await.map_err(|error| {
             let cause = error.source().unwrap_or(&error);
             if error.is_connect() {
-                failure(HttpErrorKind::Connect, one_line(cause))
+                failure(HttpErrorKind::Connect, with_sources(cause))
             } else {
                 interrupted(cause, idle_timeout)
             }
@@ -103,7 +104,8 @@ impl HttpService for Http {
 
 /// The kind decides whether `object_store` repeats the request.
 fn interrupted(error: &(dyn Error + 'static), idle_timeout: Duration) -> HttpError {
-    let mut io_errors = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>());
+    let causes = iter::successors(Some(error), |&error| error.source());
+    let mut io_errors = causes.filter_map(|cause| cause.downcast_ref::<io::Error>());
     if io_errors.any(|error| error.kind() == io::ErrorKind::TimedOut) {
         let reason = format!("no data was sent or received for {idle_timeout:?}");
         return failure(HttpErrorKind::Timeout, reason);
@@ -113,18 +115,9 @@ fn interrupted(error: &(dyn Error + 'static), idle_timeout: Duration) -> HttpErr
         error.is_canceled() || error.is_closed() || error.is_incomplete_message()
     });
     let kind = if was_closed { HttpErrorKind::Request } else { HttpErrorKind::Interrupted };
-    failure(kind, one_line(error))
+    failure(kind, with_sources(error))
 }
 
 pub(crate) fn failure(kind: HttpErrorKind, reason: String) -> HttpError {
     HttpError::new_boxed(kind, reason.into())
-}
-
-/// An error with its sources.
-pub(crate) fn one_line(error: &(dyn Error + 'static)) -> String {
-    causes(error).map(ToString::to_string).collect::<Vec<_>>().join(": ")
-}
-
-fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    iter::successors(Some(error), |&error| error.source())
 }

@@ -1,8 +1,8 @@
 //! Makes connections: direct or through a proxy, with or without TLS.
 
-use super::one_line;
 use drystone_go::proxy::{Proxies, Proxy, host, is_metadata_service, port};
 use drystone_net::timeout;
+use drystone_types::text::with_sources;
 use futures::future::BoxFuture;
 use http::Uri;
 use http::uri::Scheme;
@@ -53,8 +53,8 @@ impl Connector {
             return Ok(Stream { io: dial(self.tls, uri).await?, is_to_proxy: false });
         };
         let name = proxy.uri.clone();
-        let connected = through(self.tls, proxy, uri).await;
-        Ok(connected.map_err(|error| format!("through the proxy {name}: {}", one_line(&*error)))?)
+        let connected = through(self.tls, proxy, uri).await.map_err(|error| with_sources(&*error));
+        Ok(connected.map_err(|reason| format!("through the proxy {name}: {reason}"))?)
     }
 }
 

@@ -5,7 +5,7 @@
 //! is therefore read through this module, which checks it. Errors show no value: it may be a secret.
 
 use crate::Error;
-use crate::http::{Http, Proxies, Proxy, one_line};
+use crate::http::{Http, Proxies, Proxy};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
@@ -100,7 +100,7 @@ impl Env {
         let settings = drystone_tls::Settings { trusted_ca, ..Default::default() };
         drystone_tls::Connector::new(&settings, &[]).map_err(|error| {
             let name = bundle.map_or("TLS", |bundle| &bundle.name);
-            invalid(name, format!("cannot be used: {}", one_line(&error)))
+            invalid(name, format!("cannot be used: {}", drystone_types::text::with_sources(&error)))
         })
     }
 }
