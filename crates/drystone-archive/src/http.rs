@@ -65,9 +65,13 @@ impl fmt::Debug for Http {
     }
 }
 
-impl HttpConnector for Http {
+/// Makes `object_store` send its requests through a service, whatever its own options say.
+#[derive(Debug)]
+pub(crate) struct ServiceConnector<S>(pub(crate) S);
+
+impl<S: HttpService + Clone> HttpConnector for ServiceConnector<S> {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.clone()))
+        Ok(HttpClient::new(self.0.clone()))
     }
 }
 

@@ -3,6 +3,7 @@
 use super::credentials::{checked, login_retries, store_retries};
 use super::env::{Env, configure, invalid};
 use crate::Error;
+use crate::http::ServiceConnector;
 use object_store::azure::{AzureConfigKey as Key, MicrosoftAzure, MicrosoftAzureBuilder};
 use std::collections::BTreeMap;
 
@@ -61,7 +62,7 @@ pub(super) fn open(container: &str, mut env: Env) -> Result<MicrosoftAzure, Erro
     };
     let builder = MicrosoftAzureBuilder::new()
         .with_container_name(container)
-        .with_http_connector(env.http("AZURE_")?)
+        .with_http_connector(ServiceConnector(env.http("AZURE_")?))
         .with_retry(login_retries());
     configure(&settings, |settings| {
         let set = |builder: MicrosoftAzureBuilder, (key, value)| builder.with_config(key, value);

@@ -3,6 +3,7 @@
 use super::credentials::{checked, login_retries, store_retries};
 use super::env::{Env, Variable, configure, http_url};
 use crate::Error;
+use crate::http::ServiceConnector;
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder, GoogleConfigKey as Key};
 
 pub(super) fn open(bucket: &str, env: &Env) -> Result<GoogleCloudStorage, Error> {
@@ -16,7 +17,7 @@ pub(super) fn open(bucket: &str, env: &Env) -> Result<GoogleCloudStorage, Error>
     }
     let builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(bucket)
-        .with_http_connector(env.http("GOOGLE_")?)
+        .with_http_connector(ServiceConnector(env.http("GOOGLE_")?))
         .with_retry(login_retries());
     let mut source =
         "the gcloud login or the metadata server (GOOGLE_APPLICATION_CREDENTIALS is not set)";

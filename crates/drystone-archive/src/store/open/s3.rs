@@ -7,7 +7,7 @@ mod profile;
 use super::credentials::{checked, login_retries, store_retries};
 use super::env::{Env, Variable, configure, http_url, invalid, is_label};
 use crate::Error;
-use crate::http::Http;
+use crate::http::{Http, ServiceConnector};
 use adaptive::Adaptive;
 use metadata::{Container, Instance, Token};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
@@ -29,7 +29,7 @@ pub(super) fn open(bucket: &str, mut env: Env) -> Result<Adaptive, Error> {
     let login = login.with_bucket_name(bucket).with_retry(login_retries()).build()?;
     let builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
-        .with_http_connector(http)
+        .with_http_connector(ServiceConnector(http))
         .with_retry(store_retries())
         .with_credentials(checked(login.credentials(), source));
     let checksums = env.get("AWS_REQUEST_CHECKSUM_CALCULATION").map(Variable::trimmed);
@@ -121,7 +121,7 @@ fn settings<'a>(bucket: &str, env: &'a Env) -> Result<Vec<(Key, &'a Variable, St
 
 /// A builder that has only the credentials, and where they come from. The order is that of AWS's SDKs.
 fn login(env: &Env, http: &Http) -> Result<(AmazonS3Builder, &'static str), Error> {
-    let builder = AmazonS3Builder::new().with_http_connector(http.clone());
+    let builder = AmazonS3Builder::new().with_http_connector(ServiceConnector(http.clone()));
     if env.first(&KEYS).is_some() {
         Ok((access_key(env, builder)?, "the access key"))
     } else if let Some(token_file) = env.get(WEB_IDENTITY) {
@@ -138,11 +138,12 @@ fn login(env: &Env, http: &Http) -> Result<(AmazonS3Builder, &'static str), Erro
         let builder = builder
             .with_config(Key::ContainerCredentialsFullUri, url)
             .with_config(Key::ContainerAuthorizationTokenFile, "/dev/null")
-            .with_http_connector(Container { http: http.clone(), token });
+            .with_http_connector(ServiceConnector(Container { http: http.clone(), token }));
         Ok((builder, "the container's role"))
     } else {
         let source = "AWS_ACCESS_KEY_ID (not set), an AWS profile (not set) or an instance role";
-        Ok((instance(env, builder.with_http_connector(Instance(http.clone())))?, source))
+        let builder = builder.with_http_connector(ServiceConnector(Instance(http.clone())));
+        Ok((instance(env, builder)?, source))
     }
 }
 

@@ -7,10 +7,7 @@ use async_trait::async_trait;
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use http_body_util::{BodyExt, Limited};
-use object_store::ClientOptions;
-use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
-};
+use object_store::client::{HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
 use std::fmt;
 use std::path::PathBuf;
 
@@ -50,12 +47,6 @@ impl Token {
     }
 }
 
-impl HttpConnector for Container {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.clone()))
-    }
-}
-
 #[async_trait]
 impl HttpService for Container {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
@@ -71,12 +62,6 @@ impl HttpService for Container {
 /// Asks the instance metadata service. Outside of AWS anything may answer at its address.
 #[derive(Clone, Debug)]
 pub(super) struct Instance(pub(super) Http);
-
-impl HttpConnector for Instance {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.clone()))
-    }
-}
 
 #[async_trait]
 impl HttpService for Instance {
