@@ -64,9 +64,7 @@ pub(super) fn open(container: &str, mut env: Env) -> Result<MicrosoftAzure, Erro
         .with_container_name(container)
         .with_http_connector(ServiceConnector(env.http("AZURE_")?))
         .with_retry(login_retries());
-    configure(&settings, |settings| {
-        let set = |builder: MicrosoftAzureBuilder, (key, value)| builder.with_config(key, value);
-        let builder = settings.into_iter().fold(builder.clone(), set);
+    configure(&settings, &builder, MicrosoftAzureBuilder::with_config, |builder| {
         let credentials = checked(builder.clone().build()?.credentials(), source);
         builder.with_retry(store_retries()).with_credentials(credentials).build()
     })

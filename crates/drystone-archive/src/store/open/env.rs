@@ -189,15 +189,17 @@ impl Variable {
     }
 }
 
-/// Gives `settings` to `build`. `object_store` does not say which of them it refuses, so on an error
-/// this looks for the one without which it succeeds.
-pub(super) fn configure<K: Copy, S>(
+/// Gives `settings` to `builder` with `set`, and then builds the store. `object_store` does not say which
+/// of them it refuses, so on an error this looks for the one without which it succeeds.
+pub(super) fn configure<K: Copy, B: Clone, S>(
     settings: &[(K, &Variable, String)],
-    build: impl Fn(Vec<(K, &str)>) -> object_store::Result<S>,
+    builder: &B,
+    set: impl Fn(B, K, String) -> B,
+    build: impl Fn(B) -> object_store::Result<S>,
 ) -> Result<S, Error> {
     let without = |left_out: Option<usize>| {
         let kept = settings.iter().enumerate().filter(|(number, _)| Some(*number) != left_out);
-        build(kept.map(|(_, (key, _, value))| (*key, value.as_str())).collect())
+        build(kept.fold(builder.clone(), |it, (_, (key, _, value))| set(it, *key, value.clone())))
     };
     without(None).map_err(|error| {
         match (0..settings.len()).find(|number| without(Some(*number)).is_ok()) {

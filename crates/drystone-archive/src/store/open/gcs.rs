@@ -39,10 +39,7 @@ pub(super) fn open(bucket: &str, env: &Env) -> Result<GoogleCloudStorage, Error>
         }
         settings.push((key, variable, value));
     }
-    configure(&settings, |settings| {
-        let set =
-            |builder: GoogleCloudStorageBuilder, (key, value)| builder.with_config(key, value);
-        let builder = settings.into_iter().fold(builder.clone(), set);
+    configure(&settings, &builder, GoogleCloudStorageBuilder::with_config, |builder| {
         let credentials = checked(builder.clone().build()?.credentials(), source);
         builder.with_retry(store_retries()).with_credentials(credentials).build()
     })

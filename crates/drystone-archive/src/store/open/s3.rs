@@ -34,9 +34,7 @@ pub(super) fn open(bucket: &str, mut env: Env) -> Result<Adaptive, Error> {
         .with_credentials(checked(login.credentials(), source));
     let checksums = env.get("AWS_REQUEST_CHECKSUM_CALCULATION").map(Variable::trimmed);
     let wants_checksums = checksums.is_some_and(|when| when.eq_ignore_ascii_case("when_supported"));
-    configure(&settings(bucket, &env)?, |settings| {
-        let set = |builder: AmazonS3Builder, (key, value)| builder.with_config(key, value);
-        let usual = settings.into_iter().fold(builder.clone(), set);
+    configure(&settings(bucket, &env)?, &builder, AmazonS3Builder::with_config, |usual| {
         let mut fallback = usual.clone().with_disable_bulk_delete(true);
         if usual.get_config_value(&Key::Checksum).is_none() {
             fallback = fallback.with_checksum_algorithm(Checksum::SHA256);
