@@ -34,7 +34,8 @@ impl Archive {
         key: Option<Key>,
         env: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, Error> {
-        Self::open_url(url, key, env, false)
+        let (store, root) = object_store(url, Env::new(env), false)?;
+        Ok(Self { store, root, key })
     }
 
     /// [`Archive::open`], but a directory that does not exist is created.
@@ -46,23 +47,14 @@ impl Archive {
         key: Option<Key>,
         env: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, Error> {
-        Self::open_url(url, key, env, true)
+        let (store, root) = object_store(url, Env::new(env), true)?;
+        Ok(Self { store, root, key })
     }
 
     /// The variables of this process. Unlike [`std::env::vars`], it does not panic if one is not UTF-8.
     pub fn environment() -> impl Iterator<Item = (String, String)> {
         let text = |text: OsString| text.to_string_lossy().into_owned();
         std::env::vars_os().map(move |(name, value)| (text(name), text(value)))
-    }
-
-    fn open_url(
-        url: &str,
-        key: Option<Key>,
-        env: impl IntoIterator<Item = (String, String)>,
-        creates: bool,
-    ) -> Result<Self, Error> {
-        let (store, root) = object_store(url, Env::new(env), creates)?;
-        Ok(Self { store, root, key })
     }
 }
 
