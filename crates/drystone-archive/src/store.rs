@@ -392,17 +392,11 @@ impl BaseUpload {
     /// When the store fails. Call [`BaseUpload::abort`] then.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
         self.parts.wait_for_capacity(PARTS_WAITING_MAX).await?;
-        match &mut self.sealer {
-            Some(sealer) => {
-                let sealed = sealer.push(bytes)?;
-                self.bytes += sealed.len() as u64;
-                self.parts.write(&sealed);
-            }
-            None => {
-                self.bytes += bytes.len() as u64;
-                self.parts.write(bytes);
-            }
-        }
+
+        let sealed = self.sealer.as_mut().map(|sealer| sealer.push(bytes)).transpose()?;
+        let stored = sealed.as_deref().unwrap_or(bytes);
+        self.bytes += stored.len() as u64;
+        self.parts.write(stored);
         Ok(())
     }
 
