@@ -135,10 +135,12 @@ impl<F: FnMut(&ImageHeader, &[u8]) -> Result<(), Error>> Unpacker<F> {
         }
     }
 
+    /// Decides on the format, unless that is known.
     fn begin(&mut self) -> Result<(), Error> {
-        let State::Beginning(first) = std::mem::replace(&mut self.state, State::Plain) else {
-            return Ok(());
-        };
+        let State::Beginning(first) = &mut self.state else { return Ok(()) };
+        let first = std::mem::take(first);
+        self.state = State::Plain;
+
         if !first.starts_with(&MAGIC[..7]) {
             return self.push(&first);
         }
@@ -172,17 +174,14 @@ impl<F: FnMut(&ImageHeader, &[u8]) -> Result<(), Error>> Unpacker<F> {
 
     /// Fails when the end is missing, or the checksum of a compressed image is wrong.
     pub(crate) fn finish(mut self) -> Result<ImageHeader, Error> {
-        self.begin_if_short()?;
+        // An image may be shorter than a header.
+        self.begin()?;
         self.unpack(GzDecoder::try_finish)?;
         match self.state {
             State::Compressed { header, bytes_left: 0, .. } => Ok(header),
             State::Compressed { .. } => Err(self.damaged("it is truncated")),
             State::Beginning(_) | State::Plain => Ok(ImageHeader::default()),
         }
-    }
-
-    fn begin_if_short(&mut self) -> Result<(), Error> {
-        if matches!(self.state, State::Beginning(_)) { self.begin() } else { Ok(()) }
     }
 }
 
