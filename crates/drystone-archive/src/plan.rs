@@ -154,17 +154,13 @@ pub fn plan(timelines: &[Timeline], target: Target) -> Result<Plan, Unreachable>
 
 /// The newest timeline with an image at or before `target`.
 fn timeline_for(timelines: &[Timeline], target: Target) -> Option<&Timeline> {
-    let usable = |timeline: &Timeline| timeline.base(target).is_some();
-    let newest = timelines.iter().filter(|timeline| usable(timeline)).max_by_key(|line| line.id);
-    match target {
-        // A revision may be in an older timeline only.
-        Target::Revision(revision) => timelines
-            .iter()
-            .filter(|timeline| usable(timeline) && timeline.revision() >= revision)
-            .max_by_key(|timeline| timeline.id)
-            .or(newest),
-        Target::Newest | Target::Time(_) | Target::Index(_) => newest,
-    }
+    // A revision may be in an older timeline only.
+    let has_revision = |timeline: &Timeline| match target {
+        Target::Revision(revision) => timeline.revision() >= revision,
+        Target::Newest | Target::Time(_) | Target::Index(_) => false,
+    };
+    let usable = timelines.iter().filter(|timeline| timeline.base(target).is_some());
+    usable.max_by_key(|timeline| (has_revision(timeline), timeline.id))
 }
 
 #[cfg(test)]
