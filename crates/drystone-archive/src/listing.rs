@@ -1,6 +1,6 @@
 //! A timeline with its head: what is known about it without reading its entries.
 
-use crate::{BaseName, Gap, Head, Target, Timeline};
+use crate::{BaseName, Gap, Head, LogName, Target, Timeline};
 use drystone_machine::HistoryId;
 use drystone_types::LogIndex;
 
@@ -27,6 +27,14 @@ pub struct Point {
 }
 
 impl Point {
+    fn of_image(name: BaseName) -> Self {
+        Self { index: name.index, time_ms: name.time_ms, revision: name.revision }
+    }
+
+    fn after_batch(name: LogName) -> Self {
+        Self { index: name.last, time_ms: name.time_ms, revision: name.revision }
+    }
+
     /// Whether the same log has revisions between this state and `later`.
     pub(crate) fn is_apart_from(self, later: BaseName) -> bool {
         later.index.0.saturating_sub(self.index.0) > 1
@@ -88,16 +96,8 @@ impl Listing {
     /// The states at the ends of its images and batches.
     pub(crate) fn points(&self) -> impl Iterator<Item = Point> {
         let Timeline { bases, logs, .. } = &self.timeline;
-        let bases = bases.iter().map(|base| base.name).map(|name| Point {
-            index: name.index,
-            time_ms: name.time_ms,
-            revision: name.revision,
-        });
-        bases.chain(logs.iter().map(|log| log.name).map(|name| Point {
-            index: name.last,
-            time_ms: name.time_ms,
-            revision: name.revision,
-        }))
+        let bases = bases.iter().map(|base| Point::of_image(base.name));
+        bases.chain(logs.iter().map(|log| Point::after_batch(log.name)))
     }
 
     /// The oldest state that it knows of.
@@ -135,10 +135,10 @@ impl Listing {
     pub fn restorable(&self, index: LogIndex) -> Option<Point> {
         let bases = self.timeline.bases.iter().map(|base| base.name);
         let base = bases.filter(|base| base.index <= index).max()?;
-        let mut end = Point { index: base.index, time_ms: base.time_ms, revision: base.revision };
+        let mut end = Point::of_image(base);
         for log in self.timeline.logs.iter().map(|log| log.name) {
             if end.index < index && log.first <= end.index.next() && log.last > end.index {
-                end = Point { index: log.last, time_ms: log.time_ms, revision: log.revision };
+                end = Point::after_batch(log);
             }
         }
         Some(end)
