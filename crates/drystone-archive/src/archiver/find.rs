@@ -102,7 +102,8 @@ impl<S: Source> Archiver<S> {
 
         // Continue only if the timeline ends with this member's own entries. Without a batch to
         // compare, the request ID in the head's anchor is the evidence.
-        let anchor = head.filter(|head| head.index == index).and_then(|head| head.anchor);
+        let head_at_end = head.filter(|head| head.index == index);
+        let anchor = head_at_end.and_then(|head| head.anchor);
         let is_own = history != HistoryId::NONE && head.is_some_and(|head| head.history == history);
         let chain = if has_other_key {
             Some(Chain(u64::MAX))
@@ -118,20 +119,17 @@ impl<S: Source> Archiver<S> {
         let revision = timeline.revision();
         let listing = Listing { timeline, head };
         let image = usable_image(&listing, index, chain);
-        let idle =
-            head.filter(|head| head.index == index).map(|head| head.idle).unwrap_or_default();
+        let idle = head_at_end.map(|head| head.idle).unwrap_or_default();
         Ok(Some(Position {
             timeline: id,
             index,
             revision,
             chain,
             idle,
-            seen: None,
             image,
-            is_broken: false,
             period_ms: head.map_or(0, |head| head.period_ms),
-            has_ended: false,
             anchor,
+            ..Position::default()
         }))
     }
 

@@ -22,7 +22,7 @@ pub(super) fn released_by(archived: LogIndex) -> LogIndex {
 const SPREAD_MS: u64 = 60_000;
 
 /// The end of a timeline.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Position {
     pub(super) timeline: u64,
     /// The last archived entry, and the revision and the chain after it.
@@ -54,13 +54,8 @@ impl Position {
             index: image.index,
             revision: image.revision,
             chain: Chain::first(seed, timeline),
-            idle: Idle::default(),
             seen: Some(now),
-            image: None,
-            is_broken: false,
-            period_ms: 0,
-            has_ended: false,
-            anchor: None,
+            ..Self::default()
         }
     }
 
