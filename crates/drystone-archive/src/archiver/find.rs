@@ -19,26 +19,19 @@ fn usable_image(listing: &Listing, index: LogIndex, chain: Chain) -> Option<Base
     if is_whole { listing.timeline.bases.last().map(|base| base.name) } else { None }
 }
 
-/// The end of a batch.
-struct Tail {
-    entries: VecDeque<Entry>,
-    chain: Chain,
-}
-
-impl Tail {
-    fn of(batch: &Batch) -> Result<Self, Invalid> {
-        let mut entries = VecDeque::new();
-        let mut chain = batch.header.map(|it| it.link.chain);
-        for logged in batch.entries() {
-            let entry = logged?.entry;
-            chain = chain.map(|chain| chain.after(&entry));
-            if entries.len() == COMPARED_MAX {
-                entries.pop_front();
-            }
-            entries.push_back(entry);
+/// The last entries of a batch, and the chain after them.
+fn tail(batch: &Batch) -> Result<(VecDeque<Entry>, Chain), Invalid> {
+    let mut entries = VecDeque::new();
+    let mut chain = batch.header.map(|it| it.link.chain);
+    for logged in batch.entries() {
+        let entry = logged?.entry;
+        chain = chain.map(|chain| chain.after(&entry));
+        if entries.len() == COMPARED_MAX {
+            entries.pop_front();
         }
-        Ok(Self { entries, chain: chain.unwrap_or(Chain::UNKNOWN) })
+        entries.push_back(entry);
     }
+    Ok((entries, chain.unwrap_or(Chain::UNKNOWN)))
 }
 
 impl<S: Source> Archiver<S> {
@@ -154,11 +147,11 @@ impl<S: Source> Archiver<S> {
                 return Ok(None);
             }
 
-            let tail =
-                self.source.compute(move || Tail::of(&batch)).await.ok_or(Error::Cancelled)?;
-            let tail = tail.map_err(|Invalid(reason)| Error::damaged(name.to_string(), reason))?;
-            let found = *newest.get_or_insert(tail.chain);
-            for entry in tail.entries.iter().rev() {
+            let damaged = |Invalid(reason)| Error::damaged(name.to_string(), reason);
+            let read = self.source.compute(move || tail(&batch)).await.ok_or(Error::Cancelled)?;
+            let (entries, chain) = read.map_err(damaged)?;
+            let found = *newest.get_or_insert(chain);
+            for entry in entries.iter().rev() {
                 let Some(own) = self.own_entry(entry.index).await else {
                     return Ok((is_own && entry.index < logs[0].last).then_some(found));
                 };
