@@ -163,7 +163,7 @@ pub async fn archive<S: Source>(
                 if flush.is_some() { Occasion::Flush } else { Occasion::Regular }
             }
             () = sleep_until(due) => Occasion::Regular,
-            () = source.recent().is_full.notified(), if !archiver.is_failing() => Occasion::Regular,
+            () = source.recent().is_full.notified(), if !archiver.is_failing => Occasion::Regular,
             () = sleep(IDLE_REPORT_PAUSE) => {
                 source.report(&archiver.report());
                 continue;

@@ -14,7 +14,7 @@ pub(super) struct Follower {
     /// What it had applied at its last checks, oldest first.
     applied: VecDeque<LogIndex>,
     /// Whether its last check has found what it looked for.
-    has_found: bool,
+    pub(super) has_found: bool,
 }
 
 /// What a check looks for.
@@ -34,10 +34,6 @@ impl Follower {
             self.applied.pop_front();
         }
         Expected { index, is_overdue }
-    }
-
-    pub(super) fn finish_check(&mut self, has_found: bool) {
-        self.has_found = has_found;
     }
 
     /// Whether the archive is known to keep up. `age_ms` have passed since a check last showed that,

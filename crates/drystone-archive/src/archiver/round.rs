@@ -80,7 +80,8 @@ pub(super) struct Archiver<S> {
     pub(super) cursor: Cursor,
     /// The steady clock when the archive was last known to be up to date; at first, the member's start.
     pub(super) restorable_ms: u64,
-    is_failing: bool,
+    /// Whether the last round has failed.
+    pub(super) is_failing: bool,
     pub(super) report: Report,
 }
 
@@ -102,10 +103,6 @@ impl<S: Source> Archiver<S> {
             is_failing: false,
             report: Report::default(),
         }
-    }
-
-    pub(super) fn is_failing(&self) -> bool {
-        self.is_failing
     }
 
     pub(super) fn is_writing_image(&self) -> bool {
@@ -411,7 +408,7 @@ impl<S: Source> Archiver<S> {
         }
 
         let found = end.map(|end| end >= Some(expected.index));
-        follower.finish_check(matches!(found, Ok(true)));
+        follower.has_found = matches!(found, Ok(true));
         match found {
             Ok(true) => self.restorable_ms = self.source.now().steady_ms,
             Ok(false) if expected.is_overdue => {
