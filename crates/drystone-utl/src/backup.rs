@@ -15,12 +15,12 @@ use anyhow::{Context, anyhow, bail};
 use clap::{Args, Subcommand};
 use drystone_archive::{Archive, Choice, Error, Key, Listing, Target};
 use drystone_go::read;
+use drystone_inspect::now_ms;
 use drystone_machine::HistoryId;
 use drystone_types::ClusterId;
 use drystone_types::url::without_passwords;
 use futures::future::join_all;
 use std::path::PathBuf;
-use std::time::UNIX_EPOCH;
 use tokio::runtime::Runtime;
 
 #[derive(Debug, Subcommand)]
@@ -147,10 +147,6 @@ fn may_succeed(own: &[Listing], other: &[Listing], target: Target) -> bool {
 
 fn hex(id: u64) -> String {
     format!("{id:016x}")
-}
-
-pub(crate) fn now_ms() -> u64 {
-    u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or_default()
 }
 
 impl Source {

@@ -37,7 +37,7 @@ fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
             if listings.is_empty() {
                 continue;
             }
-            let now_ms = crate::backup::now_ms();
+            let now_ms = drystone_inspect::now_ms();
             let listing = archive.choose(cluster, &listings, Target::Newest, now_ms).await?.listing;
             let revision = listing.last().revision;
             let time = format_time(listing.last().time_ms);
@@ -52,7 +52,7 @@ fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
         if texts.is_empty() {
             texts.push("the archive is empty".into());
         }
-        let written = archive.try_write(crate::backup::now_ms()).await;
+        let written = archive.try_write(drystone_inspect::now_ms()).await;
         if let Some(error) = written.context("cannot write to the archive")? {
             state = State::Warning;
             texts.push(format!(
