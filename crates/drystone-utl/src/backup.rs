@@ -56,8 +56,8 @@ pub(crate) struct Source {
     #[arg(long, visible_alias = "backup-timeline", value_name = "ID")]
     timeline: Option<String>,
     /// For `drystone ctl`: the history id of the running cluster. Timelines of other histories are left out.
-    #[arg(long, hide = true, value_name = "ID", value_parser = parse_history)]
-    history: Option<HistoryId>,
+    #[arg(long, hide = true, value_name = "ID", value_parser = read::id)]
+    history: Option<u64>,
     /// For `drystone ctl`: they are not left out, and a note says if one is used.
     #[arg(long, hide = true, requires = "history")]
     any_history: bool,
@@ -67,10 +67,6 @@ pub(crate) struct Source {
     /// For `drystone ctl`: among several clusters, this one is not meant.
     #[arg(long, hide = true, value_name = "ID", value_parser = read::id)]
     avoid_cluster: Option<u64>,
-}
-
-fn parse_history(text: &str) -> Result<HistoryId, String> {
-    read::id(text).map(HistoryId)
 }
 
 /// The backups of one cluster.
@@ -226,8 +222,8 @@ impl Source {
         let key = keys.into_iter().reduce(Key::and);
         let archive = Archive::open(&self.url, key, Archive::environment())?;
         let cluster = runtime.block_on(self.cluster(&archive, target))?;
-        let Self { history, any_history, .. } = *self;
-        Ok(Opened { runtime, archive, cluster, history, any_history })
+        let history = self.history.map(HistoryId);
+        Ok(Opened { runtime, archive, cluster, history, any_history: self.any_history })
     }
 }
 
