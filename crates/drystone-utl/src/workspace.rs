@@ -1,6 +1,7 @@
 //! A temporary folder that is removed in any case, also by Ctrl-C.
 
 use crate::cancel::{remove, remove_if_cancelled};
+use crate::space::check_space;
 use anyhow::Context;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt as _;
@@ -23,6 +24,12 @@ impl Workspace {
         let workspace = Self { dir };
         remove_if_cancelled(workspace.dir.clone())?;
         Ok(workspace)
+    }
+
+    /// [`Workspace::create`], if `bytes` are free there.
+    pub(crate) fn with_room(parent: &Path, bytes: u64) -> anyhow::Result<Self> {
+        check_space(parent, bytes)?;
+        Self::create(parent)
     }
 
     pub(crate) fn dir(&self) -> &Path {

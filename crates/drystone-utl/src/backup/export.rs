@@ -5,7 +5,6 @@ use super::moment::Moment;
 use super::replay::{needed_bytes, replay};
 use crate::export::{check_target, save};
 use crate::print::{Format, lines};
-use crate::space::check_space;
 use crate::workspace::Workspace;
 use clap::Args;
 use drystone_archive::{Error, format_time};
@@ -41,8 +40,7 @@ fn export(args: &BackupExport) -> anyhow::Result<ExportReport> {
     let all = args.moment.listings(&opened)?;
     let choice = args.moment.choose(&opened, args.source.chosen(&all)?)?;
     let route = args.moment.route(&choice)?;
-    check_space(folder, needed_bytes(&route.plan))?;
-    let workspace = Workspace::create(folder)?;
+    let workspace = Workspace::with_room(folder, needed_bytes(&route.plan))?;
     let (store, reached) = replay(&opened, route, workspace.dir(), None)?;
     super::alarms::clear(&*store)?;
     save(&*store, &args.file)?;

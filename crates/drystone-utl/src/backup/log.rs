@@ -5,7 +5,6 @@ mod printer;
 use super::moment::{Moment, read_time};
 use super::replay::{Route, needed_bytes, replay};
 use super::{Opened, Source};
-use crate::space::check_space;
 use crate::workspace::Workspace;
 use anyhow::Context as _;
 use clap::Args;
@@ -134,9 +133,7 @@ fn print_from(
         _ => Target::Index(reach.index),
     };
     let plan = plan(&[alone.timeline], target)?;
-    let folder = std::env::temp_dir();
-    check_space(&folder, needed_bytes(&plan))?;
-    let workspace = Workspace::create(&folder)?;
+    let workspace = Workspace::with_room(&std::env::temp_dir(), needed_bytes(&plan))?;
     replay(opened, Route::exactly(plan, target), workspace.dir(), Some(printer.clone()))?;
     Ok(())
 }

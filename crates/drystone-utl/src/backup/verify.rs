@@ -4,7 +4,6 @@ use super::replay::{Route, download, needed_bytes, replay};
 use super::{Opened, Source};
 use crate::hashkv::hash;
 use crate::print::{lines, progress};
-use crate::space::check_space;
 use crate::workspace::Workspace;
 use anyhow::{Context, bail};
 use clap::Args;
@@ -36,9 +35,8 @@ pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
     let choice = opened.choose(listings, Target::Newest)?;
     let temp_dir = args.temp_dir.clone().unwrap_or_else(std::env::temp_dir);
     let plan = choice.plans().next().context("the backup has no base image yet")?;
-    check_space(&temp_dir, needed_bytes(&plan))?;
     let newest = {
-        let workspace = Workspace::create(&temp_dir)?;
+        let workspace = Workspace::with_room(&temp_dir, needed_bytes(&plan))?;
         hash(replay(&opened, Route::exactly(plan, choice.target), workspace.dir(), None)?.0, 0)?
     };
     if choice.listing.timeline.bases.len() > 1 {
@@ -104,8 +102,7 @@ fn compare_images(opened: &Opened, timeline: &Timeline, temp_dir: &Path) -> anyh
     let Some(image) = before.bases.pop() else { return Ok(()) };
     let target = Target::Index(image.name.index);
     let plan = plan(&[before], target)?;
-    check_space(temp_dir, needed_bytes(&plan) + image.bytes)?;
-    let workspace = Workspace::create(temp_dir)?;
+    let workspace = Workspace::with_room(temp_dir, needed_bytes(&plan) + image.bytes)?;
     let older = plan.base.name;
     let (store, _) = replay(opened, Route::exactly(plan, target), workspace.dir(), None)?;
     let (found, _) = download(opened, timeline.id, image, &workspace.path("image.db"))?;
