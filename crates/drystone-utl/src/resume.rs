@@ -1,7 +1,6 @@
 //! Commands that write a data directory continue after an interruption.
 
 use crate::cancel::advise_if_cancelled;
-use crate::space::{bytes_below, check_space};
 use anyhow::Context;
 use drystone_config::Config;
 use drystone_datadir::{Layout, NewDataDir, SEGMENT_BYTES};
@@ -18,12 +17,6 @@ pub(crate) fn identify(file: &Path) -> anyhow::Result<String> {
         found.mtime(),
         found.mtime_nsec()
     ))
-}
-
-/// Checks that `needed` bytes fit into a data directory. What an earlier attempt wrote there is kept or
-/// freed, so it counts as free.
-pub(crate) fn check_remaining_space(data_dir: &Path, needed: u64) -> anyhow::Result<()> {
-    check_space(data_dir, needed.saturating_sub(bytes_below(data_dir)))
 }
 
 /// Checks that a restore of `store_bytes` can be written, with its log.

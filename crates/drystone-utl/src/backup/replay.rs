@@ -2,7 +2,7 @@
 
 use super::Opened;
 use crate::print::{copying, progress, reading};
-use crate::resume::check_remaining_space;
+use crate::space::{bytes_below, check_space};
 use anyhow::{Context, bail};
 use drystone_archive::{
     BaseName, Error, ImageHeader, Object, Plan, Reached, Replay, ReplayObserver, Target,
@@ -48,7 +48,9 @@ pub(super) fn download(
         if bar.position() == 0 && header.snapshot_bytes > 0 {
             bar.set_length(header.snapshot_bytes);
             let dir = path.parent().unwrap_or(path);
-            check_remaining_space(dir, header.snapshot_bytes.saturating_mul(2))?;
+            // What an earlier attempt wrote there is kept or freed, so it counts as free.
+            let needed = header.snapshot_bytes.saturating_mul(2).saturating_sub(bytes_below(dir));
+            check_space(dir, needed)?;
         }
         bar.inc(piece.len() as u64);
         file.write_all(piece).with_context(|| format!("cannot write {}", path.display()))
