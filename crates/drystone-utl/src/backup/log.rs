@@ -81,19 +81,16 @@ pub(super) fn run(args: &Log) -> anyhow::Result<()> {
         Arc::new(Printer::new(opened.cluster, filter, args.values_of.is_some(), first == 0));
     // One image leads to the end, unless entries are missing. The next one after them goes on.
     for start in &starts[first..] {
-        if printer
-            .reached()
-            .is_none_or(|index| start.1.name.index > index || is_beyond(start, index))
-        {
+        if printer.reached().is_none_or(|index| is_beyond(start, index)) {
             print_from(&opened, *start, &end, &printer)?;
         }
     }
     printer.finish()
 }
 
-/// Whether an image that is not newer than `index` leads further: a new timeline can begin right there.
+/// Whether an image leads further than `index`. It need not be newer: a new timeline can begin right there.
 fn is_beyond((listing, base): &Start<'_>, index: LogIndex) -> bool {
-    base.name.index == index && listing.last().index > index
+    base.name.index > index || (base.name.index == index && listing.last().index > index)
 }
 
 /// The images of the history that `end` belongs to, up to that state, the oldest first.

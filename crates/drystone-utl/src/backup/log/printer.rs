@@ -87,17 +87,12 @@ impl Printer {
         }
         let flushed = output.stdout.flush();
         output.note(flushed);
+
+        // A reader such as `head` has enough.
+        let is_broken_pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
         match output.error.take() {
-            // A reader such as `head` has enough.
-            Some(error)
-                if error
-                    .downcast_ref()
-                    .is_some_and(|it: &io::Error| it.kind() == io::ErrorKind::BrokenPipe) =>
-            {
-                Ok(())
-            }
-            Some(error) => Err(error),
-            None => Ok(()),
+            Some(error) if !error.downcast_ref().is_some_and(is_broken_pipe) => Err(error),
+            _ => Ok(()),
         }
     }
 
