@@ -63,16 +63,15 @@ impl Events {
             return Err(compacted(*self.revisions.start()));
         }
 
-        let revision = |event: &Event| event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
         let mut events = response.events;
         let complete = match events.last() {
-            Some(event) => revision(event) - i64::from(response.fragment),
+            Some(event) => event.revision() - i64::from(response.fragment),
             None => response.header.unwrap_or_default().revision,
         };
         if complete >= *self.revisions.end() {
             self.watch = None;
         }
-        events.retain(|event| self.revisions.contains(&revision(event)));
+        events.retain(|event| self.revisions.contains(&event.revision()));
         Ok(Some(events))
     }
 

@@ -8,8 +8,7 @@ use super::record::{NOT_WRITTEN, RecordWriter, UNCONFIRMED};
 use super::step::{Action, Step};
 use crate::error::Result;
 use drystone_api::etcdserverpb::request_op::Request;
-use drystone_api::etcdserverpb::response_op::Response;
-use drystone_api::etcdserverpb::{RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse};
+use drystone_api::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, TxnResponse};
 use drystone_api::mvccpb::KeyValue;
 use drystone_client::{Code, Error as CallError, ErrorKind, EtcdError};
 use std::time::Duration;
@@ -292,7 +291,7 @@ impl Writer<'_> {
 
 /// Whether the guard of a single key failed because it has the wanted state already.
 fn is_done(step: &Step, response: &TxnResponse) -> bool {
-    matches!(&response.responses[..], [ResponseOp { response: Some(Response::ResponseRange(found)) }] if step.is_done(found.kvs.first()))
+    response.range(0).is_some_and(|found| step.is_done(found.kvs.first()))
 }
 
 fn is_too_large(error: &CallError) -> bool {

@@ -11,6 +11,7 @@ use drystone_api::leasepb::Lease;
 use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{self, Empty, step::Action};
 use drystone_backend::{Backend as _, BackendError, KeyBounds, MemBackend, Read, Table, Visit};
+use drystone_go::rotation::folder_of;
 use drystone_machine::tenancy::{Origin, Phase, Tenant};
 use drystone_snapshot::Export;
 use drystone_snapshot::tenant::{STORAGE_VERSION, small_tables};
@@ -253,10 +254,12 @@ fn new_file(path: &Path) -> Result<tempfile::NamedTempFile> {
             path.display()
         )));
     }
-    remove_abandoned_parts(folder(path));
+    remove_abandoned_parts(folder_of(path));
 
-    let file =
-        tempfile::Builder::new().prefix(PART_PREFIX).suffix(PART_SUFFIX).tempfile_in(folder(path));
+    let file = tempfile::Builder::new()
+        .prefix(PART_PREFIX)
+        .suffix(PART_SUFFIX)
+        .tempfile_in(folder_of(path));
     let file = file.map_err(|error| unwritable(path, &error))?;
     // Without locks, nothing counts as abandoned either.
     let _ = file.as_file().lock();
@@ -278,10 +281,6 @@ fn remove_abandoned_parts(folder: &Path) {
     }
 }
 
-fn folder(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
 fn write(
     store: &Staged,
     file: tempfile::NamedTempFile,
@@ -298,7 +297,7 @@ fn publish(file: tempfile::NamedTempFile, path: &Path) -> std::io::Result<()> {
         persisted => persisted?,
     };
     // A folder that may not be read cannot be synced.
-    File::open(folder(path)).unwrap_or(file).sync_all()
+    File::open(folder_of(path)).unwrap_or(file).sync_all()
 }
 
 fn unwritable(path: &Path, cause: &dyn std::error::Error) -> Error {
