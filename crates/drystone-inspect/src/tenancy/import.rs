@@ -190,16 +190,8 @@ impl Import {
                 drystone_transfer::import(site, version, snapshot, *min_revision).await?
             }
             Method::Rewrite => {
-                let rewrite = Rewrite {
-                    cluster: &site.cluster,
-                    tenant: &site.tenant,
-                    snapshot: &snapshot.keys.view,
-                    range: &snapshot.keys.range,
-                    ttls: &snapshot.leases,
-                    min_revision: *min_revision,
-                    batch_bytes_max: site.batch_bytes_max(),
-                };
-                Replaced { keys: rewrite.run(version).await?, ..Replaced::default() }
+                let keys = Rewrite { site, snapshot }.run(version, *min_revision).await?;
+                Replaced { keys, ..Replaced::default() }
             }
         })
     }

@@ -3,34 +3,26 @@
 //! The tenant is offline from the first change until all keys were read back and compared. An import that is
 //! interrupted leaves it so, and is run again from its start.
 
-use super::new_id;
-use crate::cluster::Cluster;
+use super::contents::FileKeys;
+use super::{TenantSite, new_id};
 use crate::error::{Error, Result};
 use crate::view::{Pages, Source, View};
 use bytes::Bytes;
 use drystone_api::drystonepb::{ImportedKey, TenantImport, tenancy_change::Change};
 use drystone_api::etcdserverpb::LeaseRevokeRequest;
 use drystone_api::mvccpb::KeyValue;
-use drystone_machine::tenancy::Tenant;
-use drystone_transfer::is_in_a_queue;
-use drystone_types::KeyRange;
+use drystone_transfer::{Site as _, Snapshot, is_in_a_queue};
 use drystone_types::text::escape;
 use prost::Message as _;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use tonic::Code;
 
 /// The most keys in one entry. The writes of all other tenants wait for it.
 const BATCH_KEYS_MAX: usize = 256;
 
 pub(super) struct Rewrite<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) tenant: &'a Tenant,
-    pub(super) snapshot: &'a View,
-    pub(super) range: &'a KeyRange,
-    /// The granted TTLs of the snapshot's leases.
-    pub(super) ttls: &'a BTreeMap<i64, i64>,
-    pub(super) min_revision: i64,
-    pub(super) batch_bytes_max: usize,
+    pub(super) site: &'a TenantSite,
+    pub(super) snapshot: &'a Snapshot<FileKeys>,
 }
 
 impl Rewrite<'_> {
@@ -39,27 +31,23 @@ impl Rewrite<'_> {
     ///
     /// # Errors
     /// Those of the cluster and the snapshot. The tenant may be offline then.
-    pub(super) async fn run(&self, tenant_version: u64) -> Result<u64> {
+    pub(super) async fn run(&self, tenant_version: u64, min_revision: i64) -> Result<u64> {
+        let TenantSite { cluster, tenant, progress, .. } = self.site;
         let import_id = new_id();
-        let name = self.tenant.name.clone();
-        let import = TenantImport {
-            name,
-            import_id,
-            min_revision: self.min_revision,
-            keys: Vec::new(),
-            tenant_version,
-        };
+        let name = tenant.name.clone();
+        let import =
+            TenantImport { name, import_id, min_revision, keys: Vec::new(), tenant_version };
 
         // The tenant goes offline first, so its clients never see a partial set of keys.
-        self.cluster.change_tenancy(Change::BeginImport(import.clone())).await?;
-        self.cluster.clear_tenant(&import.name, import_id, &self.snapshot.progress).await?;
+        cluster.change_tenancy(Change::BeginImport(import.clone())).await?;
+        cluster.clear_tenant(&import.name, import_id, progress).await?;
         self.write(&import).await?;
 
         // These leases expired during the import and took keys with them, and a later batch granted
         // them again. Their holders would keep renewing them and never notice the loss.
         for lease in self.compare().await? {
-            let revoke = LeaseRevokeRequest { id: self.tenant.translate_lease(lease) };
-            if let Err(error) = self.cluster.client.lease_revoke(revoke).await
+            let revoke = LeaseRevokeRequest { id: tenant.translate_lease(lease) };
+            if let Err(error) = cluster.client.lease_revoke(revoke).await
                 && error.code() != Code::NotFound
             {
                 return Err(error.into());
@@ -67,33 +55,29 @@ impl Rewrite<'_> {
         }
 
         // Count while the tenant is still offline and cannot change the number.
-        let keys = self.now().await?.count(self.tenant.range()).await?;
-        self.cluster.change_tenancy(Change::FinishImport(import)).await?;
+        let keys = self.now().await?.count(tenant.range()).await?;
+        cluster.change_tenancy(Change::FinishImport(import)).await?;
         Ok(keys.cast_unsigned())
     }
 
     async fn now(&self) -> Result<View> {
-        let revision = self.cluster.header(self.tenant.prefix.as_bytes(), false).await?.revision;
-        Ok(View::new(Source::Cluster(self.cluster.clone()), revision, &self.snapshot.progress))
+        let TenantSite { cluster, tenant, progress, .. } = self.site;
+        let revision = cluster.header(tenant.prefix.as_bytes(), false).await?.revision;
+        Ok(View::new(Source::Cluster(cluster.clone()), revision, progress))
     }
 
     /// etcd keeps a key whose lease it does not have for ever, so it is imported without one.
     fn imported(&self, pair: KeyValue) -> ImportedKey {
         let (lease, lease_ttl) =
-            self.ttls.get(&pair.lease).map_or((0, 0), |ttl| (pair.lease, *ttl));
+            self.snapshot.leases.get(&pair.lease).map_or((0, 0), |ttl| (pair.lease, *ttl));
         ImportedKey { key: pair.key, value: pair.value, lease, lease_ttl }
     }
 
     async fn write(&self, import: &TenantImport) -> Result<()> {
-        let mut batch = Batch {
-            cluster: self.cluster,
-            import: import.clone(),
-            bytes: 0,
-            bytes_max: self.batch_bytes_max,
-        };
+        let mut batch = Batch { site: self.site, import: import.clone(), bytes: 0 };
         let mut queued = Vec::new();
         let mut written = 0;
-        let mut pages = Pages::new(self.snapshot, self.range.clone());
+        let mut pages = Pages::new(&self.snapshot.keys.view, self.snapshot.keys.range.clone());
         while let Some(pairs) = pages.next().await? {
             written += pairs.len() as u64;
             for pair in pairs {
@@ -102,17 +86,17 @@ impl Rewrite<'_> {
                     false => batch.add(self.imported(pair)).await?,
                 }
             }
-            self.snapshot.progress.set("keys written", written);
+            self.site.progress.set("keys written", written);
         }
         // The create revisions of these keys decide who holds a lock, so each gets its own, in the old order.
         queued.sort_unstable();
         for (_, key) in queued {
             batch.send().await?;
-            if let Some(pair) = self.snapshot.get(&key).await? {
+            if let Some(pair) = self.snapshot.keys.view.get(&key).await? {
                 batch.add(self.imported(pair)).await?;
             }
         }
-        for (&lease, &lease_ttl) in self.ttls {
+        for (&lease, &lease_ttl) in &self.snapshot.leases {
             batch.add(ImportedKey { lease, lease_ttl, ..ImportedKey::default() }).await?;
         }
         batch.send().await
@@ -120,7 +104,8 @@ impl Rewrite<'_> {
 
     /// Only keys whose leases have expired meanwhile may be missing. Returns those leases.
     async fn compare(&self) -> Result<BTreeSet<i64>> {
-        let prefix = self.tenant.prefix.as_bytes();
+        let tenant = &self.site.tenant;
+        let prefix = tenant.prefix.as_bytes();
         let now = self.now().await?;
         let mut expired = BTreeSet::new();
         let differs = |what: String| {
@@ -130,7 +115,7 @@ impl Rewrite<'_> {
             ))
         };
         let mut found = 0_i64;
-        let mut pages = Pages::new(self.snapshot, self.range.clone());
+        let mut pages = Pages::new(&self.snapshot.keys.view, self.snapshot.keys.range.clone());
         while let Some(pairs) = pages.next().await? {
             let keys =
                 Vec::from_iter(pairs.iter().map(|it| Bytes::from([prefix, &it.key].concat())));
@@ -141,7 +126,7 @@ impl Rewrite<'_> {
                 } else {
                     expired.insert(lease);
                 }
-                let stored = stored.map(|it| (it.value, self.tenant.translate_lease(it.lease)));
+                let stored = stored.map(|it| (it.value, tenant.translate_lease(it.lease)));
                 if stored.map_or(lease == 0, |stored| stored != (value, lease)) {
                     return Err(differs(format!(
                         "key {} does not match the imported data",
@@ -149,9 +134,9 @@ impl Rewrite<'_> {
                     )));
                 }
             }
-            self.snapshot.progress.set("keys compared", found.cast_unsigned());
+            self.site.progress.set("keys compared", found.cast_unsigned());
         }
-        if now.count(self.tenant.range()).await? != found {
+        if now.count(tenant.range()).await? != found {
             return Err(differs("the tenant has unexpected keys".to_owned()));
         }
         Ok(expired)
@@ -160,16 +145,17 @@ impl Rewrite<'_> {
 
 /// Keys that are not sent yet.
 struct Batch<'a> {
-    cluster: &'a Cluster,
+    site: &'a TenantSite,
     import: TenantImport,
     bytes: usize,
-    bytes_max: usize,
 }
 
 impl Batch<'_> {
     async fn add(&mut self, key: ImportedKey) -> Result<()> {
         let bytes = key.encoded_len();
-        if self.import.keys.len() == BATCH_KEYS_MAX || self.bytes + bytes > self.bytes_max {
+        if self.import.keys.len() == BATCH_KEYS_MAX
+            || self.bytes + bytes > self.site.batch_bytes_max()
+        {
             self.send().await?;
         }
         self.bytes += bytes;
@@ -182,7 +168,7 @@ impl Batch<'_> {
         self.bytes = 0;
         if !keys.is_empty() {
             let change = Change::ImportKeys(TenantImport { keys, ..self.import.clone() });
-            self.cluster.change_tenancy(change).await?;
+            self.site.cluster.change_tenancy(change).await?;
         }
         Ok(())
     }
