@@ -4,11 +4,11 @@ use crate::cluster::Cluster;
 use crate::error::Result;
 use crate::index::{Index, IndexWriter};
 use crate::temp_table::blocking;
-use crate::view::{FIRST_PAGE_KEYS, Source, View};
+use crate::view::{Pages, Source, View};
 use drystone_api::drystonepb::{self as pb, UsageRequest};
 use drystone_api::mvccpb::KeyValue;
 use drystone_mvcc::{Space, Usage};
-use drystone_types::{KeyRange, KeySelection, Revision};
+use drystone_types::{KeySelection, Revision};
 
 impl View {
     /// The space of the selected keys and their history. Drystone counts up to its newest revision, in its
@@ -53,12 +53,10 @@ impl View {
             self.progress.set("versions read", index.versions);
             Ok(())
         };
-        let mut next = Some(selection.prefix().clone());
-        let mut limit = FIRST_PAGE_KEYS;
-        while let Some(start) = next {
-            let page = oldest.page(KeyRange { start, ..selection.range() }, limit, false).await?;
-            (limit, next) = (page.next_limit(), page.next);
-            add(page.pairs)?;
+
+        let mut pages = Pages::new(&oldest, selection.range());
+        while let Some(pairs) = pages.next().await? {
+            add(pairs)?;
         }
         cluster.events(&selection.range(), oldest.revision + 1..=self.revision, add).await?;
         index.finish()

@@ -69,20 +69,22 @@ impl Page {
 }
 
 /// Reads all pairs of a range, a page at a time.
-pub(crate) struct Pages<'a> {
-    view: &'a View,
+pub(crate) struct Pages {
+    view: View,
     rest: Option<KeyRange>,
     limit: usize,
+    keys_only: bool,
 }
 
-impl<'a> Pages<'a> {
-    pub(crate) fn new(view: &'a View, range: KeyRange) -> Self {
-        Self { view, rest: Some(range), limit: FIRST_PAGE_KEYS }
+impl Pages {
+    pub(crate) fn new(view: &View, range: KeyRange) -> Self {
+        Self { view: view.clone(), rest: Some(range), limit: FIRST_PAGE_KEYS, keys_only: false }
     }
 
+    /// `None` at the end, and after an error.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<KeyValue>>> {
         let Some(range) = self.rest.take() else { return Ok(None) };
-        let page = self.view.page(range.clone(), self.limit, false).await?;
+        let page = self.view.page(range.clone(), self.limit, self.keys_only).await?;
         self.limit = page.next_limit();
         self.rest = page.next.map(|start| KeyRange { start, ..range });
         Ok(Some(page.pairs))
@@ -252,14 +254,11 @@ impl View {
     /// Whether any key is selected.
     #[doc(hidden)]
     pub async fn has_any(&self, selection: &KeySelection) -> Result<bool> {
-        let mut next = Some(selection.prefix().clone());
-        let mut limit = FIRST_PAGE_KEYS;
-        while let Some(start) = next {
-            let page = self.page(KeyRange { start, ..selection.range() }, limit, true).await?;
-            if page.pairs.iter().any(|pair| selection.contains(&pair.key)) {
+        let mut pages = Pages { keys_only: true, ..Pages::new(self, selection.range()) };
+        while let Some(pairs) = pages.next().await? {
+            if pairs.iter().any(|pair| selection.contains(&pair.key)) {
                 return Ok(true);
             }
-            (limit, next) = (page.next_limit(), page.next);
         }
         Ok(false)
     }

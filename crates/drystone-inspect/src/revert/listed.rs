@@ -103,8 +103,7 @@ impl Plan {
         }
 
         let mut draft = Draft::new(inspector, selection, "no keys".to_owned(), options).await?;
-        let now = draft.now.clone();
-        let mut pages = Pages::new(&now, selection.range());
+        let mut pages = Pages::new(&draft.now, selection.range());
         let mut count = 0;
         while let Some(pairs) = pages.next().await? {
             count += pairs.len() as u64;

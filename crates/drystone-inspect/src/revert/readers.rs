@@ -6,7 +6,7 @@
 
 use crate::error::Result;
 use crate::text::{escape, folder};
-use crate::view::{FIRST_PAGE_KEYS, View};
+use crate::view::{Pages, View};
 use bytes::Bytes;
 use drystone_types::KeyRange;
 use drystone_types::kubernetes::ObjectKey;
@@ -32,9 +32,7 @@ pub(super) struct Readers {
 /// What was read so far of a resource's current values.
 struct Resource {
     stored_as: BTreeSet<String>,
-    /// The first key that was not read.
-    next: Option<Bytes>,
-    limit: usize,
+    unread: Pages,
 }
 
 impl Readers {
@@ -66,11 +64,10 @@ impl Readers {
             let prefix = Bytes::copy_from_slice(prefix);
             let unread = || Resource {
                 stored_as: BTreeSet::new(),
-                next: Some(prefix.clone()),
-                limit: FIRST_PAGE_KEYS,
+                unread: Pages::new(&self.now, KeyRange::prefix(&prefix)),
             };
             let resource = self.resources.entry(prefix.clone()).or_insert_with(unread);
-            if resource.has(&wanted, &prefix, &self.now).await? {
+            if resource.has(&wanted).await? {
                 return Ok(false);
             }
 
@@ -115,19 +112,15 @@ fn neighborhoods(key: &Bytes, value: &[u8]) -> Vec<Bytes> {
 
 impl Resource {
     /// Reads on until a value is stored in the wanted way. Usually the first one is.
-    async fn has(&mut self, wanted: &str, prefix: &[u8], now: &View) -> Result<bool> {
+    async fn has(&mut self, wanted: &str) -> Result<bool> {
         while !self.stored_as.contains(wanted) {
-            let Some(start) = self.next.take() else { return Ok(false) };
-            let page = match now
-                .page(KeyRange { start, ..KeyRange::prefix(prefix) }, self.limit, false)
-                .await
-            {
+            let pairs = match self.unread.next().await {
                 // The user may read only a part of the resource.
-                Err(error) if error.is_denied() => return Ok(false),
-                page => page?,
+                Err(error) if error.is_denied() => None,
+                pairs => pairs?,
             };
-            self.stored_as.extend(page.pairs.iter().filter_map(|pair| stored_as(&pair.value)));
-            (self.limit, self.next) = (page.next_limit(), page.next);
+            let Some(pairs) = pairs else { return Ok(false) };
+            self.stored_as.extend(pairs.iter().filter_map(|pair| stored_as(&pair.value)));
         }
         Ok(true)
     }
