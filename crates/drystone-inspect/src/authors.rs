@@ -2,18 +2,17 @@
 
 use crate::backup_log::LogStart;
 use crate::diff::Change;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::index::Index;
 use crate::inspector::Inspector;
 use crate::members::{Member, ask_each};
-use crate::temp_table::{TableWriter, TempTable};
+use crate::temp_table::{Messages, TableWriter};
 use crate::times::Times;
 use crate::view::View;
 use drystone_api::activitypb::activity_client::ActivityClient;
 use drystone_api::activitypb::{AuthorsRequest, Authorship};
 use drystone_types::KeySelection;
 use prost::Message as _;
-use redb::ReadableTable as _;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a member takes in one call.
@@ -91,7 +90,7 @@ pub struct DiffAuthors {
     /// The deletions that the cluster still has.
     deletions: Option<Index>,
     /// Encoded [`Authorship`]s from the backup, by key.
-    logged: Option<TempTable<&'static [u8], &'static [u8]>>,
+    logged: Option<Messages>,
 }
 
 impl DiffAuthors {
@@ -186,8 +185,6 @@ impl DiffAuthors {
     }
 
     fn logged(&self, key: &[u8]) -> Result<Option<Authorship>> {
-        let Some(table) = &self.logged else { return Ok(None) };
-        let found = table.rows.get(key).map_err(Error::temporary)?;
-        found.map(|row| Authorship::decode(row.value()).map_err(Error::temporary)).transpose()
+        self.logged.as_ref().map_or(Ok(None), |table| table.get(key))
     }
 }

@@ -4,9 +4,10 @@
 mod storage;
 
 use crate::error::{Error, Result};
+use prost::Message;
 use redb::{
-    Database, Durability, Key, ReadOnlyTable, ReadableDatabase as _, TableDefinition, Value,
-    WriteTransaction,
+    Database, Durability, Key, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
+    TableDefinition, Value, WriteTransaction,
 };
 use std::fmt;
 
@@ -55,6 +56,26 @@ impl<K: Key, V: Value> TableWriter<K, V> {
 pub(crate) struct TempTable<K: Key + 'static, V: Value + 'static> {
     pub(crate) rows: ReadOnlyTable<K, V>,
     _database: Database,
+}
+
+/// Encoded messages by their keys.
+pub(crate) type Messages = TempTable<&'static [u8], &'static [u8]>;
+
+impl Messages {
+    pub(crate) fn get<M: Message + Default>(&self, key: &[u8]) -> Result<Option<M>> {
+        let found = self.rows.get(key).map_err(Error::temporary)?;
+        found.map(|row| M::decode(row.value()).map_err(Error::temporary)).transpose()
+    }
+
+    /// In the order of their keys.
+    pub(crate) fn all<M: Message + Default>(
+        &self,
+    ) -> Result<impl Iterator<Item = Result<M>> + Send> {
+        let rows = self.rows.iter().map_err(Error::temporary)?;
+        Ok(rows.map(|row| {
+            M::decode(row.map_err(Error::temporary)?.1.value()).map_err(Error::temporary)
+        }))
+    }
 }
 
 impl<K: Key, V: Value> fmt::Debug for TempTable<K, V> {

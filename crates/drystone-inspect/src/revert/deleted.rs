@@ -8,17 +8,14 @@ use crate::deletions::earlier_version;
 use crate::error::{Error, Result};
 use crate::events::Wanted;
 use crate::inspector::Inspector;
-use crate::temp_table::{TableWriter, TempTable};
+use crate::temp_table::{Messages, TableWriter};
 use crate::view::View;
 use drystone_api::mvccpb::KeyValue;
 use drystone_types::KeySelection;
 use drystone_values::is_being_deleted;
 use prost::Message as _;
-use redb::ReadableTable as _;
 use std::ops::RangeInclusive;
 
-/// Encoded pairs by their keys.
-type Pairs = TempTable<&'static [u8], &'static [u8]>;
 type PairWriter = TableWriter<&'static [u8], &'static [u8]>;
 
 impl Plan {
@@ -51,14 +48,10 @@ impl Plan {
         }
 
         let (deleted, unmarked) = read_deletions(inspector, selection, before, revisions).await?;
-        let mut rows = deleted.rows.iter().map_err(Error::temporary)?;
+        let mut rows = deleted.all::<KeyValue>()?;
         let mut count = 0;
         loop {
-            let some = rows
-                .by_ref()
-                .take(KEYS_PER_READ)
-                .map(|row| decode(row.map_err(Error::temporary)?.1.value()));
-            let mut pairs = some.collect::<Result<Vec<_>>>()?;
+            let mut pairs = rows.by_ref().take(KEYS_PER_READ).collect::<Result<Vec<_>>>()?;
             if pairs.is_empty() {
                 return draft.finish(Some(before));
             }
@@ -79,7 +72,7 @@ async fn read_deletions(
     selection: &KeySelection,
     before: i64,
     revisions: RangeInclusive<i64>,
-) -> Result<(Pairs, Pairs)> {
+) -> Result<(Messages, Messages)> {
     let cluster = inspector.cluster()?;
     let oldest = cluster.oldest_revision_below(selection.prefix()).await?;
     let deleted = PairWriter::new()?;
@@ -124,19 +117,15 @@ async fn read_deletions(
 }
 
 /// Goes back to the last version without a deletion mark, as far as the history reaches.
-async fn unmark(pair: &mut KeyValue, unmarked: &Pairs, now: &View) -> Result<()> {
+async fn unmark(pair: &mut KeyValue, unmarked: &Messages, now: &View) -> Result<()> {
     const VERSIONS_MAX: usize = 100;
     for _ in 0..VERSIONS_MAX {
         if !is_being_deleted(&pair.value) {
             break;
         }
 
-        let logged = unmarked
-            .rows
-            .get(&pair.key[..])
-            .map_err(Error::temporary)?
-            .map(|row| decode(row.value()));
-        let logged = logged.transpose()?.filter(|it| it.create_revision == pair.create_revision);
+        let logged = unmarked.get::<KeyValue>(&pair.key)?;
+        let logged = logged.filter(|it| it.create_revision == pair.create_revision);
         let earlier = match logged {
             Some(logged) => Some(logged),
             None => earlier_version(now, &pair.key, pair.mod_revision).await?,
@@ -150,8 +139,4 @@ async fn unmark(pair: &mut KeyValue, unmarked: &Pairs, now: &View) -> Result<()>
 fn insert(table: &PairWriter, pairs: impl IntoIterator<Item = KeyValue>) -> Result<()> {
     let rows = Vec::from_iter(pairs.into_iter().map(|pair| (pair.encode_to_vec(), pair.key)));
     table.insert(rows.iter().map(|(encoded, key)| (&key[..], &encoded[..])))
-}
-
-fn decode(row: &[u8]) -> Result<KeyValue> {
-    KeyValue::decode(row).map_err(Error::temporary)
 }

@@ -14,16 +14,12 @@ use crate::identity::Identity;
 use crate::index::Index;
 use crate::inspector::Inspector;
 use crate::roots::Roots;
-use crate::temp_table::{TableWriter, TempTable};
+use crate::temp_table::{Messages, TableWriter};
 use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
 use drystone_types::KeySelection;
 use prost::Message as _;
-use redb::ReadableTable as _;
 use std::collections::BTreeSet;
-
-/// Encoded [`Write`]s by their keys.
-type Writes = TempTable<&'static [u8], &'static [u8]>;
 
 impl Plan {
     /// The plan that takes back the revert with this id, but for the `excluded` keys. It needs no history, and
@@ -65,18 +61,15 @@ impl Plan {
                  the file is truncated. Only the writes listed in the file will be undone.",
             );
         }
-        let is_recorded = |key: &Bytes| matches!(writes.rows.get(&key[..]), Ok(Some(_)));
+        let is_recorded = |key: &Bytes| matches!(writes.get::<Write>(key), Ok(Some(_)));
         builder.note_unknown("--except", excluded.iter().find(|key| !is_recorded(key)));
 
         // The rows are sorted by key, as `get_all` requires.
         let oldest = cluster.oldest_revision_below(&revert.prefix).await?;
-        let mut rows = writes.rows.iter().map_err(Error::temporary)?;
+        let mut rows = writes.all::<Write>()?;
         let mut compared = 0;
         loop {
-            let some = rows.by_ref().take(KEYS_PER_READ).map(|row| {
-                Write::decode(row.map_err(Error::temporary)?.1.value()).map_err(Error::temporary)
-            });
-            let some = some.collect::<Result<Vec<_>>>()?;
+            let some = rows.by_ref().take(KEYS_PER_READ).collect::<Result<Vec<_>>>()?;
             let keys = Vec::from_iter(some.iter().map(|write| write.key.clone()));
             if keys.is_empty() {
                 break;
@@ -158,7 +151,7 @@ fn invert(
 }
 
 /// A revert that was continued may have sent a key twice.
-fn last_writes(reader: &mut RecordReader) -> Result<Writes> {
+fn last_writes(reader: &mut RecordReader) -> Result<Messages> {
     let table = TableWriter::<&[u8], &[u8]>::new()?;
     while let Some(writes) =
         reader.next_writes().map_err(|error| unreadable(&reader.header.id, &error))?
