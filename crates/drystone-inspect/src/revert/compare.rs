@@ -125,19 +125,16 @@ async fn find_newer(
     options: &Options,
     target: &mut View,
 ) -> Result<(Newer, View)> {
-    let newer = match (&options.unchanged_since, options.undo) {
-        (None, true) => {
-            return Err(Error::Invalid(
-                "--undo requires --record with the ID that the revert printed".into(),
-            ));
-        }
-        (None, false) => Newer::None,
-        (Some(since), false) => return Newer::since(inspector, selection, since).await,
-        (Some(since), true) => {
-            let before = inspector.view(since, selection).await?;
-            Newer::Unlike(std::mem::replace(target, before))
-        }
-    };
+    let since = options.unchanged_since.as_ref();
+    if !options.undo {
+        return Newer::since(inspector, selection, since).await;
+    }
+
+    let since = since.ok_or_else(|| {
+        Error::Invalid("--undo requires --record with the ID that the revert printed".into())
+    })?;
+    let before = inspector.view(since, selection).await?;
+    let newer = Newer::Unlike(std::mem::replace(target, before));
     Ok((newer, inspector.confirmed(selection.prefix()).await?))
 }
 

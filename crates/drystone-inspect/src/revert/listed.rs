@@ -40,10 +40,8 @@ impl<'a> Draft<'a> {
             meant.check(identity, "this plan")?;
         }
 
-        let (newer, now) = match &options.unchanged_since {
-            Some(since) => Newer::since(inspector, selection, since).await?,
-            None => (Newer::None, inspector.confirmed(selection.prefix()).await?),
-        };
+        let (newer, now) =
+            Newer::since(inspector, selection, options.unchanged_since.as_ref()).await?;
         let revision =
             if let Newer::Since { revision, .. } = newer { revision } else { now.revision };
 

@@ -28,12 +28,16 @@ pub(super) enum Newer {
 }
 
 impl Newer {
-    /// Also returns the newest state, up to which deletions are known.
+    /// Without a point, no key is newer. Also returns the newest state, up to which deletions are known.
     pub(super) async fn since(
         inspector: &Inspector,
         selection: &KeySelection,
-        point: &Point,
+        point: Option<&Point>,
     ) -> Result<(Self, View)> {
+        let Some(point) = point else {
+            return Ok((Self::None, inspector.confirmed(selection.prefix()).await?));
+        };
+
         let (revision, view) = match (inspector.view(point, selection).await, point) {
             (Ok(view), _) => (view.revision, Some(view)),
             (Err(Error::NotKept(_)), Point::Revision(revision)) => (*revision, None),
