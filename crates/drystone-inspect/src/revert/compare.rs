@@ -40,7 +40,7 @@ impl Plan {
         // to guess from the values.
         if let (true, Some(Point::Revision(since))) = (options.undo, &options.unchanged_since) {
             let id = record_id(identity, &selection, &to.pinned(), *since, options);
-            if options.records.has(&id) {
+            if options.records.find(&id).is_some() {
                 return Self::undo(inspector, &id, selection.excluded(), options).await;
             }
         }

@@ -154,11 +154,8 @@ impl Plan {
     ) -> Result<impl Iterator<Item = Result<Step>> + Send> {
         let count = usize::try_from(self.count(&is_wanted)).unwrap_or(usize::MAX);
         let rows = self.steps.rows.iter().map_err(Error::temporary)?;
-        let step = move |row: std::result::Result<
-            (redb::AccessGuard<'_, Order>, redb::AccessGuard<'_, Row>),
-            _,
-        >| {
-            let (order, row) = row.map_err(|error: redb::StorageError| Error::temporary(error))?;
+        let steps = rows.map(move |row| {
+            let (order, row) = row.map_err(Error::temporary)?;
             let (action, current, wanted) = row.value();
             let action = Action::ALL[usize::from(action)];
             if !is_wanted(action) {
@@ -173,10 +170,10 @@ impl Plan {
                 current: pair(current)?,
                 wanted: pair(wanted)?,
             }))
-        };
+        });
 
         // Stop after the last wanted step instead of reading the remaining rows.
-        Ok(rows.map(step).filter_map(Result::transpose).take(count))
+        Ok(steps.filter_map(Result::transpose).take(count))
     }
 }
 

@@ -62,15 +62,11 @@ impl Records {
         Self { dirs }
     }
 
-    fn find(&self, id: &str) -> Option<PathBuf> {
+    pub(super) fn find(&self, id: &str) -> Option<PathBuf> {
         if !is_id(id) {
             return None;
         }
         self.dirs.iter().map(|dir| path_in(dir, id)).find(|path| path.is_file())
-    }
-
-    pub(super) fn has(&self, id: &str) -> bool {
-        self.find(id).is_some()
     }
 
     pub(super) fn read(&self, id: &str) -> Result<RecordReader> {
