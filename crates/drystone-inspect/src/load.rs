@@ -146,13 +146,9 @@ impl Cluster {
         let Answered { answers, missing } =
             ask_each(&self.members().await?, LoadRequest {}, attempt).await?;
         let mut load = Load { missing, ..Load::default() };
-        for (member, answer) in answers {
-            load.samples.extend(answer.samples.into_iter().map(|sample| CallSample {
-                calls: sample.calls / answer.seconds,
-                bytes: sample.bytes / answer.seconds,
-                seconds: sample.seconds / answer.seconds,
-                ..sample
-            }));
+        for (member, mut answer) in answers {
+            divide(&mut answer.samples, answer.seconds);
+            load.samples.extend(answer.samples);
             load.watchers += answer.watchers;
             load.watch_streams
                 .extend(answer.watch_streams.into_iter().map(|it| (member.clone(), it)));
@@ -186,13 +182,17 @@ impl Cluster {
             load.samples.extend(intervals.into_iter().flat_map(|it| it.top_calls));
         }
 
-        let seconds = known_ms as f64 / 1e3;
-        for sample in &mut load.samples {
-            sample.calls /= seconds;
-            sample.bytes /= seconds;
-            sample.seconds /= seconds;
-        }
+        divide(&mut load.samples, known_ms as f64 / 1e3);
         Ok((load, known_ms / 1_000))
+    }
+}
+
+/// Turns the figures of a period into those of one second.
+fn divide(samples: &mut [CallSample], seconds: f64) {
+    for sample in samples {
+        sample.calls /= seconds;
+        sample.bytes /= seconds;
+        sample.seconds /= seconds;
     }
 }
 
