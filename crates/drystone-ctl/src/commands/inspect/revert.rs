@@ -60,14 +60,13 @@ pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
         Err(error) => return Err(error.into()),
     };
     waiter.wait(confirm(context, &plan)).await?;
-    let commands = Commands::new(context, &plan, record.is_some());
+    let (resume, undo) = commands(context, &plan, record.is_some());
     let or_undo = if options.undo { "" } else { " (add --undo to undo the revert instead)" };
     // A process that is killed cannot say it later.
     context.err(format!(
-        "If the revert is interrupted, resume it with this command{or_undo}:\n  {}",
-        commands.resume
+        "If the revert is interrupted, resume it with this command{or_undo}:\n  {resume}"
     ));
-    apply(context, &mut waiter, &mut records, &plan, record, commands.undo).await
+    apply(context, &mut waiter, &mut records, &plan, record, undo).await
 }
 
 fn wanted(context: &Context<'_>) -> Result<Wanted, Failure> {
@@ -274,52 +273,43 @@ async fn apply(
     }
 }
 
-/// What to run after a revert. Both name their cluster, since the endpoints may come from a variable.
-struct Commands {
-    resume: String,
-    undo: Option<String>,
-}
-
-impl Commands {
-    fn new(context: &Context<'_>, plan: &Plan, is_recorded: bool) -> Self {
-        let mut common = format!(" --cluster-id={}", plan.header.cluster());
-        if context.flags.changed("record-dir") {
-            common += &format!(
-                " --record-dir={}",
-                shell_word(context.flags.text("record-dir").as_bytes())
-            );
-        }
-        common += &given(context, GLOBAL);
-        let switches = SWITCHES.iter().filter(|name| context.flags.bool(name));
-        let flags = String::from_iter(switches.map(|name| format!(" --{name}")))
-            + &given(context, &SELECTION);
-        let resume = if context.flags.changed("record") {
-            format!("drystone ctl revert --record {}{flags}{common}", plan.header.undoes)
-        } else if plan.header.undoes.is_empty() {
-            with_prefix(
-                context,
-                &format!(
-                    "--to {} --unchanged-since {}{flags}{}{common}",
-                    shell_word(plan.to.as_bytes()),
-                    plan.revision,
-                    given(context, &BACKUP)
-                ),
-            )
-        } else {
-            let except = given(context, SELECTION.iter().filter(|flag| flag.name == "except"));
-            format!("drystone ctl revert --undo --record {}{except}{common}", plan.header.undoes)
-        };
-        let undo = match (is_recorded, context.flags.bool("undo")) {
-            (true, _) => {
-                Some(format!("drystone ctl revert --undo --record {}{common}", plan.header.id))
-            }
-            (false, false) => {
-                Some(resume.replacen("drystone ctl revert", "drystone ctl revert --undo", 1))
-            }
-            (false, true) => None,
-        };
-        Self { resume, undo }
+/// The commands that resume and undo a revert. Both name their cluster, since the endpoints may come from a variable.
+fn commands(context: &Context<'_>, plan: &Plan, is_recorded: bool) -> (String, Option<String>) {
+    let mut common = format!(" --cluster-id={}", plan.header.cluster());
+    if context.flags.changed("record-dir") {
+        common +=
+            &format!(" --record-dir={}", shell_word(context.flags.text("record-dir").as_bytes()));
     }
+    common += &given(context, GLOBAL);
+    let switches = SWITCHES.iter().filter(|name| context.flags.bool(name));
+    let flags =
+        String::from_iter(switches.map(|name| format!(" --{name}"))) + &given(context, &SELECTION);
+    let resume = if context.flags.changed("record") {
+        format!("drystone ctl revert --record {}{flags}{common}", plan.header.undoes)
+    } else if plan.header.undoes.is_empty() {
+        with_prefix(
+            context,
+            &format!(
+                "--to {} --unchanged-since {}{flags}{}{common}",
+                shell_word(plan.to.as_bytes()),
+                plan.revision,
+                given(context, &BACKUP)
+            ),
+        )
+    } else {
+        let except = given(context, SELECTION.iter().filter(|flag| flag.name == "except"));
+        format!("drystone ctl revert --undo --record {}{except}{common}", plan.header.undoes)
+    };
+    let undo = match (is_recorded, context.flags.bool("undo")) {
+        (true, _) => {
+            Some(format!("drystone ctl revert --undo --record {}{common}", plan.header.id))
+        }
+        (false, false) => {
+            Some(resume.replacen("drystone ctl revert", "drystone ctl revert --undo", 1))
+        }
+        (false, true) => None,
+    };
+    (resume, undo)
 }
 
 fn with_prefix(context: &Context<'_>, flags: &str) -> String {
