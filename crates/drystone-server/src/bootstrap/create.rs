@@ -2,7 +2,7 @@
 
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::founding::StartMode;
-use crate::bootstrap::recover::{Parts, Store, log_settings, resume};
+use crate::bootstrap::recover::{Parts, log_settings, resume};
 use anyhow::Context as _;
 use drystone_backend::Batch;
 use drystone_config::Config;
@@ -55,8 +55,7 @@ fn create_pinned(
             OpenLog { wal, recovered: Recovered::default(), identity }
         }
     };
-    let store = Store { dir: layout.current_store()?, store: None };
-    resume(config, layout, metrics, seed, log, store)
+    resume(config, layout, metrics, seed, log)
 }
 
 /// Creates an empty store that is open to etcd. It gets its name last, so that no crash leaves a closed one.

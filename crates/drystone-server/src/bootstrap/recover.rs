@@ -35,6 +35,7 @@ use rand::SeedableRng;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use store::Store;
 
 /// How long reads may stay unanswered before their round is repeated (etcd: 500 ms).
 const READ_RETRY: Duration = Duration::from_millis(500);
@@ -217,20 +218,16 @@ fn advise_on_log(error: drystone_wal::Error) -> StartError {
     anyhow!("{error}. {advice}").into()
 }
 
-/// Makes the parts of a member from its log and its store, which is created if there is none.
+/// Makes the parts of a new member from its log and its store, which is created if there is none.
 pub(super) fn resume(
     config: &Config,
     layout: &Layout,
     metrics: &Metrics,
     seed: u64,
     log: OpenLog,
-    store: Store,
 ) -> Result<Parts, StartError> {
-    let store = match store.store {
-        Some(_) => store,
-        // A member that joins a cluster of etcd has been given one.
-        None => Store::read(config, layout, metrics, store.dir)?,
-    };
+    // A member that joins a cluster of etcd has been given one.
+    let store = Store::read(config, layout, metrics, layout.current_store()?)?;
     let loaded = load(config, layout, metrics, log.identity.owner, &log.recovered, store)?;
     loaded.store.open()?;
     begin(config, layout, seed, log, loaded)
@@ -353,27 +350,6 @@ fn refuse_a_second_process(disk: &dyn Disk, layout: &Layout) -> anyhow::Result<(
         }
         // Other errors are reported when the log is read.
         _ => Ok(()),
-    }
-}
-
-/// A store's directory, and the store if it exists.
-pub(super) struct Store {
-    pub(super) dir: PathBuf,
-    pub(super) store: Option<DeferredStore>,
-}
-
-impl Store {
-    fn read(
-        config: &Config,
-        layout: &Layout,
-        metrics: &Metrics,
-        dir: PathBuf,
-    ) -> Result<Self, StartError> {
-        Ok(Self { store: store::read(config, layout, metrics, &dir)?, dir })
-    }
-
-    fn applied(&self) -> Option<LogIndex> {
-        self.store.as_ref().map(|store| store.applied().index)
     }
 }
 

@@ -6,8 +6,8 @@ use drystone_backend::{Backend, MemBackend, Read};
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_observability::metrics::{MeasuredStore, Metrics, StoreMetrics};
-use drystone_types::Applied;
-use std::path::Path;
+use drystone_types::{Applied, LogIndex};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A read-only store, and the last entry in it.
@@ -44,31 +44,47 @@ fn cannot_open(dir: &Path) -> String {
     format!("cannot open the store in {}", dir.display())
 }
 
-/// The store in a directory, read-only so far; `None` if there is none.
-pub(super) fn read(
-    config: &Config,
-    layout: &Layout,
-    metrics: &Metrics,
-    dir: &Path,
-) -> Result<Option<DeferredStore>, StartError> {
-    if !layout.has_store(dir) {
-        return Ok(None);
+/// A store's directory, and the store if it exists.
+pub(super) struct Store {
+    pub(super) dir: PathBuf,
+    pub(super) store: Option<DeferredStore>,
+}
+
+impl Store {
+    /// The store in a directory, read-only so far.
+    pub(super) fn read(
+        config: &Config,
+        layout: &Layout,
+        metrics: &Metrics,
+        dir: PathBuf,
+    ) -> Result<Self, StartError> {
+        if !layout.has_store(&dir) {
+            return Ok(Self { dir, store: None });
+        }
+
+        if layout.storage.is_some() {
+            // The store of an embedding program has no read-only mode.
+            let store = open_store(config, layout, metrics, &dir)?;
+            let opened = store.clone();
+            let layout = layout.clone();
+            let open = Box::new(move || Ok(layout.create().map(|()| opened.clone())?));
+            let applied = store.applied();
+            let keeps_summaries = store.keeps_summaries();
+            let store = Some(DeferredStore::new(store, applied, keeps_summaries, open));
+            return Ok(Self { dir, store });
+        }
+
+        // Loading the keys takes a while, and only the store that they come from may be opened.
+        layout.pin_store(&dir)?;
+        let found = read_rocksdb(&dir).map_err(|error| error.context(cannot_open(&dir)))?;
+        let open = open_later(config, layout, metrics, &dir);
+        let store = found.map(|(store, applied)| DeferredStore::new(store, applied, true, open));
+        Ok(Self { dir, store })
     }
-    if layout.storage.is_some() {
-        // The store of an embedding program has no read-only mode.
-        let store = open_store(config, layout, metrics, dir)?;
-        let opened = store.clone();
-        let layout = layout.clone();
-        let open = Box::new(move || Ok(layout.create().map(|()| opened.clone())?));
-        let applied = store.applied();
-        let keeps_summaries = store.keeps_summaries();
-        return Ok(Some(DeferredStore::new(store, applied, keeps_summaries, open)));
+
+    pub(super) fn applied(&self) -> Option<LogIndex> {
+        self.store.as_ref().map(|store| store.applied().index)
     }
-    // Loading the keys takes a while, and only the store that they come from may be opened.
-    layout.pin_store(dir)?;
-    let found = read_rocksdb(dir).map_err(|error| error.context(cannot_open(dir)))?;
-    let open = open_later(config, layout, metrics, dir);
-    Ok(found.map(|(store, applied)| DeferredStore::new(store, applied, true, open)))
 }
 
 /// The last entry in the current store, if that is on disk and readable.
