@@ -141,9 +141,10 @@ async fn check_members(config: &Config, cluster_info: &ClusterInfo) -> anyhow::R
     if cluster_info.members.len() != config.initial_cluster.len() {
         return Err(anyhow!("member count is unequal")).with_context(context);
     }
+
+    let listed = Vec::from_iter(config.initial_cluster.iter().map(|(_, urls)| urls.as_slice()));
     for member in &cluster_info.members {
-        let listed = config.initial_cluster.iter().map(|(_, urls)| urls.as_slice());
-        if let Err(last) = one_is(&member.peer_urls, listed).await {
+        if let Err(last) = position_of(&member.peer_urls, &listed).await {
             let id = member.member();
             let urls = member.peer_urls.join(" ");
             return Err(anyhow!(
@@ -156,19 +157,17 @@ async fn check_members(config: &Config, cluster_info: &ClusterInfo) -> anyhow::R
     Ok(())
 }
 
-/// Whether one of `lists` has the same addresses as `urls`; otherwise how the last one differs.
+/// Which of `lists` has the same addresses as `urls`; otherwise how the last one differs.
 /// Names are resolved only if no texts are equal.
-async fn one_is<'a>(
-    urls: &[String],
-    lists: impl Iterator<Item = &'a [String]> + Clone,
-) -> Result<(), String> {
-    if lists.clone().any(|list| same_text(urls, list)) {
-        return Ok(());
+async fn position_of(urls: &[String], lists: &[&[String]]) -> Result<usize, String> {
+    if let Some(at) = lists.iter().position(|list| same_text(urls, list)) {
+        return Ok(at);
     }
+
     let mut last = String::from("<nil>");
-    for list in lists {
+    for (at, list) in lists.iter().enumerate() {
         match same_urls(urls, list).await {
-            Ok(()) => return Ok(()),
+            Ok(()) => return Ok(at),
             Err(reason) => last = reason,
         }
     }
@@ -184,17 +183,12 @@ async fn own_entry<'a>(
     let (name, urls) = own.with_context(|| {
         format!("couldn't find local name {:?} in the initial cluster configuration", config.name)
     })?;
-    if let Some(member) =
-        cluster_info.members.iter().find(|member| same_text(&member.peer_urls, urls))
-    {
-        return Ok(member);
+
+    let listed = Vec::from_iter(cluster_info.members.iter().map(|it| it.peer_urls.as_slice()));
+    match position_of(urls, &listed).await {
+        Ok(at) => Ok(&cluster_info.members[at]),
+        Err(_) => bail!("the cluster has no member at {} ({name})", urls.join(",")),
     }
-    for member in &cluster_info.members {
-        if same_urls(&member.peer_urls, urls).await.is_ok() {
-            return Ok(member);
-        }
-    }
-    bail!("the cluster has no member at {} ({name})", urls.join(","))
 }
 
 /// Checks that at least one other member responds, and that this member supports the cluster's
