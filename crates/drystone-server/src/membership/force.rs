@@ -65,7 +65,31 @@ pub(crate) fn refuse_live_quorum(
     if urls.is_empty() {
         return Ok(());
     }
-    Handle::current().block_on(check(&fetch(config)?, config, owner, &urls))
+
+    let runtime = Handle::current();
+    let fetch = fetch(config)?;
+    let mut responses = runtime.block_on(ask(&fetch, owner, &urls));
+
+    // Members may have been added or moved while this one was down.
+    let listed = responses.values().flatten().filter(|member| member.member() != owner.member);
+    let listed: BTreeSet<String> = listed.flat_map(|member| member.peer_urls.clone()).collect();
+    responses.extend(runtime.block_on(ask(&fetch, owner, &(&listed - &urls))));
+
+    let Some((own, running)) = live_quorum(owner.member, &responses) else { return Ok(()) };
+    if runtime.block_on(is_copy(&fetch, config, &own.peer_urls)) {
+        return Ok(());
+    }
+
+    let running = Vec::from_iter(running.iter().map(|member| member.peer_urls.join(",")));
+    bail!(
+        "cluster {} does not need a forced recovery: this member and the voters running at {} \
+         form a majority, and those voters may have writes that this member lacks. Remove \
+         --force-new-cluster and start again. To force the recovery and discard those voters' \
+         data, stop them first. To run a copy of this member, give the copy its own \
+         --initial-advertise-peer-urls and --listen-peer-urls",
+        owner.cluster,
+        running.join(" and ")
+    )
 }
 
 fn fetch(config: &Config) -> anyhow::Result<Fetch> {
@@ -99,36 +123,6 @@ pub(crate) fn refuse_leftover_flag(
         );
     }
     Ok(())
-}
-
-async fn check(
-    fetch: &Fetch,
-    config: &Config,
-    owner: Identity,
-    urls: &BTreeSet<String>,
-) -> anyhow::Result<()> {
-    let mut responses = ask(fetch, owner, urls).await;
-
-    // Members may have been added or moved while this one was down.
-    let listed = responses.values().flatten().filter(|member| member.member() != owner.member);
-    let listed: BTreeSet<String> = listed.flat_map(|member| member.peer_urls.clone()).collect();
-    responses.extend(ask(fetch, owner, &(&listed - urls)).await);
-
-    let Some((own, running)) = live_quorum(owner.member, &responses) else { return Ok(()) };
-    if is_copy(fetch, config, &own.peer_urls).await {
-        return Ok(());
-    }
-
-    let running = Vec::from_iter(running.iter().map(|member| member.peer_urls.join(",")));
-    bail!(
-        "cluster {} does not need a forced recovery: this member and the voters running at {} \
-         form a majority, and those voters may have writes that this member lacks. Remove \
-         --force-new-cluster and start again. To force the recovery and discard those voters' \
-         data, stop them first. To run a copy of this member, give the copy its own \
-         --initial-advertise-peer-urls and --listen-peer-urls",
-        owner.cluster,
-        running.join(" and ")
-    )
 }
 
 async fn ask(fetch: &Fetch, owner: Identity, urls: &BTreeSet<String>) -> Responses {
