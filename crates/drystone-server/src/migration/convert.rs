@@ -4,7 +4,7 @@
 //! is compared with etcd's database before etcd's files are moved aside, and those are kept.
 
 use super::programs::{program, supported};
-use super::progress::{self, Stoppable};
+use super::progress::{self, Stoppable, reporter};
 use super::snapshots::check_members;
 use crate::membership::force::refuse_live_quorum;
 use anyhow::{Context as _, bail, ensure};
@@ -20,6 +20,7 @@ use drystone_machine::{Alarms, Auth, Membership};
 use drystone_observability::calls::Observers;
 use drystone_observability::metrics::Metrics;
 use drystone_peer::{Fetch, Program};
+use drystone_snapshot::RestoreOptions;
 use drystone_wal::Identity;
 use futures::future::join_all;
 use std::path::Path;
@@ -158,10 +159,15 @@ fn import(
         );
         let dir = conversion.begin(&format!("restore of {source}"))?;
         let records = Stoppable { records: found.database(), stop };
-        restored.write(dir, |store| progress::restore(metrics, &records, store))?
+        restored.write(dir, |store| {
+            let options = RestoreOptions::default();
+            Ok(drystone_snapshot::restore(&records, store, &options, reporter(metrics))?)
+        })?
     } else {
         let records = Stoppable { records: import.records(), stop };
-        let copy = |store: &dyn Backend| progress::copy(metrics, &records, found.applied(), store);
+        let copy = |store: &dyn Backend| {
+            Ok(drystone_snapshot::copy(&records, found.applied(), store, reporter(metrics))?)
+        };
         import.write(conversion.begin(&source)?, copy, || {})?;
         Vec::from_iter(dropped_tenancy(found.database())?.map(str::to_owned))
     };

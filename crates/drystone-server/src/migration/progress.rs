@@ -2,11 +2,10 @@
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use drystone_backend::{Backend, BackendError, KeyBounds, Read, Table, Visit};
+use drystone_backend::{Backend as _, BackendError, KeyBounds, Read, Table, Visit};
 use drystone_metrics::metric;
 use drystone_observability::metrics::Metrics;
-use drystone_snapshot::{RestoreOptions, SnapshotFile};
-use drystone_types::Applied;
+use drystone_snapshot::SnapshotFile;
 use std::ops::{ControlFlow, Deref};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -88,26 +87,8 @@ pub(super) fn check(metrics: &Arc<Metrics>, database: &SnapshotFile) -> anyhow::
     checked.map(drop).context("etcd's database is corrupted")
 }
 
-/// Copies `records` into a new store, and compares both.
-pub(super) fn copy(
-    metrics: &Arc<Metrics>,
-    records: &dyn Read,
-    applied: Applied,
-    store: &dyn Backend,
-) -> anyhow::Result<()> {
-    Ok(drystone_snapshot::copy(records, applied, store, reporter(metrics))?)
-}
-
-/// The same for the store of a new cluster.
-pub(super) fn restore(
-    metrics: &Arc<Metrics>,
-    records: &dyn Read,
-    store: &dyn Backend,
-) -> anyhow::Result<()> {
-    Ok(drystone_snapshot::restore(records, store, &RestoreOptions::default(), reporter(metrics))?)
-}
-
-fn reporter(metrics: &Arc<Metrics>) -> impl FnMut(drystone_snapshot::Progress) {
+/// Follows a copy into a new store, and then the comparison of both.
+pub(super) fn reporter(metrics: &Arc<Metrics>) -> impl FnMut(drystone_snapshot::Progress) {
     let mut copying = Progress::begin(metrics, "copy", None);
     let mut comparing = None;
     move |done| match done.compared_bytes {

@@ -4,7 +4,7 @@
 //! afterwards, as by any snapshot, so a conversion that fails changes nothing. A database for etcd is written
 //! from a checkpoint at exactly the entry that the message names.
 
-use super::progress::{self, Progress, Stoppable};
+use super::progress::{self, Progress, Stoppable, reporter};
 use crate::member::cluster::Cluster;
 use crate::member::settings::settings;
 use crate::member::snapshots::{outgoing, room};
@@ -104,7 +104,7 @@ impl Converter {
         }
         let store = layout.open_other_store(&to.with_file_name("store"))?;
         let applied = Applied { index: meta.index, term: meta.term };
-        progress::copy(metrics, &self.stoppable(&records), applied, &*store)?;
+        drystone_snapshot::copy(&self.stoppable(&records), applied, &*store, reporter(metrics))?;
         settings(config, FeatureLevel::ETCD_RULES).set_fallback(&*store)?;
         store.checkpoint(to)?;
         Ok(())
