@@ -219,17 +219,9 @@ impl Comparer {
             return false;
         }
         let membership = cluster.membership();
-        match cluster.raft.leader().and_then(|leader| membership.member(leader)) {
-            Some(leader) => self.is_etcd(leader).await,
-            None => false,
-        }
-    }
-
-    async fn is_etcd(&self, member: &Member) -> bool {
-        matches!(
-            program(&self.reader.cluster.fetch, &member.peer_urls).await,
-            Some(Program::Etcd(_))
-        )
+        let leader = cluster.raft.leader().and_then(|leader| membership.member(leader));
+        let Some(leader) = leader else { return false };
+        matches!(program(&cluster.fetch, &leader.peer_urls).await, Some(Program::Etcd(_)))
     }
 
     /// Runs one round, and acts on its result. A new store is due at once.
