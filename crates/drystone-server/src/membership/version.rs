@@ -167,10 +167,7 @@ pub(crate) async fn end_downgrades(proposer: Arc<Proposer>, mut stop: watch::Rec
         if !proposer.cluster.raft.is_leader() {
             continue;
         }
-        let target = downgrade(&proposer.cluster.view().membership);
-        let Some(target) = target else {
-            continue;
-        };
+        let Some(target) = downgrade(&proposer.cluster.membership()) else { continue };
         let done = members(&proposer.cluster, &proposer.cluster.fetch)
             .await
             .iter()
