@@ -14,6 +14,7 @@ use drystone_peer::{CallError, Fetch, PeerUrl};
 use drystone_types::text::with_sources;
 use futures::future::join_all;
 use prost::Message as _;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -71,21 +72,17 @@ impl Surveyor {
     pub(crate) async fn survey(&self) -> pb::ClusterSurvey {
         let before = self.cluster.members();
         let responses = join_all(before.iter().map(|member| self.ask(member))).await;
+        let responses = BTreeMap::from_iter(before.iter().map(|it| it.id).zip(responses));
 
         // This member's own report has brought it up to date, so its view is read afterwards.
         let view = self.cluster.view();
         let describe = |member: &Member| {
-            let response = before
-                .iter()
-                .position(|it| it.id == member.id)
-                .map(|at| responses[at].clone())
-                .transpose();
+            let response = responses.get(&member.id).cloned().transpose();
             let NoReport { error, runs_apart } = response.clone().err().unwrap_or_default();
             pb::Member { report: response.unwrap_or_default(), error, runs_apart, ..member.into() }
         };
-        let alarms = std::collections::BTreeSet::from_iter(
-            view.alarms.list(None).map(|(_, alarm)| alarm.name().to_owned()),
-        );
+        let alarms =
+            BTreeSet::from_iter(view.alarms.list(None).map(|(_, alarm)| alarm.name().to_owned()));
         pb::ClusterSurvey {
             surveyor: self.cluster.member.0,
             members: view.membership.members().map(describe).collect(),
