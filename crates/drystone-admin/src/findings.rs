@@ -28,23 +28,17 @@ pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
                     member";
         found.push((Severity::Critical, text.to_owned()));
     } else if voters(survey).count() > 1 && failures_tolerated(survey) == 0 {
-        found.push((
-            Severity::Warning,
-            "the cluster can lose quorum if one more member fails".to_owned(),
-        ));
+        found.push(warning("the cluster can lose quorum if one more member fails".to_owned()));
     } else if let [alone] = Vec::from_iter(voters(survey))[..]
         && details(alone).is_some_and(|it| it.was_recovered)
     {
         let how = how_to_add(survey, !survey.former_members.is_empty())
             .map_or(" with `drystone ctl member replace`".to_owned(), |how| format!(" ({how})"));
-        found.push((
-            Severity::Warning,
-            format!(
-                "{0} has been the only voter since its recovery: bring the other members \
-                 back{how}. To keep a single-member cluster, restart {0}",
-                label(alone)
-            ),
-        ));
+        found.push(warning(format!(
+            "{0} has been the only voter since its recovery: bring the other members \
+             back{how}. To keep a single-member cluster, restart {0}",
+            label(alone)
+        )));
     }
     for alarm in &survey.alarms {
         found.push((
@@ -57,7 +51,7 @@ pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
         if let Some(problem) = problem(member) {
             let cause =
                 if member.error.is_empty() { String::new() } else { format!(": {}", member.error) };
-            found.push((Severity::Warning, format!("{} is {problem}{cause}", label(member))));
+            found.push(warning(format!("{} is {problem}{cause}", label(member))));
         }
         if let Some(details) = details(member) {
             check_resources(&label(member), details, &mut found);
@@ -65,19 +59,23 @@ pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
     }
 
     if let Some(age) = backup_age_seconds(survey).filter(|age| *age > BACKUP_AGE_SECONDS_MAX) {
-        found.push((
-            Severity::Warning,
-            format!("the backup is {} minutes behind: check the leader's log", age / 60),
-        ));
+        let text = format!("the backup is {} minutes behind: check the leader's log", age / 60);
+        found.push(warning(text));
     }
     let older = labels(survey.members.iter().filter(|member| runs_older_release(member)));
     if !older.is_empty() {
-        found.push((Severity::Warning, format!("only basic checks are possible for members that run etcd or an older release: {older}")));
+        found.push(warning(format!(
+            "only basic checks are possible for members that run etcd or an older release: {older}"
+        )));
     }
-    found.extend(mismatched_settings(survey).map(|text| (Severity::Warning, text)));
+    found.extend(mismatched_settings(survey).map(warning));
 
     found.sort_by_key(|(severity, _)| std::cmp::Reverse(*severity));
     found
+}
+
+fn warning(text: String) -> Finding {
+    (Severity::Warning, text)
 }
 
 fn check_resources(name: &str, details: &Details, found: &mut Vec<Finding>) {
@@ -89,27 +87,21 @@ fn check_resources(name: &str, details: &Details, found: &mut Vec<Finding>) {
                 if purpose.ends_with(" ca") { Severity::Warning } else { Severity::Critical };
             found.push((severity, format!("the {purpose} of {name} has expired: renew it")));
         } else if days < CERTIFICATE_DAYS_MIN {
-            found.push((
-                Severity::Warning,
-                format!("the {purpose} of {name} expires in {days} days: renew it"),
-            ));
+            let text = format!("the {purpose} of {name} expires in {days} days: renew it");
+            found.push(warning(text));
         }
     }
 
     if details.quota_bytes > 0 && details.used_bytes > details.quota_bytes / 10 * 9 {
-        found.push((
-            Severity::Warning,
-            format!(
-                "{name} is using over 90% of its storage quota: compact the history, or raise \
-                 --quota-backend-bytes"
-            ),
-        ));
+        found.push(warning(format!(
+            "{name} is using over 90% of its storage quota: compact the history, or raise \
+             --quota-backend-bytes"
+        )));
     }
     if details.free_bytes == 0 {
-        found.push((
-            Severity::Warning,
-            format!("the disk on {name} is nearly full: check its free space and its free inodes"),
-        ));
+        found.push(warning(format!(
+            "the disk on {name} is nearly full: check its free space and its free inodes"
+        )));
     }
 }
 
