@@ -4,7 +4,6 @@ use crate::new_data_dir::NewDataDir;
 use drystone_backend::Backend;
 use drystone_member::start::Origin;
 use drystone_wal::{Identity, Wal};
-use rand::Rng;
 use std::path::Path;
 
 /// Creates the data directory of the member `identity`. `fill_store` writes its store with the place
@@ -45,7 +44,7 @@ impl NewDataDir {
     ) -> anyhow::Result<()> {
         self.finish(|layout| {
             layout.set_identity(identity, Origin::Unknown)?;
-            let wal_config = crate::log::wal_config(rand::rng().random());
+            let wal_config = crate::log::wal_config(rand::random());
             let mut wal = Wal::create(layout.log_disk(), layout.wal(), wal_config, identity)?;
             fill_log(&mut wal)?;
             Ok(wal.close()?)

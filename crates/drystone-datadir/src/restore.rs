@@ -9,7 +9,6 @@ use drystone_discovery::find_members;
 use drystone_machine::{ClusterOrigin, FeatureLevel};
 use drystone_member::start::Origin;
 use drystone_types::MemberId;
-use rand::Rng;
 use std::sync::Arc;
 
 /// Creates the data directory of one member of the new cluster that `config` describes. `fill`
@@ -47,7 +46,7 @@ impl NewDataDir {
         fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         self.fill_restored_store(fill)?;
-        let wal_config = crate::log::wal_config(rand::rng().random());
+        let wal_config = crate::log::wal_config(rand::random());
         self.finish(|layout| {
             founding_log(config, layout, Origin::Unknown, (layout.log_disk(), wal_config)).map(drop)
         })

@@ -18,7 +18,7 @@ const LEARNERS_MAX: usize = 1;
 const ADVICE: &str = "Import a different member's data directory, or restore a snapshot";
 
 /// The members of an imported store.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Members {
     /// What the database says.
     stored: Membership,
@@ -87,10 +87,7 @@ impl Members {
     }
 
     fn at(snapshot: &SnapshotMembers, stored: Membership) -> anyhow::Result<Self> {
-        let actual = Membership::default();
-        let batch = Batch::new();
-        let mut members =
-            Self { stored, actual, batch, database_decides: false, changed_later: BTreeSet::new() };
+        let mut members = Self { stored, ..Self::default() };
         let conf = &snapshot.conf_state;
         let ids = || conf.voters.iter().chain(&conf.learners);
         for id in ids() {
