@@ -3,8 +3,7 @@
 use super::{ApplyResult, Machine, answer, update_attachments};
 use crate::convert;
 use crate::outcome::{Answer, Output, TokenChange};
-use crate::tenancy::Tenancy as _;
-use crate::tenancy::{Phase, Tenant, TenantState, ToStore as _, check};
+use crate::tenancy::{Phase, Tenancy as _, Tenant, TenantState, ToStore as _, check};
 use bytes::Bytes;
 use drystone_api::drystonepb::{ImportedKey, TenantSettings, tenancy_change::Change};
 use drystone_api::errors::EtcdError;

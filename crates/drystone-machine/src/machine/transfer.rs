@@ -6,8 +6,9 @@
 
 use super::{ApplyResult, Machine, update_attachments};
 use crate::outcome::{Answer, Output, TokenChange};
-use crate::tenancy::Tenancy as _;
-use crate::tenancy::{Phase, Tenant, TenantState, Transfer, Verdict, check_step, settings_of};
+use crate::tenancy::{
+    Phase, Tenancy as _, Tenant, TenantState, Transfer, Verdict, check_step, settings_of,
+};
 use drystone_api::errors::EtcdError;
 use drystone_api::transferpb::{Account, Step, Write, step::Action};
 use drystone_mvcc::KeyValue;

@@ -3,8 +3,7 @@
 
 use crate::level::FeatureLevel;
 use crate::membership::Membership;
-use crate::tenancy::Tenancy as _;
-use crate::tenancy::{Lifecycle, Tenant};
+use crate::tenancy::{Lifecycle, Tenancy as _, Tenant};
 use bytes::Bytes;
 use drystone_api::drystonepb::{self as pb, TenantImport, TenantSettings, tenancy_change::Change};
 use drystone_auth::Auth;

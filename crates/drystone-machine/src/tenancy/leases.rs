@@ -1,12 +1,10 @@
 //! Which tenant has granted a lease. To all other tenants it does not exist.
 
 use crate::call::Attachments;
-use crate::tenancy::Tenancy as _;
-use crate::tenancy::{Tenant, lease_owners, store_lease_owner};
+use crate::tenancy::{Tenancy as _, Tenant, lease_owners, store_lease_owner};
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read};
-use drystone_lease::Granted;
-use drystone_lease::Lessor;
+use drystone_lease::{Granted, Lessor};
 use drystone_mvcc::Leases;
 use drystone_probe::mutant;
 use drystone_types::LeaseId;

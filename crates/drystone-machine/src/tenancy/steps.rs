@@ -6,8 +6,7 @@
 use super::check::{Keys, Refusal, check_new, ensure};
 use crate::level::FeatureLevel;
 use crate::membership::Membership;
-use crate::tenancy::Tenancy as _;
-use crate::tenancy::{Lifecycle, Phase, Tenant, TenantState};
+use crate::tenancy::{Lifecycle, Phase, Tenancy as _, Tenant, TenantState};
 use drystone_api::drystonepb::TenantSettings;
 use drystone_api::transferpb::{Account, Step, Write, step::Action};
 use drystone_auth::Auth;

@@ -2,8 +2,7 @@
 
 use crate::machine::{Machine, MachineError};
 use crate::restore::tenants::{Fate, departure};
-use crate::tenancy::Tenancy as _;
-use crate::tenancy::{Phase, Tenant};
+use crate::tenancy::{Phase, Tenancy as _, Tenant};
 use crate::{Auth, Output};
 use drystone_api::adminpb::Whereabouts;
 use drystone_backend::own::OwnRecord;
