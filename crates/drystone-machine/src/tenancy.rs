@@ -14,7 +14,7 @@ mod tenant;
 mod translate;
 
 pub use check::{Keys, Refusal, check};
-pub(crate) use leases::{LeaseOwners, OwnLeases, UsableLeases};
+pub(crate) use leases::{LeaseOwners, OwnLeases, UsableLeases, replacement_id, translate_lease};
 pub use leases::{LeaseTable, SharedLeases};
 pub use messages::{changes_of, tenant_message};
 pub use registry::{Tenancy, delete_broken_tenants, open_auth};

@@ -2,7 +2,7 @@
 
 use super::TABLES;
 use crate::Auth;
-use crate::tenancy::{Tenancy as _, Tenant, lease_owners};
+use crate::tenancy::{Tenancy as _, Tenant, lease_owners, translate_lease};
 use drystone_backend::own::{OwnRecord, meta_records, records, standby_prefix};
 use drystone_backend::{Backend as _, BackendError, Batch, MemBackend, Read, Table};
 use drystone_lease::Lessor;
@@ -16,7 +16,7 @@ pub(crate) struct Incoming {
     pub(crate) records: MemBackend,
     pub(crate) auth: Auth,
     pub(crate) leases: Lessor,
-    pub(crate) owners: BTreeMap<LeaseId, i64>,
+    owners: BTreeMap<LeaseId, i64>,
 }
 
 impl Incoming {
@@ -75,13 +75,11 @@ impl Incoming {
 
     /// The name of the lock or election, if the key ends with the lease ID that its client knew.
     pub(crate) fn queue_of<'a>(&self, pair: &'a KeyValue) -> Option<&'a [u8]> {
-        let known = self.owner_of(LeaseId(pair.lease)).translate_lease(pair.lease);
-        queue_of(&pair.key, known)
+        queue_of(&pair.key, translate_lease(self.owner_of(LeaseId(pair.lease)), pair.lease))
     }
 
-    /// Only for translating lease IDs.
-    pub(crate) fn owner_of(&self, lease: LeaseId) -> Tenant {
-        Tenant { id: self.owners.get(&lease).copied().unwrap_or(0), ..Tenant::default() }
+    pub(crate) fn owner_of(&self, lease: LeaseId) -> Option<i64> {
+        self.owners.get(&lease).copied()
     }
 }
 

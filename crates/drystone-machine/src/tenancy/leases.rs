@@ -8,7 +8,7 @@ use drystone_lease::{Granted, Lessor};
 use drystone_mvcc::Leases;
 use drystone_probe::mutant;
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::{lost_lock_lease_of, queue_of};
+use drystone_types::lease_rule::{lost_lock_lease, lost_lock_lease_of, queue_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -55,8 +55,7 @@ impl LeaseOwners {
 
     /// Whether a restore has granted this lease, so that no client holds it.
     pub(crate) fn is_stand_in(&self, lease: LeaseId) -> bool {
-        let owner = Tenant { id: self.owner_of(lease).unwrap_or(0), ..Tenant::default() };
-        LeaseId(owner.translate_lease(lease.0)).is_stand_in()
+        LeaseId(translate_lease(self.owner_of(lease), lease.0)).is_stand_in()
             && !mutant!("machine.restore_spares_unheld_keys")
     }
 
@@ -169,11 +168,28 @@ impl LeaseTable {
     }
 }
 
+/// [`Tenant::translate_lease`] for the owner of a lease. Without an owner, the ID stays as it is.
+pub(crate) fn translate_lease(owner: Option<i64>, id: i64) -> i64 {
+    Tenant { id: owner.unwrap_or(0), ..Tenant::default() }.translate_lease(id)
+}
+
+/// The ID of a lease that takes over the locks, or else the other keys, of a lease that has ended.
+pub(crate) fn replacement_id(
+    owner: Option<i64>,
+    is_lock: bool,
+    salt: u64,
+    number: usize,
+) -> LeaseId {
+    // A lock from a lost cluster may still have a holder, so its lease is no stand-in.
+    let id =
+        if is_lock { lost_lock_lease(salt, number) } else { LeaseId::stand_in(salt, number).0 };
+    LeaseId(translate_lease(owner, id))
+}
+
 /// The lease that would keep the locks of `ended`, and the ID under which its client knew `ended`.
 fn lost_lock_ids(ended: LeaseId, owner: Option<i64>) -> (LeaseId, i64) {
-    let tenant = Tenant { id: owner.unwrap_or(0), ..Tenant::default() };
-    let known = tenant.translate_lease(ended.0);
-    (LeaseId(tenant.translate_lease(lost_lock_lease_of(known))), known)
+    let known = translate_lease(owner, ended.0);
+    (LeaseId(translate_lease(owner, lost_lock_lease_of(known))), known)
 }
 
 /// The leases that exist for a caller: those of its tenant, or else all.

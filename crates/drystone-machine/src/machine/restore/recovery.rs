@@ -5,11 +5,11 @@
 //! TTL, so its keys stay for that long, under a lease that the holder cannot renew.
 
 use crate::machine::{Machine, MachineError};
-use crate::tenancy::Tenant;
+use crate::tenancy::{replacement_id, translate_lease};
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::{lost_lock_lease, queue_of, spread};
+use drystone_types::lease_rule::{queue_of, spread};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -58,8 +58,7 @@ impl Machine {
             let owner = leases.owners.owner_of(old);
             let keys = leases.revoke(&mut self.batch, old).expect("it was listed");
 
-            let tenant = Tenant { id: owner.unwrap_or(0), ..Tenant::default() };
-            let is_lock = |key: &Bytes| queue_of(key, tenant.translate_lease(old.0)).is_some();
+            let is_lock = |key: &Bytes| queue_of(key, translate_lease(owner, old.0)).is_some();
             let (locks, others): (Vec<_>, Vec<_>) = keys.into_iter().partition(is_lock);
 
             for (keys, are_locks) in [(locks, true), (others, false)] {
@@ -71,11 +70,7 @@ impl Machine {
                 } else {
                     let new = numbers
                         .by_ref()
-                        .map(|number| match are_locks {
-                            true => lost_lock_lease(salt, number),
-                            false => LeaseId::stand_in(salt, number).0,
-                        })
-                        .map(|id| LeaseId(tenant.translate_lease(id)))
+                        .map(|number| replacement_id(owner, are_locks, salt, number))
                         .find(|id| {
                             !id.is_none()
                                 && !leases.lessor.exists(*id)

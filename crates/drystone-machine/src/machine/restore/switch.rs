@@ -14,7 +14,7 @@ use crate::machine::{Machine, MachineError};
 use crate::restore::incoming::{Incoming, read_standby};
 use crate::restore::tenants::{Fate, fates};
 use crate::restore::{TABLES, is_copied, reserved, reserved_for_copy, standby_id};
-use crate::tenancy::{Tenancy as _, Tenant};
+use crate::tenancy::{Tenancy as _, Tenant, replacement_id};
 use crate::{AuthReader, Output, TokenChange};
 use bytes::Bytes;
 use drystone_api::adminpb::{Kept, Switch, Switched};
@@ -24,7 +24,7 @@ use drystone_mvcc::scope::Revisions;
 use drystone_mvcc::{KeyValue, Store};
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::{LeasedKey, Verdict, is_compactor_key, lost_lock_lease};
+use drystone_types::lease_rule::{LeasedKey, Verdict, is_compactor_key};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -229,16 +229,6 @@ impl Machine {
                 includes_owned: switch.includes_owned && self.has_safe_switch(),
             };
 
-            // A lock from a lost cluster may still have a holder, so its lease is no stand-in.
-            let new = match queue {
-                Some(_) if self.has_safe_switch() => {
-                    incoming.owner_of(old).translate_lease(lost_lock_lease(id, revived.len()))
-                }
-                Some(_) => old.0 ^ (id >> 1).cast_signed(),
-                None => {
-                    incoming.owner_of(old).translate_lease(LeaseId::stand_in(id, revived.len()).0)
-                }
-            };
             let lease = match facts.verdict() {
                 Verdict::Leave if !mutant!("machine.restore_revives_locks") => {
                     omitted += u64::from(!facts.is_lock);
@@ -246,9 +236,9 @@ impl Machine {
                 }
                 Verdict::Reattach => Some(old),
                 Verdict::Leave | Verdict::Revive => {
-                    let entry = revived.entry((old, facts.is_lock));
-                    let new = (!facts.is_lock || !self.has_client_safe_switch()).then_some(new);
-                    *entry.or_insert_with(|| self.revive(incoming, old, new.map(LeaseId), now))
+                    let (ended, number) = ((old, facts.is_lock), revived.len());
+                    let revive = || self.revive(incoming, ended, (id, number), now);
+                    *revived.entry(ended).or_insert_with(revive)
                 }
             };
 
@@ -315,21 +305,26 @@ impl Machine {
         keys
     }
 
-    /// Grants a new lease in place of one that has ended. Without `new`, it is the lease for its lost locks.
+    /// Grants a new lease for the locks, or else the other keys, of one that has ended.
     fn revive(
         &mut self,
         incoming: &Incoming,
-        old: LeaseId,
-        new: Option<LeaseId>,
+        (old, is_lock): (LeaseId, bool),
+        (salt, number): (u64, usize),
         now: Duration,
     ) -> Option<LeaseId> {
         let ttl = incoming.leases.time_to_live(old, now, false)?.granted_seconds;
-        let owner = incoming.owners.get(&old).copied();
+        let owner = incoming.owner_of(old);
         let mut leases = self.leases.lock();
-        let Some(new) = new else {
+        if is_lock && self.has_client_safe_switch() {
             return Some(leases.grant_for_lost_locks(&mut self.batch, (old, owner), ttl, now));
-        };
+        }
 
+        let new = if is_lock && !self.has_safe_switch() {
+            LeaseId(old.0 ^ (salt >> 1).cast_signed())
+        } else {
+            replacement_id(owner, is_lock, salt, number)
+        };
         let lease = Some(new).filter(|lease| !lease.is_none() && *lease != old)?;
         leases.grant(&mut self.batch, (lease, owner), ttl, now).ok()?;
         Some(lease)
