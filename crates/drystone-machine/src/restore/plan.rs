@@ -6,14 +6,13 @@
 use super::incoming::{Incoming, overlap};
 use super::tenants::{self, Fate, fates};
 use super::{Refusal, TABLES, table_of};
-use crate::tenancy::{Keys as _, Tenant, lease_owners};
+use crate::tenancy::{Keys as _, LeaseOwners, Tenant};
 use bytes::Bytes;
 use drystone_api::adminpb::{Kept, Outline, Record, Restores, RestoresDescription};
 use drystone_backend::own::{OwnRecord, meta_records, records, standby_prefix};
 use drystone_backend::{Backend as _, BackendError, Batch, MemBackend, Read, Table};
 use drystone_mvcc::{DELETED_KEYS_RECORD, RENUMBERED_BYTES_MAX, Reader, Snapshot};
 use drystone_types::LeaseId;
-use std::collections::BTreeMap;
 
 /// The state that a switch would make live.
 #[derive(Debug)]
@@ -153,23 +152,20 @@ pub fn outline(
     outline.is_overtaken =
         numbered_at.is_some() && store.get(Table::Meta, DELETED_KEYS_RECORD)?.is_none();
 
-    // The switch ends the stand-ins of an earlier restore, so their keys pass to nobody.
-    let mut owners = BTreeMap::from_iter(lease_owners(store)?);
-    owners.retain(|lease, id| {
-        !LeaseId(Tenant { id: *id, ..Tenant::default() }.translate_lease(lease.0)).is_stand_in()
+    let newer_than = numbered_at.unwrap_or(i64::MAX);
+    let owners = LeaseOwners::load(store)?;
+    keys.snapshot().for_each_leased_or_newer(newer_than, |key, lease, bytes| {
+        outline.leased_or_newer_bytes += bytes;
+
+        // The switch ends the stand-ins of an earlier restore, so their keys pass to nobody.
+        let lease = LeaseId(lease);
+        if let Some(owner) = owners.owner_of(lease).filter(|_| !owners.is_stand_in(lease)) {
+            outline
+                .leased_key_by_tenant
+                .entry(owner)
+                .or_insert_with(|| Bytes::copy_from_slice(key));
+        }
     });
-    keys.snapshot().for_each_leased_or_newer(
-        numbered_at.unwrap_or(i64::MAX),
-        |key, lease, bytes| {
-            outline.leased_or_newer_bytes += bytes;
-            if let Some(owner) = owners.get(&LeaseId(lease)) {
-                outline
-                    .leased_key_by_tenant
-                    .entry(*owner)
-                    .or_insert_with(|| Bytes::copy_from_slice(key));
-            }
-        },
-    );
     Ok(outline)
 }
 
