@@ -13,7 +13,7 @@ use drystone_api::adminpb::{
     Account, Chunk, Prepared, Record, RestoreStep, Restores, Staged, Switch,
 };
 use drystone_api::mvccpb::KeyValue;
-use drystone_backend::own::{TENANCY_PREFIX, records, standby_prefix};
+use drystone_backend::own::{TENANCY_PREFIX, meta_records, standby_prefix};
 use drystone_backend::{BackendError, Read, Table};
 use drystone_mvcc::scope::Scoped;
 use drystone_probe::mutant;
@@ -261,24 +261,26 @@ pub fn fingerprint(before: u64, chunk: &Chunk) -> u64 {
         .fold(before, u64::wrapping_add)
 }
 
+/// Everything of the standby state `id` except its keys.
+pub(crate) fn standby_records(store: &dyn Read, id: i64) -> Result<Vec<Record>, BackendError> {
+    let mut records = Vec::new();
+    for (table, _) in TABLES {
+        for (key, value) in meta_records(store, &standby_prefix(id, table))? {
+            records.push(Record { table: table.name().to_owned(), key, value });
+        }
+    }
+    Ok(records)
+}
+
 /// Reads a staged restore back from a store, and compares it with the fingerprint of its source.
 pub fn verify(store: &dyn Read, staged: &Staged) -> Result<bool, BackendError> {
-    let mut sum = 0;
-    for (table, _) in TABLES {
-        let found = records(store, Table::Meta, &standby_prefix(staged.first_revision, table))?;
-        let record = |(key, value)| Record { table: table.name().to_owned(), key, value };
-        sum = fingerprint(
-            sum,
-            &Chunk { records: found.into_iter().map(record).collect(), ..Chunk::default() },
-        );
-    }
+    let records = standby_records(store, staged.first_revision)?;
+    let mut sum = fingerprint(0, &Chunk { records, ..Chunk::default() });
 
     let keys = Scoped::standby(store, reserved(staged).into());
     keys.scan(Table::Key, (Bound::Unbounded, Bound::Unbounded), &mut |_, pair| {
-        sum = fingerprint(
-            sum,
-            &Chunk { pairs: Vec::from_iter(KeyValue::decode(pair)), ..Chunk::default() },
-        );
+        let pairs = Vec::from_iter(KeyValue::decode(pair));
+        sum = fingerprint(sum, &Chunk { pairs, ..Chunk::default() });
         ControlFlow::Continue(())
     })?;
     Ok(staged.source.as_ref().is_some_and(|source| source.fingerprint == sum))

@@ -1,9 +1,10 @@
 //! The accounts and leases of a state that is about to go live.
 
-use super::TABLES;
+use super::table_of;
 use crate::Auth;
 use crate::tenancy::{Tenancy as _, Tenant, lease_owners, translate_lease};
-use drystone_backend::own::{OwnRecord, meta_records, records, standby_prefix};
+use drystone_api::adminpb::Record;
+use drystone_backend::own::{OwnRecord, meta_records, records};
 use drystone_backend::{Backend as _, BackendError, Batch, MemBackend, Read, Table};
 use drystone_lease::Lessor;
 use drystone_mvcc::{KeyValue, Store};
@@ -83,15 +84,13 @@ impl Incoming {
     }
 }
 
-/// The records of the standby state `id`, as they would be stored if it were live.
-pub(crate) fn read_standby(store: &dyn Read, id: i64) -> Result<Batch, BackendError> {
+/// The records as they would be stored if their state were live.
+pub(crate) fn tables(records: &[Record]) -> Batch {
     let mut tables = Batch::new();
-    for (table, _) in TABLES {
-        for (key, value) in meta_records(store, &standby_prefix(id, table))? {
-            tables.put(table, key, value);
-        }
+    for (table, record) in records.iter().filter_map(|it| Some((table_of(it)?, it))) {
+        tables.put(table, record.key.clone(), record.value.clone());
     }
-    Ok(tables)
+    tables
 }
 
 /// Whether a key can have both prefixes.

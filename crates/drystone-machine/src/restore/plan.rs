@@ -3,14 +3,14 @@
 //! The command prints this plan, and the member checks it again before it proposes the switch. The switch itself
 //! decides with the same [`fates`]. It must not refuse more than earlier releases do, because they apply the same log.
 
-use super::incoming::{Incoming, overlap};
+use super::incoming::{Incoming, overlap, tables};
 use super::tenants::{self, Fate, fates};
-use super::{Refusal, TABLES, table_of};
+use super::{Refusal, standby_records};
 use crate::tenancy::{Keys as _, LeaseOwners, Tenant};
 use bytes::Bytes;
 use drystone_api::adminpb::{Kept, Outline, Record, Restores, RestoresDescription};
-use drystone_backend::own::{OwnRecord, meta_records, records, standby_prefix};
-use drystone_backend::{Backend as _, BackendError, Batch, MemBackend, Read, Table};
+use drystone_backend::own::{OwnRecord, meta_records};
+use drystone_backend::{Backend as _, BackendError, MemBackend, Read, Table};
 use drystone_mvcc::{DELETED_KEYS_RECORD, RENUMBERED_BYTES_MAX, Reader, Snapshot};
 use drystone_types::LeaseId;
 
@@ -109,14 +109,6 @@ pub fn plan(
     })
 }
 
-fn tables(records: &[Record]) -> Batch {
-    let mut tables = Batch::new();
-    for (table, record) in records.iter().filter_map(|it| Some((table_of(it)?, it))) {
-        tables.put(table, record.key.clone(), record.value.clone());
-    }
-    tables
-}
-
 /// What [`plan`] needs from a member for a switch to the standby state `id`, if there is one. It visits all keys.
 pub fn outline(
     store: &dyn Read,
@@ -124,21 +116,17 @@ pub fn outline(
     state: &Restores,
     id: i64,
 ) -> Result<Outline, BackendError> {
-    let record =
-        |table: Table, key: Bytes, value| Record { table: table.name().into(), key, value };
     let mut outline = Outline::default();
-    for (table, _) in TABLES {
-        for (key, value) in meta_records(store, &standby_prefix(id, table))? {
-            if table == Table::Lease {
-                outline.has_leases = true;
-            } else if !key.starts_with(OwnRecord::LeaseOwner.key()) {
-                outline.standby_records.push(record(table, key, value));
-            }
+    for record in standby_records(store, id)? {
+        if record.table == Table::Lease.name() {
+            outline.has_leases = true;
+        } else if !record.key.starts_with(OwnRecord::LeaseOwner.key()) {
+            outline.standby_records.push(record);
         }
     }
-    for (prefix, value) in records(store, Table::Meta, OwnRecord::Quota.key())? {
+    for (prefix, value) in meta_records(store, OwnRecord::Quota.key())? {
         let key = [OwnRecord::Quota.key(), &prefix].concat().into();
-        outline.quotas.push(record(Table::Meta, key, value));
+        outline.quotas.push(Record { table: Table::Meta.name().to_owned(), key, value });
     }
 
     let uses = keys.prefix_uses().into_iter();

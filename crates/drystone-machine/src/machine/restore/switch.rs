@@ -11,9 +11,9 @@
 //! another cluster does come back for that long, unless somebody holds it here.
 
 use crate::machine::{Machine, MachineError};
-use crate::restore::incoming::{Incoming, read_standby};
+use crate::restore::incoming::{Incoming, tables};
 use crate::restore::tenants::{Fate, fates};
-use crate::restore::{TABLES, is_copied, reserved, reserved_for_copy, standby_id};
+use crate::restore::{TABLES, is_copied, reserved, reserved_for_copy, standby_id, standby_records};
 use crate::tenancy::{Tenancy as _, Tenant, replacement_id};
 use crate::{AuthReader, Output, TokenChange};
 use bytes::Bytes;
@@ -49,7 +49,7 @@ impl Machine {
         let staged =
             self.standby.state.staged.as_ref().filter(|_| switch.kept_revision == 0).cloned();
         let standby_id = standby_id(&self.standby.state, switch);
-        let tables = read_standby(&*self.backend, standby_id)?;
+        let tables = tables(&standby_records(&*self.backend, standby_id)?);
         let Some(incoming) = Incoming::parse(&tables) else { return Ok(false) };
         let fates = self.tenant_fates(&incoming, switch.keeps_users);
         let staying = if switch.keeps_users { &[] } else { &fates[..] };
