@@ -11,7 +11,7 @@ use crate::{Answer, Output};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{Begin, Chunk, Prepared, RestoreStep, Restores, Staged};
 use drystone_api::errors::EtcdError;
-use drystone_backend::own::{OwnRecord, meta_records, standby_prefix};
+use drystone_backend::own::{OwnRecord, records, standby_prefix};
 use drystone_backend::{Backend, BackendError, Table};
 use drystone_mvcc::scope::Revisions;
 use drystone_mvcc::{KeyValue, Store};
@@ -225,8 +225,8 @@ impl Machine {
 
     /// A state that goes live is compacted as a whole.
     fn forget_prefix_compactions(&mut self) -> Result<(), BackendError> {
-        self.delete_meta_records(OwnRecord::PrefixCompaction.key())?;
-        self.delete_meta_records(OwnRecord::CompactionFloor.key())
+        self.delete_records(Table::Meta, OwnRecord::PrefixCompaction.key())?;
+        self.delete_records(Table::Meta, OwnRecord::CompactionFloor.key())
     }
 
     fn begin_restore(&mut self, id: u64, begin: &Begin) -> Result<(), MachineError> {
@@ -288,12 +288,12 @@ impl Machine {
     fn delete_standby_records(&mut self, id: i64) -> Result<(), BackendError> {
         TABLES
             .into_iter()
-            .try_for_each(|(table, _)| self.delete_meta_records(&standby_prefix(id, table)))
+            .try_for_each(|(table, _)| self.delete_records(Table::Meta, &standby_prefix(id, table)))
     }
 
-    fn delete_meta_records(&mut self, prefix: &[u8]) -> Result<(), BackendError> {
-        for (rest, _) in meta_records(&*self.backend, prefix)? {
-            self.batch.delete(Table::Meta, [prefix, &rest].concat());
+    fn delete_records(&mut self, table: Table, prefix: &[u8]) -> Result<(), BackendError> {
+        for (rest, _) in records(&*self.backend, table, prefix)? {
+            self.batch.delete(table, [prefix, &rest].concat());
         }
         Ok(())
     }

@@ -337,9 +337,7 @@ impl Machine {
         output: &mut Output,
     ) -> Result<(), BackendError> {
         for (table, prefix) in ACCOUNTS {
-            for (rest, _) in records(&*self.backend, table, prefix)? {
-                self.batch.delete(table, [prefix, &rest].concat());
-            }
+            self.delete_records(table, prefix)?;
             for (rest, value) in records(&incoming.records, table, prefix)? {
                 self.batch.put(table, [prefix, &rest].concat(), value);
             }
