@@ -20,7 +20,7 @@ pub(crate) const RECORD: &[u8] = OwnRecord::LiveRevisions.key();
 const ALL: Range<i64> = 0..i64::MAX;
 
 /// A set of main revisions, as ascending ranges that do not overlap.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Revisions(Vec<Range<i64>>);
 
 impl From<Range<i64>> for Revisions {

@@ -23,7 +23,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 /// The states in the store besides the live one.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Standby {
     state: Restores,
     /// The key index of the staged restore. It grows with each chunk, so the switch has nothing to load.
@@ -48,15 +48,7 @@ impl Standby {
         let copied = state.prepared.and_then(reserved_for_copy);
         let copy = copied.map(|it| live.open_standby(it.into())).transpose()?.map(KeptCopy::new);
 
-        let mut standby = Self {
-            state,
-            staged,
-            copy,
-            replaced_at: None,
-            orphans: None,
-            unowned: (0..0).into(),
-            retired: Vec::new(),
-        };
+        let mut standby = Self { state, staged, copy, ..Self::default() };
         standby.find_orphans(live)?;
         standby.choose_preload(live)?;
         Ok(standby)
