@@ -237,13 +237,8 @@ impl Machine {
     }
 
     fn stage(&mut self, chunk: Chunk) -> Result<(), MachineError> {
-        let (staged, store) = self
-            .standby
-            .state
-            .staged
-            .as_mut()
-            .zip(self.standby.staged.as_mut())
-            .expect("it was checked");
+        let staged = self.standby.state.staged.as_mut().expect("it was checked");
+        let store = self.standby.staged.as_mut().expect("it was checked");
         staged.items += (chunk.records.len() + chunk.pairs.len()) as u64;
         staged.fingerprint = fingerprint(staged.fingerprint, &chunk);
 
@@ -253,16 +248,13 @@ impl Machine {
             self.batch.put(Table::Meta, [&prefix[..], &record.key].concat(), record.value);
         }
 
-        let pairs = chunk.pairs.into_iter().map(|pair| {
-            let drystone_api::mvccpb::KeyValue {
-                key,
-                create_revision,
-                mod_revision,
-                version,
-                value,
-                lease,
-            } = pair;
-            KeyValue { key, create_revision, mod_revision, version, value, lease }
+        let pairs = chunk.pairs.into_iter().map(|pair| KeyValue {
+            key: pair.key,
+            create_revision: pair.create_revision,
+            mod_revision: pair.mod_revision,
+            version: pair.version,
+            value: pair.value,
+            lease: pair.lease,
         });
         let pairs = Vec::from_iter(pairs);
         store.stage(&mut self.batch, &pairs)?;
