@@ -49,26 +49,25 @@ impl Store {
         keys
     }
 
-    /// The size of the [`Store::leased_keys`].
-    #[must_use]
-    pub fn leased_bytes(&self) -> u64 {
-        let mut bytes = 0;
-        self.tree.for_each(Span::ALL, true, |_, entry| {
-            bytes += if entry.numbers().lease == 0 { 0 } else { entry.newest_pair().1 as u64 };
-        });
-        bytes
-    }
-
     /// The number of keys and their size. Unlike [`Store::live_bytes`], both are equal on all members.
     #[must_use]
     pub fn count_keys(&self) -> (u64, u64) {
-        let (mut keys, mut bytes) = (0, 0);
+        let (keys, bytes, _) = self.measure_keys();
+        (keys, bytes)
+    }
+
+    /// [`Store::count_keys`], and the size of the [`Store::leased_keys`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn measure_keys(&self) -> (u64, u64, u64) {
+        let (mut keys, mut bytes, mut leased_bytes) = (0, 0, 0);
         self.tree.for_each(Span::ALL, true, |_, entry| {
             // Only the record of a raised revision is empty.
             let (_, length) = entry.newest_pair();
             keys += u64::from(length > 0);
             bytes += length as u64;
+            leased_bytes += if entry.numbers().lease == 0 { 0 } else { length as u64 };
         });
-        (keys, bytes)
+        (keys, bytes, leased_bytes)
     }
 }

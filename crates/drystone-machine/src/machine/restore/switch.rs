@@ -186,15 +186,14 @@ impl Machine {
             }
         }
 
-        let (keys, bytes) = self.store.count_keys();
+        let (keys, bytes, leased_bytes) = self.store.measure_keys();
         let revisions = self.store.revisions().encode();
-        let leased_bytes = self.has_client_safe_switch().then(|| self.store.leased_bytes());
         self.standby.state.kept.push(Kept {
             revision,
             revisions,
             keys,
             bytes,
-            leased_bytes,
+            leased_bytes: self.has_client_safe_switch().then_some(leased_bytes),
             replaced_at_ms,
             is_auth_enabled: self.auth.is_enabled(),
         });
