@@ -4,12 +4,12 @@ use super::Store;
 use super::write::Change;
 use crate::codec::KeyValue;
 use crate::error::Error;
+use crate::index::Span;
 use crate::outcome::LeaseChange;
 use crate::request::Put;
 use drystone_backend::Batch;
 use drystone_probe::mutant;
 use drystone_types::{KeyRange, LeaseId};
-use std::ops::ControlFlow;
 
 #[doc(hidden)]
 impl Store {
@@ -48,15 +48,11 @@ impl Store {
 
     /// Visits the live keys below a prefix, without that prefix, each with its create revision, version and lease.
     pub fn for_each_below(&self, prefix: &[u8], mut visit: impl FnMut(&[u8], [i64; 3])) {
-        let mut rest = Vec::new();
-        self.view().each(&KeyRange::prefix(prefix), true, &mut |key, entry| {
-            rest.clear();
-            key.append_to(&mut rest, prefix.len());
+        self.tree.for_each(Span::of(&KeyRange::prefix(prefix)), true, |key, entry| {
             let numbers = entry.numbers();
-            if !rest.is_empty() {
-                visit(&rest, [numbers.create_revision, numbers.version, numbers.lease]);
+            if let Some(rest) = key.strip_prefix(prefix).filter(|rest| !rest.is_empty()) {
+                visit(rest, [numbers.create_revision, numbers.version, numbers.lease]);
             }
-            ControlFlow::Continue(())
         });
     }
 }
