@@ -58,12 +58,6 @@ impl Machine {
         let leases = self.leases.lock();
         if leases.owners.owns(tenant, id) { leases.lessor.key_count(id).unwrap_or(0) } else { 0 }
     }
-
-    /// Whether a lease exists, but not for this tenant.
-    #[must_use]
-    pub fn is_lease_of_another(&self, tenant: &Tenant, id: LeaseId) -> bool {
-        self.leases.lock().is_of_another(tenant, id)
-    }
 }
 
 impl Machine {
@@ -294,7 +288,7 @@ impl Machine {
                 txn.success.push(Op::Put(convert::put(put)));
             }
         }
-        if ttls.keys().any(|id| self.is_lease_of_another(tenant, *id)) {
+        if ttls.keys().any(|id| self.leases.lock().is_of_another(tenant, *id)) {
             return Ok(Err(EtcdError::LeaseExist));
         }
 

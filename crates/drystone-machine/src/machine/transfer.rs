@@ -120,7 +120,7 @@ impl Machine {
 
     fn write_copy(&mut self, tenant: &Tenant, write: Write, now: Duration) -> ApplyResult {
         let in_store = |id| LeaseId(tenant.translate_lease(id));
-        if write.leases.keys().any(|id| self.is_lease_of_another(tenant, in_store(*id))) {
+        if write.leases.keys().any(|id| self.leases.lock().is_of_another(tenant, in_store(*id))) {
             return Ok(Err(EtcdError::LeaseExist));
         }
         if write.pairs.iter().any(|pair| pair.create_revision > self.store.revision()) {
