@@ -19,6 +19,7 @@ use crate::context::{Context, Limit, Settings};
 use crate::exit::{Exit, Failure};
 use crate::print::Format;
 use admin::Admin;
+use drystone_api::adminpb::ClusterSurvey;
 use drystone_inspect::Progress;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -86,10 +87,7 @@ impl<'a, 'b> Task<'a, 'b> {
     }
 
     /// The value of `--include-owned`, which older members would ignore.
-    fn includes_owned(
-        &self,
-        survey: &drystone_api::adminpb::ClusterSurvey,
-    ) -> Result<bool, Failure> {
+    fn includes_owned(&self, survey: &ClusterSurvey) -> Result<bool, Failure> {
         let is_set = self.context.flags.bool("include-owned");
         if is_set && !drystone_admin::restore::has_safe_switch(survey) {
             return Err(Failure::arguments(

@@ -114,26 +114,14 @@ impl Plan<'_> {
         }
 
         // Drystone 0.3 reports only their names.
-        let mut lines = Vec::new();
-        if self.keeps_users {
-            return lines;
-        }
         let present = &self.cluster.tenants;
-        let lost = Vec::from_iter(
-            present.iter().map(String::as_str).filter(|name| auth.tenant(name).is_none()),
-        );
-        let back = Vec::from_iter(
-            auth.tenants().filter(|it| !present.contains(&it.name)).map(|it| it.name.as_str()),
-        );
-        lines.extend(
-            (!lost.is_empty())
-                .then(|| format!("Tenants that will be deleted: {}.", lost.join(", "))),
-        );
-        lines.extend(
-            (!back.is_empty())
-                .then(|| format!("Tenants that will be restored: {}.", back.join(", "))),
-        );
-        lines
+        let lost = present.iter().map(String::as_str).filter(|name| auth.tenant(name).is_none());
+        let back = auth.tenants().filter(|it| !present.contains(&it.name)).map(|it| &*it.name);
+        [("deleted", Vec::from_iter(lost)), ("restored", Vec::from_iter(back))]
+            .into_iter()
+            .filter(|(_, names)| !self.keeps_users && !names.is_empty())
+            .map(|(effect, names)| format!("Tenants that will be {effect}: {}.", names.join(", ")))
+            .collect()
     }
 
     /// Why the restore needs `--force`.

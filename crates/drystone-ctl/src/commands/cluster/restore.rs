@@ -53,14 +53,8 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let restore = Restore { source: &source, state: &cluster.restores.clone().unwrap_or_default() };
     let unreported = restore.already_switched();
     if let Some(done) = unreported.filter(|done| cluster.revision == done.revision) {
-        return conclude(
-            &mut task,
-            &admin,
-            "Already restored by an interrupted run",
-            done,
-            Some(restore.state),
-        )
-        .await;
+        let verb = "Already restored by an interrupted run";
+        return conclude(&mut task, &admin, verb, done, Some(restore.state)).await;
     }
 
     // Only the operator knows whether this run is a retry, or is meant to undo the later writes.

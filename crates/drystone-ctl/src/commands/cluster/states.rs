@@ -129,14 +129,8 @@ pub(super) async fn conclude(
 }
 
 pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let given = (!context.args().is_empty())
-        .then(|| {
-            exact_args(
-                context,
-                "expected at most one argument: a state number from `cluster status`",
-            )
-        })
-        .transpose()?;
+    let usage = "expected at most one argument: a state number from `cluster status`";
+    let given = (!context.args().is_empty()).then(|| exact_args(context, usage)).transpose()?;
     let keeps_users = context.flags.bool("keep-users");
     let mut task = Task::new(context)?;
     let admin = task.connect_for_change().await?;
@@ -264,25 +258,20 @@ pub(crate) async fn drop_state(context: &mut Context<'_>) -> Result<Exit, Failur
         name if was_dropped(&state, name) => (None, &[][..]),
         name => (None, std::slice::from_ref(find_kept(&state, name)?)),
     };
-    let cancels = staged.map(|it| {
-        (
-            format!("Cancel the unfinished restore of {}.", describe_staged(it)),
-            (it.id, Action::Cancel(Empty {})),
-        )
-    });
-    let copy = unfinished_rollback(&state).filter(|_| name == "staged").map(|it| {
-        (
-            format!("Cancel the unfinished rollback to state {}.", it.kept_revision),
-            (it.id, Action::Cancel(Empty {})),
-        )
-    });
-    let drops = kept.iter().map(|it| {
-        (
-            format!("Permanently delete the previous state {}.", describe_kept(it)),
-            (0, Action::Drop(it.revision)),
-        )
-    });
-    let (plan, steps): (Vec<_>, Vec<_>) = cancels.into_iter().chain(copy).chain(drops).unzip();
+
+    let (mut plan, mut steps) = (Vec::new(), Vec::new());
+    if let Some(staged) = staged {
+        plan.push(format!("Cancel the unfinished restore of {}.", describe_staged(staged)));
+        steps.push((staged.id, Action::Cancel(Empty {})));
+    }
+    if let Some(copy) = unfinished_rollback(&state).filter(|_| name == "staged") {
+        plan.push(format!("Cancel the unfinished rollback to state {}.", copy.kept_revision));
+        steps.push((copy.id, Action::Cancel(Empty {})));
+    }
+    for kept in kept {
+        plan.push(format!("Permanently delete the previous state {}.", describe_kept(kept)));
+        steps.push((0, Action::Drop(kept.revision)));
+    }
 
     let result = json!({"dropped": steps.len()});
     if steps.is_empty() {
