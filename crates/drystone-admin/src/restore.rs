@@ -9,8 +9,8 @@ use crate::source::Source;
 use crate::survey::{details, label, require_space};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{
-    Begin, ClusterSurvey, CopyKeys, Details, Empty, Kept, RestoreStep, Restores, Staged, Switch,
-    Switched,
+    Begin, ClusterSurvey, CopyKeys, Details, Empty, Kept, Member, RestoreStep, Restores, Staged,
+    Switch, Switched,
 };
 use drystone_machine::FeatureLevel;
 use drystone_machine::restore::plan::Plan;
@@ -142,24 +142,19 @@ impl Restore<'_> {
             next = self.source.chunk(staged.items, chunk_bytes)?.map(Action::Write);
         }
 
-        while !is_verified(&target.survey().await?, id)? {
-            target.progress("waiting for the members to verify their copies", 0);
-            target.pause().await;
-        }
+        let is_staged = |state: &Restores| state.staged.as_ref().is_some_and(|it| it.id == id);
+        let is_verified = |name: &str, details: &Details| match details.verify_error.as_str() {
+            _ if details.verified_restore != id => Ok(false),
+            "" => Ok(true),
+            error => Err(format!(
+                "the staged copy on {name} is invalid: {error}. Check the source and that member's disk, run \
+                 `drystone ctl cluster drop staged`, and restore again"
+            )),
+        };
+        let waiting = "waiting for the members to verify their copies";
+        await_members(target, waiting, is_staged, is_verified).await?;
         Ok(id)
     }
-}
-
-fn is_verified(survey: &ClusterSurvey, id: u64) -> Result<bool, String> {
-    let is_staged = |state: &Restores| state.staged.as_ref().is_some_and(|it| it.id == id);
-    all_current(survey, is_staged, |name, details| match details.verify_error.as_str() {
-        _ if details.verified_restore != id => Ok(false),
-        "" => Ok(true),
-        error => Err(format!(
-            "the staged copy on {name} is invalid: {error}. Check the source and that member's disk, run \
-             `drystone ctl cluster drop staged`, and restore again"
-        )),
-    })
 }
 
 /// Fails if a member has no room for the copy that a rollback makes.
@@ -222,12 +217,8 @@ pub async fn prepare_rollback(
              `drystone ctl member replace {name}`, and roll back again"
         )),
     };
-    let mut survey = target.survey().await?;
-    while !all_current(&survey, is_announced, is_loaded)? {
-        target.progress("waiting for the members to load the previous state", 0);
-        target.pause().await;
-        survey = target.survey().await?;
-    }
+    let waiting = "waiting for the members to load the previous state";
+    let survey = await_members(target, waiting, is_announced, is_loaded).await?;
 
     let mut next = has_safe_switch(&survey).then_some(0);
     while let Some(offset) = next {
@@ -240,26 +231,32 @@ pub async fn prepare_rollback(
     Ok(())
 }
 
-/// Whether `is_ready` holds for every member that is up to date. One that is down or behind gets the same entries
-/// later, so it holds up nothing.
-fn all_current(
-    survey: &ClusterSurvey,
+/// Waits until `is_ready` holds for every member that is up to date, and returns that survey. A member that is down or
+/// behind gets the same entries later, so it holds up nothing.
+async fn await_members(
+    target: &impl Target,
+    progress: &'static str,
     is_pending: impl Fn(&Restores) -> bool,
     is_ready: impl Fn(&str, &Details) -> Result<bool, String>,
-) -> Result<bool, String> {
-    let current = survey
-        .members
-        .iter()
-        .filter(|member| member.report.as_ref().is_some_and(|it| it.is_current));
+) -> Result<ClusterSurvey, String> {
+    loop {
+        let survey = target.survey().await?;
+        let is_current = |it: &&Member| it.report.as_ref().is_some_and(|it| it.is_current);
 
-    let mut verdicts = Vec::new();
-    for member in current {
-        if member.id == survey.surveyor && !survey.restores.as_ref().is_some_and(&is_pending) {
-            return Err(Refusal::Overtaken.to_string());
+        let mut verdicts = Vec::new();
+        for member in survey.members.iter().filter(is_current) {
+            if member.id == survey.surveyor && !survey.restores.as_ref().is_some_and(&is_pending) {
+                return Err(Refusal::Overtaken.to_string());
+            }
+            verdicts.push(details(member).map_or(Ok(false), |it| is_ready(&label(member), it))?);
         }
-        verdicts.push(details(member).map_or(Ok(false), |it| is_ready(&label(member), it))?);
+        if !verdicts.is_empty() && !verdicts.contains(&false) {
+            return Ok(survey);
+        }
+
+        target.progress(progress, 0);
+        target.pause().await;
     }
-    Ok(!verdicts.is_empty() && !verdicts.contains(&false))
 }
 
 /// Switches to the staged restore `id`, or rolls back under a new `id`.
