@@ -14,17 +14,25 @@ const LEAD_MAX: i64 = 10_000_000;
 const MARGIN_MIN: i64 = 100_000;
 
 /// `None` if the clock is wrong, or an explicit bump has taken `revision` beyond it.
-fn clock_above(revision: i64, now_ms: u64) -> Option<i64> {
-    let by_clock = (now_ms.saturating_sub(EPOCH_MS) * REVISIONS_PER_MS).cast_signed();
-    (by_clock > MARGIN.max(revision - LEAD_MAX)).then(|| by_clock.max(revision + MARGIN_MIN))
+fn clock_near_or_above(revision: i64, time_ms: u64) -> Option<i64> {
+    let by_clock = (time_ms.saturating_sub(EPOCH_MS) * REVISIONS_PER_MS).cast_signed();
+    (by_clock > MARGIN.max(revision - LEAD_MAX)).then_some(by_clock)
 }
 
 /// A revision above all that the clients of a lost cluster have seen.
 pub fn revision_after_loss(source_revision: i64, now_ms: u64) -> i64 {
-    clock_above(source_revision, now_ms).unwrap_or(source_revision.saturating_add(MARGIN))
+    clock_near_or_above(source_revision, now_ms)
+        .map_or(source_revision.saturating_add(MARGIN), |it| it.max(source_revision + MARGIN_MIN))
 }
 
 /// `bump`, or less if it would take `revision` ahead of the clock.
-pub fn limited_bump(revision: i64, bump: i64, now_ms: u64) -> i64 {
-    clock_above(revision, now_ms).map_or(bump, |limit| bump.min(limit - revision))
+///
+/// It must pass a copy of the data that has existed since `copied_ms`. If the clock set no limit then, the copy has got
+/// a whole bump, so there is no limit now either.
+pub fn limited_bump(revision: i64, bump: i64, copied_ms: u64, now_ms: u64) -> i64 {
+    let was_limited = copied_ms <= now_ms && clock_near_or_above(revision, copied_ms).is_some();
+    // Also at the clock, a resume goes twice as far as a copy.
+    let least = bump / (2 * MARGIN / MARGIN_MIN);
+    let clock = clock_near_or_above(revision, now_ms).filter(|_| was_limited);
+    clock.map_or(bump, |clock| (clock - revision).clamp(least, bump))
 }

@@ -32,24 +32,17 @@ fn given_bump(context: &Context<'_>) -> Option<i64> {
     context.flags.changed("bump-revision").then(|| context.flags.int("bump-revision"))
 }
 
-/// The `given` bump, or else the `usual` one. That is less after a recovery, because a revision ahead of the clock
-/// would fall in a restore after a total loss.
-async fn choose_bump(
-    context: &mut Context<'_>,
-    revision: i64,
-    given: Option<i64>,
-    usual: i64,
-) -> Result<i64, Failure> {
-    let bump = given.unwrap_or(limited_bump(revision, usual, drystone_inspect::now_ms()));
-    if given.is_none() && bump < usual {
-        let warning = format!(
-            "revision {revision} comes from a recent recovery or restore, so it is raised by only \
-             {bump}. If the tenant's clients have seen higher revisions elsewhere, restart those \
-             clients, or use `tenant resume` or `tenant import` with --bump-revision={usual}."
-        );
-        context.warn_and_ask(&warning).await?;
+/// `usual`, or less after a recovery, because a revision ahead of the clock would fall in a restore after a total loss.
+fn default_bump(context: &mut Context<'_>, revision: i64, usual: i64, copied_ms: u64) -> i64 {
+    let bump = limited_bump(revision, usual, copied_ms, drystone_inspect::now_ms());
+    if bump < usual {
+        context.err(format!(
+            "Warning: revision {revision} is from a recently recovered or restored cluster, so the \
+             default bump is only {bump}. If the tenant's clients have seen higher revisions \
+             elsewhere, restart them. --bump-revision overrides this, but not afterward."
+        ));
     }
-    Ok(bump)
+    bump
 }
 
 fn name(context: &Context<'_>) -> Result<String, Failure> {

@@ -9,12 +9,12 @@ use drystone_api::drystonepb::Tenant;
 use drystone_api::transferpb::Phase;
 use drystone_inspect::tenancy::{self, Contents, Import, Method, Purpose, TenantSite};
 use drystone_inspect::text::{escape, shell_word};
-use drystone_inspect::{Inspector, View};
-use drystone_transfer::Replaced;
+use drystone_inspect::{Inspector, View, now_ms};
+use drystone_transfer::{Replaced, Site as _};
 use drystone_types::KeyRange;
 
-use super::resume::{exported_warning, reclaim};
-use super::{RAISED, USUAL_BUMP, choose_bump};
+use super::resume::{exported_warning, reclaim, reclaim_bump};
+use super::{RAISED, USUAL_BUMP, default_bump};
 use crate::commands::inspect::{Field, Records, Waiter, keys};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -49,6 +49,14 @@ impl Replacement {
     ) -> Result<Exit, Failure> {
         let (tenant, mut import) = self.plan(context, file, bump).await?;
         self.inspector.progress().clear();
+
+        // An exported tenant is first resumed. `--bump-revision` may raise that bump, but not lower it.
+        let mut reclaims_by = None;
+        if import.phase == Phase::Exported && import.method == Method::Restore {
+            let found = self.waiter.wait(import.site.describe(false)).await?;
+            let given = bump.filter(|it| *it >= 2 * USUAL_BUMP).map(|_| 2 * USUAL_BUMP);
+            reclaims_by = Some(given.unwrap_or_else(|| reclaim_bump(context, &found)));
+        }
         self.waiter.wait(check_risks(context, &self.name, &import, source)).await?;
 
         // What an interrupted import has left is worth neither a question nor a file.
@@ -65,8 +73,8 @@ impl Replacement {
                 import.while_held(&mut version, self.save(context, &tenant)).await?
             };
             let mut version = version;
-            if import.phase == Phase::Exported && import.method == Method::Restore {
-                version = self.waiter.wait(reclaim(context, &import.site, version, None)).await?;
+            if let Some(bump) = reclaims_by {
+                version = self.waiter.wait(reclaim(&import.site, version, bump)).await?;
             }
             self.has_begun = true;
             Ok::<_, Failure>((saved, self.waiter.wait(Box::pin(import.run(version))).await?))
@@ -117,7 +125,8 @@ impl Replacement {
         let contents =
             waiter.wait(Contents::read(file, folder, &tenant.prefix, inspector.progress())).await?;
         let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
-        let bump = waiter.wait(choose_bump(context, contents.revision(), bump, USUAL_BUMP)).await?;
+        let bump = bump
+            .unwrap_or_else(|| default_bump(context, contents.revision(), USUAL_BUMP, now_ms()));
         Ok((tenant.clone(), waiter.wait(Import::plan(site, &tenancy, contents, bump)).await?))
     }
 

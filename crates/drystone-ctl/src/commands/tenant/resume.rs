@@ -1,11 +1,11 @@
 //! `tenant resume`.
 
 use drystone_api::drystonepb::{TenantName, tenancy_change::Change};
-use drystone_api::transferpb::{Phase, step::Action};
-use drystone_inspect::tenancy::TenantSite;
+use drystone_api::transferpb::{Description, Phase, step::Action};
+use drystone_inspect::tenancy::{TenantSite, began_ms};
 use drystone_transfer::{Site as _, Transfer, tenant_of};
 
-use super::{RAISED, USUAL_BUMP, choose_bump, given_bump, name, report};
+use super::{RAISED, USUAL_BUMP, default_bump, given_bump, name, report};
 use crate::commands::inspect::open;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -50,14 +50,14 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
     let name = site.name();
     let found = site.describe(false).await?;
     let version = tenant_of(&found).map_or(0, |it| it.version);
-    let bump = given_bump(context);
+    let given = given_bump(context);
     let is_forced = context.flags.bool("force");
     let refuse =
         |why| Err(Failure::new(Exit::ERROR, format!("cannot resume tenant {name}: {why}")));
 
     match found.phase() {
         Phase::Done | Phase::Held | Phase::Restoring | Phase::Importing => return Ok(()),
-        Phase::Exported if bump == Some(0) => return Ok(()),
+        Phase::Exported if given == Some(0) => return Ok(()),
         Phase::Arriving => {
             return refuse(
                 "an unfinished move has copied only part of the tenant's data. Run the move again, \
@@ -76,18 +76,21 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
                  cluster has lost the tenant",
             );
         }
-        Phase::Exported => context.warn_and_ask(&exported_warning(name)).await?,
-        Phase::Moved | Phase::Ready => {
-            context
-                .confirm(&format!(
-                    "Any writes that {name} made on the other cluster after this copy was taken \
-                     will be lost, and that cluster must never serve this tenant again. Continue?"
-                ))
-                .await?;
-        }
+        Phase::Exported | Phase::Moved | Phase::Ready => {}
     }
 
-    reclaim(context, site, version, bump).await?;
+    let bump = given.unwrap_or_else(|| reclaim_bump(context, &found));
+    if found.phase() == Phase::Exported {
+        context.warn_and_ask(&exported_warning(name)).await?;
+    } else {
+        let question = format!(
+            "Any writes that {name} made on the other cluster after this copy was taken will be \
+             lost, and that cluster must never serve this tenant again. Continue?"
+        );
+        context.confirm(&question).await?;
+    }
+
+    reclaim(site, version, bump).await?;
     context.err(RAISED);
     Ok(())
 }
@@ -100,17 +103,15 @@ pub(super) fn exported_warning(name: &str) -> String {
     )
 }
 
-/// Takes back a tenant with this version, above the revisions that its clients saw elsewhere. Returns its new version.
-pub(super) async fn reclaim(
-    context: &mut Context<'_>,
-    site: &TenantSite,
-    version: u64,
-    bump: Option<i64>,
-) -> Result<u64, Failure> {
-    let revision = site.describe(false).await?.revision;
-    let bump = choose_bump(context, revision, bump, 2 * USUAL_BUMP).await?;
+/// Twice the bump of an import, which the tenant's clients may have seen elsewhere.
+pub(super) fn reclaim_bump(context: &mut Context<'_>, found: &Description) -> i64 {
+    default_bump(context, found.revision, 2 * USUAL_BUMP, began_ms(found.transfer_id))
+}
 
+/// Takes back a tenant with this version, above the revisions that its clients saw elsewhere. Returns its new version.
+pub(super) async fn reclaim(site: &TenantSite, version: u64, bump: i64) -> Result<u64, Failure> {
     let transfer = Transfer::new(site);
-    transfer.step_from(version, Action::Reclaim(revision.saturating_add(bump))).await?;
+    let seen = site.describe(false).await?.revision.saturating_add(bump);
+    transfer.step_from(version, Action::Reclaim(seen)).await?;
     Ok(tenant_of(&transfer.describe(false).await?).map_or(0, |it| it.version))
 }

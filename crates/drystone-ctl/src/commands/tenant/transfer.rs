@@ -38,7 +38,8 @@ pub(crate) async fn export(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
 
     // A resume is limited in the same way, and must still pass the copy's revision.
-    let bump = limited_bump(view.revision, USUAL_BUMP, drystone_inspect::now_ms());
+    let now_ms = drystone_inspect::now_ms();
+    let bump = limited_bump(view.revision, USUAL_BUMP, now_ms, now_ms);
     if leaving.is_some() && bump < USUAL_BUMP {
         context.err(format!(
             "Note: this cluster was recently recovered or restored. If you restore the file with \

@@ -90,7 +90,7 @@ fn after_a_recovery_a_resume_still_passes_a_copy_with_the_bump_that_the_export_n
         "first; ctl tenant freeze shop; rm -f shop.db; ctl tenant export shop shop.db 2>&1";
     let resume = "first; ctl tenant resume shop 2>&1";
     site.ok("ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k v");
-    assert!(![export, resume].iter().any(|it| site.ok(it).contains("--bump-revision=")));
+    assert!(![export, resume].iter().any(|it| site.ok(it).contains("--bump-revision")));
 
     site.assert_equal_hashes();
     site.kill(2);
@@ -100,7 +100,7 @@ fn after_a_recovery_a_resume_still_passes_a_copy_with_the_bump_that_the_export_n
     let bump: i64 = rest.split_once(',').unwrap().0.parse().unwrap();
     let of_copy = site.revision() + bump;
 
-    assert!(site.ok(resume).contains("--bump-revision=2000000000"));
+    assert!(site.ok(resume).contains("the default bump is only"));
     assert!(site.revision() > of_copy);
 }
 
