@@ -169,7 +169,7 @@ pub fn run(
     })?;
 
     if matches!(selection, Selection::All | Selection::Commands) {
-        eprintln!("operator: these have not run:\n  {}", common.coverage.gaps().join("\n  "));
+        eprint!("operator: {}", common.coverage);
     }
     Ok(runs.into_inner())
 }

@@ -98,8 +98,8 @@ impl Operator {
     ) -> anyhow::Result<()> {
         let file = self.path("snapshot.db");
         let archive = self.archive_url();
-        let revision = self.backup.revision_flag();
-        let time = self.backup.time_flag();
+        let revision = format!("--to-revision={}", self.backup.oldest);
+        let time = format!("--to-time={}", self.backup.unix_time());
         let mut args = match source {
             Source::Snapshot => vec!["utl", "snapshot", "restore", &file],
             Source::ArchiveByRevision => vec!["utl", "backup", "restore", &archive, &revision],

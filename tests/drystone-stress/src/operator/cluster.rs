@@ -7,7 +7,7 @@ use super::gray::Observation;
 use super::network::Network;
 use super::node::{Data, Membership, Node, free_address};
 use super::patience;
-use super::plan::{Mistake, Options, Overlap, Security, Source, Who};
+use super::plan::{Mistake, Options, Order, Overlap, Security, Source, Who};
 use super::property::Property;
 use super::security::{Certificates, ROOT, SERVER_FILES};
 use super::tasks::Tenant;
@@ -125,12 +125,8 @@ impl Backup {
         self.oldest..=newest
     }
 
-    pub(super) fn revision_flag(&self) -> String {
-        format!("--to-revision={}", self.oldest)
-    }
-
-    pub(super) fn time_flag(&self) -> String {
-        format!("--to-time=@{}.{:03}", self.time.as_secs(), self.time.subsec_millis())
+    pub(super) fn unix_time(&self) -> String {
+        format!("@{}.{:03}", self.time.as_secs(), self.time.subsec_millis())
     }
 }
 
@@ -155,7 +151,8 @@ pub(super) struct Operator {
     /// Whether an online restore or `utl recover` was run, so that history may be compacted and other states kept.
     pub(super) has_skipped_revisions: bool,
     pub(super) has_purged_tenant: bool,
-    /// These three are from the current task's order. The last two are for its main command.
+    /// The current task. The next three fields are from it, and the last two are for its main command.
+    pub(super) order: Option<Order>,
     pub(super) dice: SmallRng,
     pub(super) overlap: Option<Overlap>,
     pub(super) room_percent: Option<u64>,
@@ -190,6 +187,7 @@ impl Operator {
             just_damaged: None,
             has_skipped_revisions: false,
             has_purged_tenant: false,
+            order: None,
             dice: SmallRng::seed_from_u64(number as u64),
             overlap: None,
             room_percent: None,

@@ -54,7 +54,7 @@ impl Operator {
             let hosts = self.path("hosts");
             launcher.extend(["unshare", "-m", "sh", "-c", WITH_HOSTS, &hosts].map(str::to_owned));
         }
-        if self.setup.options.has_slow_disks {
+        if self.setup.options.has_slow_disks || self.setup.options.is_sweep {
             launcher.extend([format!("{injectors}/slow_disk"), self.delay_path(n)]);
         }
         launcher.extend(["env".to_owned(), format!("LD_PRELOAD={injectors}/bad_sector.so")]);

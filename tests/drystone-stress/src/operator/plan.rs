@@ -2,10 +2,12 @@
 
 mod faults;
 mod gray;
+mod sweep;
 mod tasks;
 
 pub(super) use faults::{Fault, chaos_rounds};
 pub(super) use gray::Gray;
+pub(super) use sweep::HOLD;
 pub(super) use tasks::{Condition, Dropped, Move, Order, Overlap, Recovery, Task, TenantSource};
 
 use drystone_cluster::Stop;
@@ -217,6 +219,8 @@ pub(super) struct Options {
     pub(super) has_host_names: bool,
     /// Whether syncs are intercepted, which [`Fault::SlowDisk`] needs.
     pub(super) has_slow_disks: bool,
+    /// Whether each command gets all its flags, and meets an [`Overlap::Outage`] on tight disks.
+    pub(super) is_sweep: bool,
 }
 
 impl Options {
@@ -262,9 +266,10 @@ impl Options {
 /// Which steps a plan has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Selection {
-    /// Up to three rounds of commands, and then the seed's faults.
+    /// Up to three rounds of commands, and then the seed's faults. Every fourth seed instead runs each
+    /// command with all its flags, under a partition, a power cut and tight disks.
     All,
-    /// One round of each kind with Drystone's operator commands.
+    /// One round of each kind with Drystone's operator commands. Every fourth seed is as in `all`.
     Commands,
     /// etcd's procedures, mistakes and faults.
     Faults,
@@ -291,6 +296,7 @@ impl Plan {
             draw.collisions(&mut options);
         }
         let steps = match selection {
+            Selection::All | Selection::Commands if sweep::is_due(seed) => return draw.sweep(seed),
             Selection::All => [draw.some_tasks(), steps].concat(),
             Selection::Commands => {
                 options.has_slow_disks = false;

@@ -38,6 +38,10 @@ impl Operator {
             }
             // This has the last segment checked.
             operator.load.shutdown().await;
+            let has_checked = operator.clients.count("requests in segments") > 0;
+            if seen.is_ok() && operator.setup.load.records_segments && !has_checked {
+                seen = Err(anyhow::anyhow!("no request was checked for linearizability"));
+            }
             if let Err(broken) = operator.check_promises(&[]) {
                 let is_other =
                     |it: &anyhow::Error| it.downcast_ref() != Some(&Property::RightAnswers);

@@ -77,7 +77,8 @@ impl Operator {
         self.until_feature_level(TASK_LEVEL).await?;
         self.expect_status(0).await?;
         self.dice = SmallRng::seed_from_u64(order.dice.into());
-        (self.overlap, self.room_percent) = (order.overlap, order.room_percent);
+        self.order = Some(order);
+        self.arm(true);
 
         let of_restore = |error: anyhow::Error| Property::RightRestore.broken_by(error);
         let done = match order.task {
@@ -92,6 +93,9 @@ impl Operator {
             Task::Revert => self.revert().await,
             Task::Defragment => self.defragment().await,
             Task::Restore(source) => self.restore_online(source).await.map_err(of_restore),
+            Task::RestoreTo(source, flag) => {
+                self.restore_archive(source, flag).await.map_err(of_restore)
+            }
             Task::ReplaceTenant => self.replace_tenant().await,
             Task::ChangeAccounts => self.change_accounts().await,
             Task::RestoreFirst => self.restore_first().await.map_err(of_restore),
@@ -102,8 +106,15 @@ impl Operator {
         };
 
         // A task that was left out or refused has not used them.
-        self.overlap = None;
+        (self.order, self.overlap) = (None, None);
         done.and_then(|()| self.end_tightness())
+    }
+
+    /// Lets the next command meet the circumstances of the task, if it `is_main`. In a sweep, all commands do.
+    fn arm(&mut self, is_main: bool) {
+        let order = self.order.filter(|_| is_main || self.setup.options.is_sweep);
+        (self.overlap, self.room_percent) =
+            order.map_or((None, None), |it| (it.overlap, it.room_percent));
     }
 
     pub(super) fn name(&self, n: usize) -> String {

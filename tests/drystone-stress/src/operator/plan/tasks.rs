@@ -1,6 +1,7 @@
 //! The steps that use Drystone's operator commands, and which of them a seed gives.
 
 use super::{Draw, Fault, Round, Security, Source, Step, Who};
+use crate::operator::network::Cut;
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 use std::iter::repeat_n;
@@ -20,15 +21,18 @@ pub(in crate::operator) enum Overlap {
     Abort { delay: Duration },
     /// It ends when the command exits, or else after `lasts`.
     Fault { delay: Option<Duration>, who: Who, fault: Fault, lasts: Duration, aborts: bool },
+    /// A partition that ends in the same way, with a brief power cut soon after it begins. Until then, syncs are so
+    /// slow that even a fast command is still waiting for its change.
+    Outage { delay: Duration, cut: (Who, Cut), unplugged: Who, lasts: Duration },
 }
 
 impl Overlap {
     pub(in crate::operator) const TIGHT_DISKS: &str = "tight disks";
-    /// All that a command can meet, apart from features.
-    pub(in crate::operator) const NAMES: [&str; 11] = [
-        "partitions",
-        "power cuts",
-        Self::TIGHT_DISKS,
+    /// What every flag must meet in a campaign.
+    pub(in crate::operator) const REQUIRED: [&str; 3] =
+        ["partitions", "power cuts", Self::TIGHT_DISKS];
+    /// What else a command can meet, apart from features.
+    pub(in crate::operator) const OTHERS: [&str; 8] = [
         "full disks",
         "hung disks",
         "read-only disks",
@@ -38,14 +42,6 @@ impl Overlap {
         "aborts",
         "second runs",
     ];
-
-    pub(in crate::operator) fn name(self) -> &'static str {
-        match self {
-            Overlap::Twice => "second runs",
-            Overlap::Abort { .. } => "aborts",
-            Overlap::Fault { fault, .. } => fault.name(),
-        }
-    }
 }
 
 /// A task, and the circumstances of its main command.
@@ -125,6 +121,8 @@ pub(in crate::operator) enum Task {
     /// Changes users and quotas.
     ChangeAccounts,
     Restore(Source),
+    /// Restores from the archive, and names the point with this flag.
+    RestoreTo(Source, &'static str),
     /// Restores the snapshot that the run began with.
     RestoreFirst,
     /// Kills `cluster restore`, and leaves behind what it has staged.

@@ -43,7 +43,7 @@ fn every_subset_of_three_members_gets_slow_disks() {
 
 #[test]
 fn commands_do_not_change_the_faults_of_a_seed() {
-    for seed in 0..200 {
+    for seed in (0..200).filter(|seed| !sweep::is_due(*seed)) {
         let faults = Plan::select(seed, Selection::Faults);
         let all = Plan::select(seed, Selection::All);
         assert_eq!((all.members, all.options), (faults.members, faults.options));
@@ -89,21 +89,21 @@ fn chaos_rounds_have_every_fault_and_end_them_all() {
 }
 
 #[test]
-fn every_command_meets_partitions_and_power_cuts() {
+fn any_four_seeds_give_every_task_with_generated_commands_an_outage_on_tight_disks() {
     for selection in [Selection::All, Selection::Commands] {
-        let mut tasks = HashSet::new();
-        let mut met = HashSet::new();
-        for step in (0..1_000).flat_map(|seed| Plan::select(seed, selection).steps) {
-            let Step::Task(order) = step else { continue };
-            tasks.insert(discriminant(&order.task));
-            if let Some(Overlap::Fault {
-                fault: fault @ (Fault::Cut(_) | Fault::PowerCut), ..
-            }) = order.overlap
-            {
-                met.insert((discriminant(&order.task), discriminant(&fault)));
-            }
-        }
-        // The other five tasks are sequences of faults and checks.
-        assert_eq!((tasks.len(), met.len()), (18, 2 * 13));
+        let tasks = |seeds: std::ops::Range<u64>, is_counted: fn(&Order) -> bool| {
+            let steps = seeds.flat_map(|seed| Plan::select(seed, selection).steps);
+            HashSet::<_>::from_iter(steps.filter_map(|step| match step {
+                Step::Task(order) if is_counted(&order) => Some(discriminant(&order.task)),
+                _ => None,
+            }))
+        };
+        assert_eq!(tasks(0..1_000, |_| true).len(), 19);
+
+        // Three of the others are variants of `RestoreTo`, and four are sequences of faults and checks.
+        let is_hit = |it: &Order| {
+            matches!(it.overlap, Some(Overlap::Outage { .. })) && it.room_percent.is_some()
+        };
+        assert!((0..100).all(|first| tasks(first..first + 4, is_hit).len() == 12));
     }
 }

@@ -71,7 +71,7 @@ impl Operator {
             }
         }
 
-        if changes.is_empty() || self.dice.random_bool(0.8) {
+        if changes.is_empty() || self.setup.options.is_sweep || self.dice.random_bool(0.8) {
             changes.extend(self.new_tenant(name, prefix));
         }
         self.make_changes(changes).await
@@ -105,16 +105,17 @@ impl Operator {
 
     /// Any of the generated commands may be the one that meets the task's circumstances.
     async fn make_changes(&mut self, changes: Vec<Change>) -> anyhow::Result<()> {
-        let mut order = (self.overlap.take(), self.room_percent.take());
         let is_generated = |at: &usize| !["del", "put"].contains(&changes[*at].0[1].as_str());
         let main = self.choose(&Vec::from_iter((0..changes.len()).filter(is_generated)));
 
         for (at, (args, has_done)) in changes.iter().enumerate() {
-            if at == main {
-                (self.overlap, self.room_percent) = std::mem::take(&mut order);
-            }
             let line = self.draw(&Vec::from_iter(args.iter().map(String::as_str))).await?;
-            self.accomplish(&line.args(), *has_done).await?;
+            if is_generated(&at) {
+                self.arm(at == main);
+                self.accomplish(&line.args(), *has_done).await?;
+            } else {
+                self.expect_success(&line.args()).await?;
+            }
         }
         Ok(())
     }

@@ -22,6 +22,11 @@ impl CommandLine {
         self.0.extend(args.into_iter().map(Into::into));
     }
 
+    /// A run that has failed may have created the file, and no run overwrites it.
+    pub(super) fn rename_new_file(&mut self) {
+        self.0.iter_mut().filter(|arg| arg.starts_with("--save-to=")).for_each(|arg| arg.push('_'));
+    }
+
     /// Removes a switch, or adds it if it is missing.
     pub(super) fn toggle(&mut self, switch: &str) {
         if self.0.extract_if(.., |arg| arg == switch).count() == 0 {
@@ -31,7 +36,7 @@ impl CommandLine {
 }
 
 impl Operator {
-    /// Adds each of the command's optional flags with a chance of one half.
+    /// Tosses a coin for each of the command's optional flags.
     pub(super) async fn draw(&mut self, args: &[&str]) -> anyhow::Result<CommandLine> {
         let mut line = CommandLine(args.iter().map(ToString::to_string).collect());
         for (flag, value) in self.setup.coverage.catalog.optional_flags(args) {
@@ -50,8 +55,9 @@ impl Operator {
         Ok(line)
     }
 
+    /// Decides about an optional flag or command. A sweep takes them all.
     pub(super) fn coin(&mut self) -> bool {
-        self.dice.random()
+        self.dice.random::<bool>() || self.setup.options.is_sweep
     }
 
     pub(super) fn choose<T: Copy>(&mut self, choices: &[T]) -> T {

@@ -2,7 +2,7 @@
 
 use crate::operator::cluster::Operator;
 use crate::operator::patience;
-use crate::operator::plan::{Fault, Overlap};
+use crate::operator::plan::{Fault, HOLD, Overlap, Who};
 use anyhow::{Context as _, ensure};
 use std::fmt;
 use std::process::{ExitStatus, Stdio};
@@ -15,6 +15,8 @@ const POLL: Duration = Duration::from_millis(50);
 /// Short, because some commands finish within milliseconds of printing their plans.
 const PLAN_POLL: Duration = Duration::from_millis(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// In an outage, the partition begins so long before the power cut.
+const PARTITION_LEAD: Duration = Duration::from_millis(300);
 const PANIC_EXIT_CODE: i32 = 101;
 const BAD_ARGUMENTS_EXIT_CODE: i32 = 128;
 /// These print a plan even with `--yes`. The others print nothing before their first change.
@@ -124,47 +126,85 @@ impl Operator {
         let mut met = Vec::from_iter(features.map(|(name, _)| name));
         met.extend(self.nodes.iter().any(|node| node.is_full).then_some(Overlap::TIGHT_DISKS));
 
-        let overlap = self.overlap.take();
-        let (outcome, has_overlapped) = match overlap {
-            None => (self.invoke(args).await?, false),
-            Some(Overlap::Twice) => (self.invoke_twice(args).await?, true),
+        let outcome = match self.overlap.take() {
+            None => self.invoke(args).await?,
+            Some(Overlap::Twice) => {
+                met.push("second runs");
+                self.invoke_twice(args).await?
+            }
             Some(Overlap::Abort { delay }) => {
                 let mut running = self.launch_until(args, delay).await?;
-                let has_overlapped = running.abort()?;
-                (self.outcome(running).await?, has_overlapped)
+                met.extend(running.abort()?.then_some("aborts"));
+                self.outcome(running).await?
             }
-            Some(Overlap::Fault { delay, who, fault, lasts, aborts }) => {
-                let mut victims = self.find_all(who).await;
-                victims.retain(|n| self.nodes[*n].next_start.is_some());
-                let (running, has_overlapped) =
-                    self.launch_with(args, delay, aborts, (&victims, fault)).await?;
-                (self.outcome_after(running, lasts, &victims).await?, has_overlapped)
+            Some(Overlap::Fault { delay: None, who, fault, lasts, .. }) => {
+                let victims = self.victims(who, fault).await;
+                self.inject(&victims, fault).await?;
+                // A command that starts after a kill or a power cut only finds some members down.
+                let is_over = lasts.is_zero()
+                    || matches!(fault, Fault::Stop(_) | Fault::PowerCut | Fault::FailedSync);
+                met.extend((!is_over && !victims.is_empty()).then_some(fault.name()));
+                self.outcome_after(self.launch(args)?, lasts, &victims).await?
+            }
+            Some(Overlap::Fault { delay: Some(delay), who, fault, lasts, aborts }) => {
+                let victims = self.victims(who, fault).await;
+                let mut running = self.launch_until(args, delay).await?;
+                met.extend((aborts && running.abort()?).then_some("aborts"));
+                met.extend(self.hit(&mut running, &victims, fault).await?.filter(|_| !aborts));
+                self.outcome_after(running, lasts, &victims).await?
+            }
+            Some(Overlap::Outage { delay, cut: (who, cut), unplugged, lasts }) => {
+                let cut_off = self.victims(who, Fault::Cut(cut)).await;
+                let unplugged = self.victims(unplugged, Fault::PowerCut).await;
+                self.started().into_iter().try_for_each(|n| self.set_sync_delay(n, HOLD))?;
+                let mut running = self.launch_until(args, delay).await?;
+                met.extend(self.hit(&mut running, &cut_off, Fault::Cut(cut)).await?);
+                self.wait(PARTITION_LEAD).await?;
+                met.extend(self.hit(&mut running, &unplugged, Fault::PowerCut).await?);
+
+                self.members()
+                    .into_iter()
+                    .try_for_each(|n| self.set_sync_delay(n, Duration::ZERO))?;
+                unplugged.into_iter().try_for_each(|n| self.start(n))?;
+                self.outcome_after(running, lasts, &cut_off).await?
             }
         };
 
-        met.extend(overlap.filter(|_| has_overlapped).map(Overlap::name));
-        self.setup.coverage.record(args, &met);
-        self.note(outcome.to_string());
+        // Faults and tight disks hit this cluster, but a tenant's command may go to the other one alone.
+        let own = self.endpoints(&self.members()).join(",");
+        let is_aimed_here = !args.contains(&"--endpoints") || args.contains(&own.as_str());
+        self.setup.coverage.record(args, if is_aimed_here { &met } else { &[] });
+        met.retain(|it| Overlap::REQUIRED.contains(it) && is_aimed_here);
+        self.note(format!("{met:?} {outcome}"));
         self.loosen_disks(args, &outcome).await.map(|()| outcome)
     }
 
-    /// Starts a command and a fault, in either order. Also returns whether the two have overlapped.
-    async fn launch_with(
-        &mut self,
-        args: &[&str],
-        delay: Option<Duration>,
-        aborts: bool,
-        (victims, fault): (&[usize], Fault),
-    ) -> anyhow::Result<(Invocation, bool)> {
-        let Some(delay) = delay else {
-            self.inject(victims, fault).await?;
-            return Ok((self.launch(args)?, !victims.is_empty()));
-        };
+    /// The members that a fault hits. If the plan's are all down, it hits another one.
+    async fn victims(&self, who: Who, fault: Fault) -> Vec<usize> {
+        let mut victims = self.find_all(who).await;
+        victims.retain(|n| self.nodes[*n].next_start.is_some());
+        if victims.is_empty() {
+            victims.extend(self.started().first());
+        }
 
-        let mut running = self.launch_until(args, delay).await?;
-        let has_overlapped = if aborts { running.abort()? } else { running.is_running()? };
+        // One member has nobody to be cut off from.
+        let running = self.nodes.iter().filter(|node| node.process.is_running()).count();
+        victims.retain(|_| running > 1 || !matches!(fault, Fault::Cut(_)));
+        victims
+    }
+
+    /// Injects a fault, and returns its name unless the command may have finished first.
+    async fn hit(
+        &mut self,
+        running: &mut Invocation,
+        victims: &[usize],
+        fault: Fault,
+    ) -> anyhow::Result<Option<&'static str>> {
+        let was_running = running.is_running()?;
         self.inject(victims, fault).await?;
-        Ok((running, has_overlapped && !victims.is_empty()))
+
+        let has_succeeded = running.child.try_wait()?.is_some_and(|status| status.success());
+        Ok((was_running && !has_succeeded && !victims.is_empty()).then_some(fault.name()))
     }
 
     /// Ends the faults of the `victims` when the command exits, or else after that `time`.
@@ -243,7 +283,11 @@ impl Operator {
     }
 
     /// Fails if trying again is hopeless.
-    async fn pause_after(&mut self, outcome: &Outcome, begun: Instant) -> anyhow::Result<()> {
+    pub(super) async fn pause_after(
+        &mut self,
+        outcome: &Outcome,
+        begun: Instant,
+    ) -> anyhow::Result<()> {
         let is_valid = outcome.status.code() != Some(BAD_ARGUMENTS_EXIT_CODE);
         ensure!(is_valid && begun.elapsed() < patience::current(), "gave up on {outcome}");
         self.note(format!("trying again after: {}", outcome.error().unwrap_or_default().trim()));

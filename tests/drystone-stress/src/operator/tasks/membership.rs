@@ -289,8 +289,12 @@ impl Operator {
 
     async fn recover_on(&mut self, n: usize) -> anyhow::Result<()> {
         self.nodes[n].membership = Membership::Voter;
-        if let Some(Overlap::Fault { who, .. }) = &mut self.overlap {
-            *who = Who::Member(n);
+        match &mut self.overlap {
+            Some(Overlap::Fault { who, .. }) => *who = Who::Member(n),
+            Some(Overlap::Outage { cut, unplugged, .. }) => {
+                (cut.0, *unplugged) = (Who::Member(n), Who::Member(n));
+            }
+            _ => {}
         }
         let line = self.draw(&["utl", "recover", &self.data_dir_flag(n), "--yes"]).await?;
         self.accomplish(&line.args(), Some("has a quorum")).await

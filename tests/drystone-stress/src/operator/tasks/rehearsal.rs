@@ -5,10 +5,13 @@ use super::invocation::Outcome;
 use crate::operator::cluster::Operator;
 use crate::operator::files;
 use crate::operator::node::Node;
+use anyhow::ensure;
 use std::time::Duration;
 
 /// What a tight disk has free beyond its share of the store: the server's reserve, and room for the clients' writes.
 const SLACK_BYTES: u64 = 44 << 20;
+/// Far more than a volume has.
+const ROOM_PERCENT_MAX: u64 = 1_000_000;
 /// Lets the store flush what a command has written.
 const FLUSH_TIME: Duration = Duration::from_secs(3);
 
@@ -21,7 +24,7 @@ fn checks_room(args: &[&str]) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Refusal {
     NoRoom,
-    NeedsFlag(&'static str),
+    NeedsForce,
     TenantsCollide,
 }
 
@@ -29,7 +32,7 @@ impl Refusal {
     fn text(self) -> &'static str {
         match self {
             Refusal::NoRoom => "disk space",
-            Refusal::NeedsFlag(flag) => flag,
+            Refusal::NeedsForce => "--force",
             Refusal::TenantsCollide => ": tenant ",
         }
     }
@@ -64,11 +67,17 @@ impl Operator {
             }
 
             match refusal {
-                Refusal::NoRoom => self.end_tightness()?,
-                Refusal::NeedsFlag("--force") => line.extend(["--force"]),
-                Refusal::NeedsFlag(flag) => {
-                    line.extend([format!("{flag}={}", self.cluster_id().await?)]);
+                // A sweep must run the command on tight disks, so it looks for the least room that is accepted.
+                Refusal::NoRoom if self.setup.options.is_sweep => {
+                    self.room_percent = self.room_percent.map(|it| 2 * it);
+                    ensure!(
+                        self.room_percent < Some(ROOM_PERCENT_MAX),
+                        "no room is enough for {plan}"
+                    );
+                    self.tighten_disks(&line.args())?;
                 }
+                Refusal::NoRoom => self.end_tightness()?,
+                Refusal::NeedsForce => line.extend(["--force"]),
                 Refusal::TenantsCollide if std::mem::take(&mut may_toggle) => {
                     line.toggle("--keep-users");
                 }
@@ -77,14 +86,13 @@ impl Operator {
         }
     }
 
+    /// A demand for `--backup-cluster` is not among them, because tasks come before the mistakes that share an archive.
     fn possible_refusals(&self, line: &CommandLine) -> Vec<Refusal> {
-        let options = self.setup.options;
         let is_switch = line.args().starts_with(&["ctl", "cluster"]);
         let is_move = line.args().starts_with(&["ctl", "tenant", "move"]);
         let causes = [
             (Refusal::NoRoom, self.nodes.iter().any(|node| node.is_full)),
-            (Refusal::NeedsFlag("--force"), is_move && self.has_skipped_revisions),
-            (Refusal::NeedsFlag("--backup-cluster"), is_switch && options.has_archive),
+            (Refusal::NeedsForce, is_move && self.has_skipped_revisions),
             (Refusal::TenantsCollide, is_switch && self.has_purged_tenant),
         ];
         let possible =
@@ -97,7 +105,7 @@ impl Operator {
         let Some(percent) = self.room_percent else { return Ok(()) };
         for n in self.started() {
             let node = &mut self.nodes[n];
-            let store_bytes = files::store_bytes(&node.data_dir());
+            let store_bytes = files::store_bytes(&node.data_dir()).max(1 << 20);
             node.drain()?;
             node.may_lack_room = !checks_room(args);
             node.fill_but(SLACK_BYTES + store_bytes * percent / 100)?;

@@ -80,18 +80,30 @@ impl Operator {
     }
 
     pub(super) async fn restore_online(&mut self, source: Source) -> anyhow::Result<()> {
-        let source = self.usable_source(source).await?;
+        let flag = match self.usable_source(source).await? {
+            Source::Snapshot => return self.restore_snapshot("snapshot.db", self.backup).await,
+            Source::ArchiveByTime if self.coin() => "--to-index",
+            _ if self.coin() => "--to",
+            Source::ArchiveByRevision => "--to-revision",
+            Source::ArchiveByTime => "--to-time",
+        };
+        self.restore_archive(source, flag).await
+    }
+
+    pub(super) async fn restore_archive(
+        &mut self,
+        source: Source,
+        flag: &str,
+    ) -> anyhow::Result<()> {
         let backup = self.backup;
         let point = match source {
-            Source::Snapshot => return self.restore_snapshot("snapshot.db", backup).await,
-            Source::ArchiveByRevision => backup.revision_flag(),
-            Source::ArchiveByTime if self.coin() => format!("--to-index={}", backup.index),
-            Source::ArchiveByTime => backup.time_flag(),
+            _ if flag == "--to-index" => backup.index.to_string(),
+            Source::ArchiveByRevision => backup.oldest.to_string(),
+            _ => backup.unix_time(),
         };
 
-        let is_short = !point.starts_with("--to-index") && self.coin();
-        let short = point.split_once('=').filter(|_| is_short).map(|(_, it)| format!("--to={it}"));
-        let args = [vec![self.archive_url(), short.unwrap_or(point)], self.archive_flags().await?];
+        let args =
+            [vec![self.archive_url(), format!("{flag}={point}")], self.archive_flags().await?];
         let attempt = self.attempt("restore", &args.concat(), backup.revisions(source)).await?;
         self.complete(attempt).await.map(drop)
     }

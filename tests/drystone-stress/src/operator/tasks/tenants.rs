@@ -8,7 +8,8 @@ use crate::operator::security::{TARGET_FILES, TENANT};
 use anyhow::Context as _;
 use drystone_judge::promises::{Ledger, Promise};
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// So that every backup has all keys of the ledger.
 const FIRST_WRITES: u64 = 40;
@@ -222,12 +223,15 @@ impl Operator {
         self.has_skipped_revisions = true;
         clients.announce(oldest..=newest);
         let is_undisturbed = self.overlap.is_none();
-        let has_succeeded = self.execute(&line.args()).await?.status.success();
-        if !has_succeeded {
-            self.expect_success(&args.concat()).await?;
+        let (begun, mut outcome) = (Instant::now(), self.execute(&line.args()).await?);
+        let restores_max = if is_undisturbed && outcome.status.success() { 1 } else { 2 };
+        while !outcome.status.success() {
+            self.pause_after(&outcome, begun).await?;
+            line.rename_new_file();
+            outcome = self.execute(&line.args()).await?;
         }
         self.until_tenant_is_served().await?;
-        clients.conclude(1..=if has_succeeded && is_undisturbed { 1 } else { 2 })
+        clients.conclude(1..=restores_max)
     }
 
     pub(super) async fn suspend_tenant(&mut self, verb: &str) -> anyhow::Result<()> {
@@ -236,7 +240,8 @@ impl Operator {
         let mut args = vec!["ctl", "tenant", verb, TENANT, "--endpoints", &endpoints];
         args.extend((verb == "remove").then_some("--yes"));
         let line = self.draw(&args).await?;
-        let later = self.coin().then(|| (self.overlap.take(), self.room_percent.take()));
+        let is_second_main = self.coin();
+        self.arm(!is_second_main);
         self.accomplish(&line.args(), None).await?;
 
         self.wait(PAUSE).await?;
@@ -245,7 +250,7 @@ impl Operator {
             anyhow::bail!(Promise::HonestCommands.violation(format!("it writes after `{verb}`")));
         }
 
-        (self.overlap, self.room_percent) = later.unwrap_or_default();
+        self.arm(is_second_main);
         let line =
             self.draw(&["ctl", "tenant", "resume", TENANT, "--endpoints", &endpoints]).await?;
         self.accomplish(&line.args(), None).await?;

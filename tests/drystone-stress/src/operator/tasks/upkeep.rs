@@ -79,11 +79,12 @@ impl Operator {
 
     pub(super) async fn defragment(&mut self) -> anyhow::Result<()> {
         self.has_skipped_revisions = true;
-        let later = self.coin().then(|| (self.overlap.take(), self.room_percent.take()));
+        let is_second_main = self.coin();
+        self.arm(!is_second_main);
         let line = self.draw(&["ctl", "compaction", &self.clients.newest().to_string()]).await?;
         self.accomplish(&line.args(), Some("has been compacted")).await?;
 
-        (self.overlap, self.room_percent) = later.unwrap_or_default();
+        self.arm(is_second_main);
         let line = self.draw(&["ctl", "defrag"]).await?;
         self.accomplish(&line.args(), None).await
     }
