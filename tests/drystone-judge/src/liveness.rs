@@ -12,7 +12,7 @@ mod leases;
 mod record;
 mod service;
 
-pub use record::{Call, Conditions, Lease, Phase, Record, Span, Voter};
+pub use record::{Call, Conditions, Lease, Phase, Record, Slack, Span, Voter};
 
 use crate::Verdict;
 use std::collections::BTreeMap;

@@ -21,14 +21,17 @@ mod chain;
 mod home;
 mod ledger;
 mod lock;
+mod mod_revisions;
 
 pub use census::{Account, Census};
 pub use chain::{LIVE_BYTES, WriteId};
 pub use home::Home;
 pub use ledger::Ledger;
 pub use lock::Lock;
+pub use mod_revisions::ModRevisions;
 
 use crate::Violation;
+use std::collections::BTreeMap;
 
 /// One promise. The first seven have the order of `docs/concepts/guarantees.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,4 +78,11 @@ impl Promise {
             Self::OwnedKeysStay => "owned-keys-stay",
         }
     }
+}
+
+/// The new entry paired with the one before it and with the one after it, each pair in order.
+fn neighbors<T: Copy>(map: &BTreeMap<i64, T>, new: (i64, T)) -> Vec<[(i64, T); 2]> {
+    let before = map.range(..=new.0).next_back().map(|(at, it)| [(*at, *it), new]);
+    let after = map.range(new.0..).next().map(|(at, it)| [new, (*at, *it)]);
+    before.into_iter().chain(after).collect()
 }

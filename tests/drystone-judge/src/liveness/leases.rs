@@ -9,9 +9,6 @@ const KEPT: &str = "lease-kept";
 const PUNCTUAL: &str = "lease-punctual";
 const PROMPT: &str = "renewal-prompt";
 
-/// In a cluster without faults, the election timeouts by which a renewal or an expiry may be late.
-const SLACK_TIMEOUTS: u32 = 2;
-
 pub(super) fn check(record: &Record, findings: &mut Findings) {
     let elections = Vec::from_iter(record.elections());
     let end = record.phases.last().map_or(Duration::ZERO, |phase| phase.span.end);
@@ -60,7 +57,7 @@ fn lifetime(record: &Record, lease: &Lease, findings: &mut Findings) {
 fn have_renewals_arrived(record: &Record, lease: &Lease, span: &Span) -> bool {
     let is_used = |member: &usize| {
         let sent = lease.renewals.iter().filter(|it| it.member == *member);
-        let gaps = gaps(span, sent.map(|it| it.span.start));
+        let gaps = gaps(span, sent.map(|it| it.span.start..it.span.start));
         gaps.iter().all(|gap| gap.end - gap.start < lease.ttl / 2)
     };
     let reach_all = |conditions: &Conditions| {
@@ -83,7 +80,7 @@ fn punctual(
         let life = lease.granted.start..until;
         is_calm(&life) && record.affecting(&life).all(|it| !it.is_busy)
     };
-    let life_max = lease.ttl + SLACK_TIMEOUTS * record.election_timeout;
+    let life_max = lease.ttl + record.lateness_max();
     let is_late = |call: &&Call<bool>| {
         call.answer == Some(true)
             && record.elapsed(&(lease.granted.end..call.span.start)) > life_max
@@ -101,7 +98,7 @@ fn punctual(
 
 /// Renewals do not wait for a busy apply thread.
 fn prompt(record: &Record, is_calm: impl Fn(&Span) -> bool, findings: &mut Findings) {
-    let wait_max = SLACK_TIMEOUTS * record.election_timeout;
+    let wait_max = record.lateness_max();
     for phase in record.phases.iter().filter(|phase| phase.conditions.is_busy) {
         let renewals = record.leases.iter().flat_map(|lease| &lease.renewals);
         let mut late = Vec::new();

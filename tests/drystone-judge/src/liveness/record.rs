@@ -8,8 +8,6 @@ pub type Span = Range<Duration>;
 
 /// The election timeouts that the guarantee allows for a recovery.
 const RECOVERY_TIMEOUTS: u32 = 5;
-/// Covers the pause between two requests, and catching up with a light load.
-const CATCH_UP: Duration = Duration::from_millis(1_500);
 /// An election, catching up and a write each wait for a few syncs in a row.
 const CATCH_UP_SYNCS: u32 = 8;
 
@@ -36,6 +34,16 @@ pub struct Conditions {
 }
 
 impl Conditions {
+    /// So many voters, without any fault.
+    #[must_use]
+    pub fn healthy(voters: usize) -> Self {
+        Self {
+            voters: vec![Voter::Works(Duration::ZERO); voters],
+            cuts: Vec::new(),
+            is_busy: false,
+        }
+    }
+
     /// Whether the link between two voters has a fault.
     #[must_use]
     pub fn is_cut(&self, one: usize, other: usize) -> bool {
@@ -113,11 +121,29 @@ pub struct Lease {
     pub lookups: Vec<Call<bool>>,
 }
 
+/// How late the cluster may be, because of the clients' pace and the machine that runs it.
+#[derive(Clone, Copy, Debug)]
+pub struct Slack {
+    /// Added to a recovery. Covers the pause between two requests, and catching up with a light load.
+    pub catch_up: Duration,
+    /// In a cluster without faults, the election timeouts by which a renewal or an expiry may be late.
+    pub late_timeouts: f64,
+}
+
+/// For real processes.
+impl Default for Slack {
+    fn default() -> Self {
+        Self { catch_up: Duration::from_millis(1_500), late_timeouts: 2.0 }
+    }
+}
+
 /// An observation that begins with a healthy cluster. Calls are in the order in which they were sent.
 #[derive(Clone, Debug, Default)]
 pub struct Record {
     /// The members' election timeout.
     pub election_timeout: Duration,
+    /// What is added to the guarantees' deadlines.
+    pub slack: Slack,
     /// In order.
     pub phases: Vec<Phase>,
     /// When the machine lacked CPU time or its real disk was slow, or a fault was being injected. These
@@ -158,8 +184,13 @@ impl Record {
     /// How long a healthy majority may take to serve.
     pub(super) fn recovery_max(&self, conditions: &Conditions) -> Duration {
         RECOVERY_TIMEOUTS * self.election_timeout
-            + CATCH_UP
+            + self.slack.catch_up
             + CATCH_UP_SYNCS * conditions.longest_delay()
+    }
+
+    /// By how much a renewal or an expiry may be late in a cluster without faults.
+    pub(super) fn lateness_max(&self) -> Duration {
+        self.election_timeout.mul_f64(self.slack.late_timeouts)
     }
 
     /// The conditions during `span`, and the earlier ones that the cluster may still be recovering from.
@@ -194,10 +225,18 @@ pub(super) fn overlap(one: &Span, other: &Span) -> bool {
     one.start < other.end && other.start < one.end
 }
 
-/// Splits `span` at those `times` that lie in it.
-pub(super) fn gaps(span: &Span, times: impl Iterator<Item = Duration>) -> Vec<Span> {
-    let inside = times.filter(|time| span.contains(time));
-    let mut times = Vec::from_iter(inside.chain([span.start, span.end]));
-    times.sort();
-    times.windows(2).map(|pair| pair[0]..pair[1]).collect()
+/// The longest parts of `span` that contain none of these calls from start to end.
+pub(super) fn gaps(span: &Span, calls: impl Iterator<Item = Span>) -> Vec<Span> {
+    let mut calls = Vec::from_iter(calls.filter(|call| span.contains(&call.start)));
+    calls.sort_by_key(|call| call.start);
+
+    let (mut gaps, mut end) = (Vec::new(), span.end);
+    for call in calls.into_iter().rev() {
+        if call.end < end {
+            gaps.push(call.start..end);
+            end = call.end;
+        }
+    }
+    gaps.push(span.start..end);
+    gaps
 }

@@ -32,7 +32,7 @@ pub(super) fn check(record: &Record, findings: &mut Findings) {
     leader_stays(record, findings);
 }
 
-/// The parts of a phase in which a member answered none of these calls for too long.
+/// The parts of a phase in which, for too long, none of these calls was both sent to a member and answered.
 fn outages<'a, T: 'a>(
     record: &Record,
     phase: &Phase,
@@ -40,7 +40,7 @@ fn outages<'a, T: 'a>(
     calls: impl IntoIterator<Item = &'a Call<T>>,
 ) -> Vec<Span> {
     let answered = calls.into_iter().filter(|it| it.member == member && it.answer.is_some());
-    let mut outages = gaps(&phase.span, answered.map(|it| it.span.end));
+    let mut outages = gaps(&phase.span, answered.map(|it| it.span.clone()));
     outages.retain(|gap| record.elapsed(gap) > record.recovery_max(&phase.conditions));
     outages
 }

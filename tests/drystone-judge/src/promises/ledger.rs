@@ -1,7 +1,8 @@
 //! The states of one keyspace in the order of their revisions.
 
-use super::Promise::{self, HonestCommands, ModRevisionsRise, OneHistory, WritesStay};
+use super::Promise::{self, HonestCommands, OneHistory, WritesStay};
 use super::chain::{Chain, Write, WriteId};
+use super::{ModRevisions, neighbors};
 use crate::Violation;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{self as pb, response_op::Response};
@@ -12,13 +13,11 @@ use std::ops::{Range, RangeInclusive};
 /// Makes the writes to one prefix, and checks everything that is read from it, in any order.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    /// Whether a restore may change more than 32 MiB. Its keys then need not be newer than every read.
-    pub has_large_restores: bool,
+    /// Those of the ledger's keys.
+    pub mod_revisions: ModRevisions,
     chain: Chain,
     /// A write begins only after its parent was seen, so neighbors are at most one write apart.
     states: BTreeMap<i64, WriteId>,
-    /// For each key, its mod revision and its author at each revision at which it was seen.
-    keys: BTreeMap<Bytes, BTreeMap<i64, (i64, WriteId)>>,
     created: BTreeMap<Bytes, i64>,
     losses: Vec<Loss>,
 }
@@ -34,13 +33,6 @@ impl Loss {
     fn lies_between(&self, from: i64, to: i64) -> bool {
         from < self.during.end && to > self.during.start
     }
-}
-
-/// The new entry paired with the one before it and with the one after it, each pair in order.
-fn neighbors<T: Copy>(map: &BTreeMap<i64, T>, new: (i64, T)) -> Vec<[(i64, T); 2]> {
-    let before = map.range(..=new.0).next_back().map(|(at, it)| [(*at, *it), new]);
-    let after = map.range(new.0..).next().map(|(at, it)| [new, (*at, *it)]);
-    before.into_iter().chain(after).collect()
 }
 
 impl Ledger {
@@ -159,9 +151,9 @@ impl Ledger {
         let kept = self.newest().0;
         self.states.insert(revision, head);
         self.losses.retain(|loss| loss.during.start < revision);
-        self.keys.values_mut().for_each(|seen| seen.retain(|at, _| *at <= kept));
+        self.mod_revisions.keys.values_mut().for_each(|seen| seen.retain(|at, _| *at <= kept));
         // The state does not say which late writes the copy has.
-        self.keys.remove(&self.chain.key("late"));
+        self.mod_revisions.keys.remove(&self.chain.key("late"));
     }
 
     fn follows(&self, earlier: WriteId, later: WriteId) -> bool {
@@ -198,22 +190,8 @@ impl Ledger {
     }
 
     fn place_key(&mut self, revision: i64, pair: &KeyValue) -> Result<(), Violation> {
-        let KeyValue { key, mod_revision, .. } = pair;
-        require!(*mod_revision <= revision, ModRevisionsRise, "{key:?} is ahead of {revision}");
-
-        let version = (*mod_revision, self.chain.author(pair)?);
-        let seen = self.keys.entry(key.clone()).or_default();
-        let changes = neighbors(seen, (revision, version));
-        seen.insert(revision, version);
-        for [(from, old), (to, new)] in changes {
-            let may_rise = old.1 != new.1 || self.losses.iter().any(|it| it.lies_between(from, to));
-            let rises = old == new || old.0 < new.0 && may_rise;
-            require!(rises, ModRevisionsRise, "{key:?} went from {} to {}", old.0, new.0);
-
-            // Otherwise a client that read the old value would take the key for unchanged since then.
-            let is_newer = old.1 == new.1 || new.0 > from || self.has_large_restores;
-            require!(is_newer, ModRevisionsRise, "{key:?} changed after {from}, but has {}", new.0);
-        }
-        Ok(())
+        self.chain.author(pair)?;
+        let is_announced = |from, to| self.losses.iter().any(|it| it.lies_between(from, to));
+        self.mod_revisions.see(revision, pair, is_announced)
     }
 }

@@ -32,19 +32,17 @@ fn lease(renewals: Vec<Call<bool>>, lookups: Vec<Call<bool>>) -> Lease {
 
 /// Three members that serve throughout, although these faults begin after 10 s.
 fn record(voters: [Voter; 3], cuts: &[(usize, usize)]) -> Record {
-    let healthy = Conditions { voters: vec![FAST; 3], cuts: Vec::new(), is_busy: false };
     let faulty = Conditions { voters: voters.into(), cuts: cuts.into(), is_busy: false };
     Record {
         election_timeout: Duration::from_secs(1),
         phases: vec![
-            Phase { span: span(0, 10), conditions: healthy },
+            Phase { span: span(0, 10), conditions: Conditions::healthy(3) },
             Phase { span: span(10, END), conditions: faulty },
         ],
-        stalls: Vec::new(),
         writes: calls(&[0, 1, 2], ()),
-        readiness: Vec::new(),
         terms: calls(&[0, 1, 2], 2),
         leases: vec![lease(calls(&[0, 1, 2], true), Vec::new())],
+        ..Record::default()
     }
 }
 

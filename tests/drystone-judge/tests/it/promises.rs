@@ -124,7 +124,7 @@ fn a_restored_key_is_newer_than_every_read_of_the_value_that_it_replaces() {
     let cases = [(50, false, "mod-revisions-rise"), (50, true, "kept"), (61, false, "kept")];
     for (mod_revision, is_large, expected) in cases {
         let (mut ledger, backup, live) = backed_up();
-        ledger.has_large_restores = is_large;
+        ledger.mod_revisions.may_lag = is_large;
         ledger.announce(21..=21);
         assert_eq!(Store(60, live.1).read(&mut ledger), "kept");
         assert_eq!(Store(61, backup.restored_at(mod_revision).1).read(&mut ledger), expected);

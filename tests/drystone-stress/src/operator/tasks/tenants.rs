@@ -182,7 +182,7 @@ impl Operator {
         for verb in ["remove", "purge"].into_iter().filter(|_| how.purges_source) {
             let cluster = self.cluster(source);
             cluster.has_purged_tenant = true;
-            cluster.clients.state().ledger.has_large_restores =
+            cluster.clients.state().ledger.mod_revisions.may_lag =
                 cluster.setup.options.has_similar_values;
             let args = ["ctl", "tenant", verb, TENANT, "--endpoints", &from, "--yes"];
             self.accomplish(&args, Some("not found")).await?;
