@@ -18,6 +18,7 @@ pub(crate) mod store;
 
 use crate::knobs::Knobs;
 use crate::random::{Draw, Purpose, stream};
+use drystone_judge::liveness::{self, Record};
 use drystone_judge::{History, SearchResult, Verdict, Violation};
 use drystone_types::MemberId;
 
@@ -31,10 +32,10 @@ const SEARCH_STEPS_MAX: usize = 20_000;
 /// All checkers of a run.
 #[derive(Debug)]
 pub(crate) struct Checkers {
-    verdict: Verdict,
+    pub(crate) verdict: Verdict,
     pub(crate) raft: raft::Raft,
     pub(crate) store: store::Stores,
-    /// Takes the place of `store` and of the judge in a run with a script.
+    /// Takes the place of `store` in a run with a script.
     pub(crate) replay: Option<replay::Replay>,
     pub(crate) hashes: hashes::Hashes,
     pub(crate) bounds: bounds::Bounds,
@@ -113,6 +114,13 @@ impl Checkers {
             self.add_violation("search", "the witness and the search agree", text);
         }
         found != SearchResult::Undecided
+    }
+
+    /// Checks those of the judge's rules for gray failures that `apply`.
+    pub(crate) fn liveness(&mut self, record: &Record, apply: impl Fn(&str) -> bool) {
+        for it in liveness::check(record).verdict.violations().iter().filter(|it| apply(it.rule)) {
+            self.add_violation(it.judge, it.rule, it.text.clone());
+        }
     }
 
     /// Takes all violations.

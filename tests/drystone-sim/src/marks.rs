@@ -191,6 +191,7 @@ pub const MARKS: &[&str] = &[
     "sim.member_replaced",
     "sim.removed_member_was_notified",
     "sim.round_run_directly",
+    "sim.segment_checked",
     "sim.started_from_received_snapshot",
     "sim.watch_resumed",
     "sim.watcher_canceled_by_switch",

@@ -4,15 +4,17 @@
 mod checks;
 mod clients;
 
+use crate::checkers::replay::on_wire;
 use crate::random::{Draw as _, Purpose, stream};
-use crate::rule::{Broken, ensure, equal, failed};
+use crate::rule::{Broken, ensure, equal, failed, judged};
 use crate::tenants::checks::offline_restore;
 use crate::world::World;
-use checks::{SeenKeys, State};
+use checks::State;
 use drystone_admin::restore::{Restore, Target, prepare_rollback, step, switch};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{self as pb, Empty, RestoreStep, Switch};
+use drystone_judge::promises::ModRevisions;
 use drystone_machine::command::{ClusterChange, Command, Proposal};
 use futures::FutureExt as _;
 use rand::Rng as _;
@@ -73,7 +75,8 @@ fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>
     // Level 8 may lower modification revisions, and must do so again when its entries are replayed.
     let is_level_8 = cluster.knobs.feature_level == Some(8);
     let is_newest = cluster.knobs.feature_level.is_none();
-    let mut seen = SeenKeys::default();
+    let mut seen = ModRevisions::default();
+    seen.may_lag = !is_newest;
     let mut replaced = BTreeMap::new();
     for (previous, record) in cluster.log().iter().zip(&cluster.log()[1..]) {
         let revision = previous.state.revision;
@@ -93,9 +96,6 @@ fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>
                     let wanted = source.unwrap_or_else(|| &replaced[&last.rolled_back_to]);
                     request.includes_owned &= !is_level_8;
                     checks::switched(&before, wanted, &after, request, is_newest)?;
-                    if is_newest {
-                        checks::changes_are_newer(&previous.state, &record.state)?;
-                    }
                     relists(revision)?;
                     replaced.insert(revision, before);
                 } else {
@@ -106,7 +106,12 @@ fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>
                 if let [_, ClusterChange::SkipRevisions(next)] = changes[..] {
                     let [before, after] = states();
                     relists(next - 2)?;
-                    seen.assume_lost_writes(&before, next - 2);
+                    // Clients may have seen writes that the recovery has lost.
+                    previous
+                        .state
+                        .keys
+                        .keys()
+                        .for_each(|key| seen.see_other(revision.max(next - 2), key));
                     checks::recovered(&before, &after)?;
                     replaced.insert(revision, before);
                 }
@@ -114,8 +119,11 @@ fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>
             _ => {}
         }
 
-        if !is_level_8 {
-            seen.read(&record.state)?;
+        for (key, pair) in record.state.keys.iter().filter(|_| !is_level_8) {
+            if is_newest && !previous.state.keys.contains_key(key) {
+                seen.see_other(revision, key);
+            }
+            seen.see(record.state.revision, &on_wire(pair), |_, _| true).map_err(judged)?;
         }
         if is_newest {
             checks::locks_end_with_their_leases(&record.state)?;

@@ -1,5 +1,6 @@
 //! How scripts report a broken rule.
 
+use drystone_judge::Violation;
 use std::fmt::{Debug, Display};
 
 /// The rule that is broken, and how.
@@ -7,6 +8,10 @@ pub(crate) type Broken = (&'static str, String);
 
 pub(crate) fn failed(error: impl Display) -> Broken {
     ("an intact store returns no error", error.to_string())
+}
+
+pub(crate) fn judged(violation: Violation) -> Broken {
+    (violation.rule, violation.text)
 }
 
 pub(crate) fn ensure(holds: bool, rule: &'static str, found: impl Debug) -> Result<(), Broken> {

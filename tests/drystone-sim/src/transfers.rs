@@ -81,8 +81,8 @@ pub(crate) fn run(clusters: [&mut World; 2]) -> Result<(), Broken> {
             }
         }
 
-        home = if matches!(command, Command::Move) { 1 - home } else { home };
         let script = &mut *script.borrow_mut();
+        home = script.clients.home.destination;
         equal(
             "a finished command leaves the tenant online",
             &command,
@@ -174,6 +174,8 @@ impl<'a> Script<'a> {
             Command::Import,
             Command::Export,
         ]);
+        self.clients.home.destination =
+            if matches!(command, Command::Move) { 1 - home } else { home };
         Ok((
             command,
             Snapshot { keys: self.saved.clone(), leases: found.leases, revision: found.revision },

@@ -22,6 +22,7 @@ mod rejoin;
 mod repair;
 mod replace;
 pub(crate) mod script;
+mod segments;
 mod serve;
 mod settle;
 pub(crate) mod survey;
@@ -166,6 +167,7 @@ pub(crate) struct World {
     settle: settle::Settle,
     best_leader: priority::BestLeader,
     proposals: script::Proposals,
+    segments: Vec<segments::Segment>,
     /// What members have to tell their archivers, and when.
     pub(crate) notices: Vec<(Micros, usize, tasks::Notice)>,
     finished: bool,
@@ -218,6 +220,7 @@ impl World {
             settle: settle::Settle::default(),
             best_leader: priority::BestLeader::default(),
             proposals: script::Proposals::default(),
+            segments: Vec::new(),
             notices: Vec::new(),
             finished: false,
         };

@@ -7,6 +7,7 @@ use crate::clock::Micros;
 use crate::rule::{Broken, equal, failed};
 use bytes::Bytes;
 use drystone_api::adminpb::Restores;
+use drystone_api::mvccpb;
 use drystone_backend::MemBackend;
 use drystone_machine::{Auth, Machine, MachineConfig, Outcome};
 use drystone_mvcc::{HashKv, KeyValue, PrefixQuota, RangeQuery};
@@ -50,6 +51,12 @@ impl State {
             restores: machine.restores().clone(),
         })
     }
+}
+
+/// A pair as clients receive it.
+pub(crate) fn on_wire(pair: &KeyValue) -> mvccpb::KeyValue {
+    let KeyValue { key, value, create_revision, mod_revision, version, lease } = pair.clone();
+    mvccpb::KeyValue { key, value, create_revision, mod_revision, version, lease }
 }
 
 /// A committed entry, when it was first applied, and what came of it.

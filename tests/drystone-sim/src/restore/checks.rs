@@ -55,43 +55,11 @@ pub(super) fn watchers(stream: &WatchStream, switches: &[i64]) -> Result<(), Bro
     ensure(are_current || !matches!(stream.end, StreamEnd::Drained), rule, eras)
 }
 
-/// The last modification revision and value that clients have seen of each key, even if it was deleted since.
-#[derive(Default)]
-pub(super) struct SeenKeys(BTreeMap<Bytes, (i64, Bytes)>);
-
-impl SeenKeys {
-    pub(super) fn read(&mut self, state: &replay::State) -> Result<(), Broken> {
-        for KeyValue { key, mod_revision, value, .. } in state.keys.values().cloned() {
-            let now = (mod_revision, value);
-            let before = self.0.insert(key.clone(), now.clone()).unwrap_or_default();
-            let rises = now == before || now.0 > before.0;
-            ensure(rises, "a modification revision rises with every change", (key, before, now))?;
-        }
-        Ok(())
-    }
-
-    pub(super) fn assume_lost_writes(&mut self, state: &State, revision: i64) {
-        self.0.extend(state.keys.keys().map(|key| (key.clone(), (revision, "lost".into()))));
-    }
-}
-
 /// A client that finds the key of its lease ID takes the lock for its own.
 pub(super) fn locks_end_with_their_leases(state: &replay::State) -> Result<(), Broken> {
     for id in LEASES.filter(|id| state.leases.contains_key(id)) {
         let lease = state.keys.get(format!("{LOCK}{id:x}").as_bytes()).map_or(id, |it| it.lease);
         equal("a lock's key belongs to the lease that it names", &(), lease, id)?;
-    }
-    Ok(())
-}
-
-pub(super) fn changes_are_newer(
-    before: &replay::State,
-    after: &replay::State,
-) -> Result<(), Broken> {
-    for pair in after.keys.values() {
-        let is_unchanged = before.keys.get(&pair.key).is_some_and(|it| it.value == pair.value);
-        let rule = "a key that a switch changes is newer than every read before it";
-        ensure(is_unchanged || pair.mod_revision > before.revision, rule, pair)?;
     }
     Ok(())
 }

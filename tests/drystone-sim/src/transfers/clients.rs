@@ -4,12 +4,13 @@ use super::site::Pairs;
 use super::{NAME, Script};
 use crate::clock::{Micros, SECOND};
 use crate::random::Draw;
-use crate::rule::{Broken, ensure, equal};
+use crate::rule::{Broken, ensure, equal, judged};
 use crate::world::script::identity;
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::Phase;
+use drystone_judge::promises::Home;
 use drystone_judge::{Outcome, Request, Response};
 use drystone_machine::Call;
 use drystone_machine::command::Command;
@@ -17,6 +18,7 @@ use drystone_machine::tenancy::ToStore as _;
 use rand::Rng as _;
 use rand::seq::IteratorRandom as _;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 const TTL_SECONDS: u8 = 5;
 /// How long a client can rely on a lease, given that a member's clock may be fast.
@@ -32,6 +34,7 @@ pub(super) struct Clients {
     promises: BTreeMap<i64, Micros>,
     last_lease: i64,
     revision: i64,
+    pub(super) home: Home,
 }
 
 /// The keys of a lease, without their mod revisions, which a transfer changes.
@@ -45,14 +48,22 @@ fn of_lease(pairs: &Pairs, lease: i64) -> Vec<KeyValue> {
 
 impl Script<'_> {
     /// The cluster that answers the tenant's reads.
-    pub(super) fn serving(&self) -> Result<Option<usize>, Broken> {
+    pub(super) fn serving(&mut self) -> Result<Option<usize>, Broken> {
         let read = pb::RangeRequest { key: "/t/k".into(), ..Default::default() };
-        let serves = self
-            .clusters
-            .each_ref()
-            .map(|it| it.machine().permit(Some(&identity(NAME)), &Call::Range(&read)).is_ok());
-        equal("at most one cluster serves a tenant", &(), serves == [true, true], false)?;
-        Ok(serves.iter().position(|it| *it))
+        let home = &mut self.clients.home;
+        let mut serving = None;
+        // Reads take no time here. With the destination first, the judge sees it if both clusters serve.
+        for at in [home.destination, 1 - home.destination] {
+            if self.clusters[at]
+                .machine()
+                .permit(Some(&identity(NAME)), &Call::Range(&read))
+                .is_ok()
+            {
+                home.served(at, Duration::ZERO..Duration::ZERO).map_err(judged)?;
+                serving = Some(at);
+            }
+        }
+        Ok(serving)
     }
 
     pub(super) fn act_as_clients(&mut self) -> Result<(), Broken> {

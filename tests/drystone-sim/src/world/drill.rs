@@ -7,9 +7,11 @@ use super::World;
 use crate::clock::{MILLISECOND, Micros};
 use crate::plan::Crash;
 use crate::random::Draw;
+use drystone_judge::liveness::Conditions;
 use drystone_types::Term;
 use rand::Rng;
 use rand::seq::SliceRandom;
+use std::time::Duration;
 
 /// How long the members get to serve after a step, in election timeouts.
 pub(super) const STEP_TIMEOUTS_MAX: u64 = 150;
@@ -119,12 +121,10 @@ impl World {
     }
 
     fn expect_term(&mut self, term: Term) {
-        let found = self.leader_term();
-        if found != Some(term) {
-            let text = format!("at {} us: term {found:?} instead of {term}", self.now);
-            let rule = "a leader stays while all disks are equally slow";
-            self.checkers.add_violation("liveness", rule, text);
-        }
+        // For this rule, equally slow disks are as good as fast ones.
+        let conditions = Conditions::healthy(self.hosts.len());
+        let record = self.liveness_record(Duration::ZERO..self.duration(), conditions, Some(term));
+        self.checkers.liveness(&record, |rule| rule == "leader-stays");
     }
 
     fn hang_leader(&mut self) {

@@ -1,7 +1,7 @@
 //! Drills with gray failures, in which every member keeps sending heartbeats.
 //!
 //! A client holds a short lease throughout. It renews the lease and writes at every voter, as a client with
-//! several endpoints would, and the drill checks how long the answers take.
+//! several endpoints would, and the judge checks how long the answers take.
 
 use super::World;
 use super::live::LiveCall;
@@ -11,14 +11,18 @@ use crate::plan::{Op, Put};
 use crate::random::Draw;
 use crate::requests::{self, Seen};
 use drystone_api::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest};
+use drystone_judge::liveness::{Call, Conditions, Lease, Phase, Record, Slack, Span, Voter};
 use drystone_judge::{Outcome, Request, Response};
 use drystone_types::Term;
 use rand::Rng;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
-/// The guarantee: within so many election timeouts, a working majority accepts writes and renewals again.
-const RECOVERY_TIMEOUTS: u64 = 5;
+/// Simulated machines never stall, and have next to nothing to catch up with.
+const SLACK: Slack = Slack { catch_up: Duration::ZERO, late_timeouts: 0.5 };
+/// Twice the election timeouts that a recovery may take.
+const FAILURE_TIMEOUTS: u64 = 10;
 /// Members remember a slow sync for up to so many election timeouts, and earlier faults must not count.
 const REST_TIMEOUTS: u64 = 12;
 const LEASE: i64 = 1 << 50;
@@ -63,21 +67,25 @@ pub(super) struct GrayDrill {
     granted_at: Micros,
     stage: Stage,
     term: Option<Term>,
-    writes: Vec<LiveCall>,
-    renewals: Vec<LiveCall>,
+    /// These three name each voter by its position in `voters`.
+    conditions: Conditions,
+    writes: Vec<(usize, LiveCall)>,
+    renewals: Vec<(usize, LiveCall)>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 enum Stage {
     Resting,
-    Holding,
+    Holding { grant: LiveCall },
     Failing { since: Micros },
 }
 
 impl World {
     pub(super) fn plan_gray_drill(&self, failure: GrayFailure, voters: Vec<usize>) -> GrayDrill {
+        let is_busy = matches!(failure, GrayFailure::SlowLinks | GrayFailure::BusyApply);
         GrayDrill {
             failure,
+            conditions: Conditions { is_busy, ..Conditions::healthy(voters.len()) },
             voters,
             granted_at: self.now + REST_TIMEOUTS * self.election(),
             stage: Stage::Resting,
@@ -93,14 +101,13 @@ impl World {
             Stage::Resting if self.now < drill.granted_at => {}
             Stage::Resting => {
                 let grant = LeaseGrantRequest { id: LEASE, ttl: self.drill_ttl_seconds() };
-                drill.writes.push(self.call(drill.voters[0], Request::LeaseGrant(grant)));
-                drill.stage = Stage::Holding;
+                let grant = self.call(drill.voters[0], Request::LeaseGrant(grant));
+                drill.stage = Stage::Holding { grant };
             }
-            Stage::Holding if self.now < drill.granted_at + self.election() => {}
-            Stage::Holding => {
+            Stage::Holding { .. } if self.now < drill.granted_at + self.election() => {}
+            Stage::Holding { grant } => {
                 // An alarm or a quarantine may be left from the plan.
-                let is_granted =
-                    drill.writes.pop().is_some_and(|it| self.answered_at(it).is_some());
+                let is_granted = matches!(self.outcome(grant), Some(Outcome::Answered(_)));
                 if !is_granted || self.leader().is_none() {
                     return false;
                 }
@@ -134,7 +141,7 @@ impl World {
     /// Long enough to recover, and to lose a lease.
     fn failure_span(&self) -> Micros {
         let ttl = self.drill_ttl_seconds().cast_unsigned() * SECOND;
-        (2 * ttl).max(2 * RECOVERY_TIMEOUTS * self.election())
+        (2 * ttl).max(FAILURE_TIMEOUTS * self.election())
     }
 
     fn begin_gray_failure(&mut self, drill: &mut GrayDrill) {
@@ -146,7 +153,7 @@ impl World {
         match drill.failure {
             GrayFailure::FaultyMinority => {
                 self.counts.fault("drill: faulty minority");
-                self.break_minority(drill.voters.clone(), leader, until);
+                self.break_minority(drill, leader, until);
             }
             GrayFailure::SlowLinks => {
                 self.counts.fault("drill: slow links");
@@ -180,22 +187,27 @@ impl World {
         self.use_cluster(drill);
     }
 
-    fn break_minority(&mut self, mut voters: Vec<usize>, leader: usize, until: Micros) {
+    fn break_minority(&mut self, drill: &mut GrayDrill, leader: usize, until: Micros) {
+        let mut voters = Vec::from_iter(drill.voters.iter().copied().enumerate());
         voters.shuffle(&mut self.timing);
         if self.timing.percent(80) {
-            voters.sort_by_key(|m| *m != leader);
+            voters.sort_by_key(|(_, m)| *m != leader);
         }
 
-        for &faulty in &voters[..(voters.len() - 1) / 2] {
+        for &(at, faulty) in &voters[..(voters.len() - 1) / 2] {
             let host = &mut self.hosts[faulty];
-            match self.timing.random_range(0..4) {
+            let trouble = self.timing.random_range(0..4);
+            match trouble {
                 0 | 1 => host.hung_disk = self.now..until,
                 2 => host.process.iter_mut().for_each(|it| it.apply_busy_until = until),
                 _ => {}
             }
+            if trouble < 3 {
+                drill.conditions.voters[at] = Voter::Hung;
+            }
 
             let drops_large = self.timing.percent(30);
-            for &other in voters.iter().filter(|other| **other != faulty) {
+            for &(other_at, other) in voters.iter().filter(|(_, other)| *other != faulty) {
                 let (outward, inward) = ((faulty, other), (other, faulty));
                 let cut: &[(usize, usize)] = match self.timing.random_range(0..8) {
                     0 | 1 => &[outward, inward],
@@ -207,18 +219,21 @@ impl World {
                 if drops_large {
                     self.network.limit(faulty, other, LargeMessages::Dropped, until);
                 }
+                drill
+                    .conditions
+                    .cuts
+                    .extend((drops_large || !cut.is_empty()).then_some((at, other_at)));
             }
         }
     }
 
     fn use_cluster(&mut self, drill: &mut GrayDrill) {
-        for &m in &drill.voters {
+        for (at, &m) in drill.voters.iter().enumerate() {
             if self.now < self.hosts[m].paused_until {
                 continue;
             }
-            drill
-                .renewals
-                .push(self.call(m, Request::LeaseKeepAlive(LeaseKeepAliveRequest { id: LEASE })));
+            let renewal = Request::LeaseKeepAlive(LeaseKeepAliveRequest { id: LEASE });
+            drill.renewals.push((at, self.call(m, renewal)));
 
             // A few are enough where they only queue up.
             if drill.failure == GrayFailure::FaultyMinority || drill.writes.len() < 3 {
@@ -226,75 +241,70 @@ impl World {
                     VALUES_FROM + u32::try_from(drill.writes.len()).expect("a drill is short");
                 let put =
                     requests::request(&Op::Put(Put { value, ..Put::default() }), &Seen::default());
-                drill.writes.push(self.call(m, put.expect("a put is a request")));
+                drill.writes.push((at, self.call(m, put.expect("a put is a request"))));
             }
         }
     }
 
-    /// When a call was made, and when it succeeded.
-    fn answered_at(&self, call: LiveCall) -> Option<(Micros, Micros)> {
-        let operation = &self.history.operations[call.operation];
-        let micros = |time: std::time::Duration| Micros::try_from(time.as_micros()).ok();
-        matches!(operation.outcome, Outcome::Answered(_))
-            .then_some((micros(operation.called_at)?, micros(operation.returned_at)?))
+    /// Begins a record of this `span` for the judge. With a `term`, it also shows whether the leader has changed.
+    pub(super) fn liveness_record(
+        &self,
+        span: Span,
+        conditions: Conditions,
+        term: Option<Term>,
+    ) -> Record {
+        let now = self.leader_term().map_or(u64::MAX, |term| term.0);
+        let call = |at, term| Call { member: 0, span: at..at, answer: Some(term) };
+        let terms = term.map(|term| vec![call(span.start, term.0), call(span.end, now)]);
+        Record {
+            election_timeout: Duration::from_micros(self.election()),
+            slack: SLACK,
+            phases: vec![Phase { span, conditions }],
+            terms: terms.unwrap_or_default(),
+            ..Record::default()
+        }
     }
 
-    /// The longest part of a failure in which none of `calls` was both made and answered.
-    fn longest_outage(&self, calls: &[LiveCall], since: Micros) -> Micros {
-        let answered = Vec::from_iter(calls.iter().filter_map(|call| self.answered_at(*call)));
-        let until = since + self.failure_span();
-        let outage_from = |from: Micros| {
-            let later = answered.iter().filter(|(called, _)| *called >= from);
-            later.map(|(_, returned)| *returned).fold(until, Micros::min).saturating_sub(from)
+    fn calls<T>(&self, calls: &[(usize, LiveCall)], read: fn(&Response) -> T) -> Vec<Call<T>> {
+        let call = |(member, call): &(usize, LiveCall)| {
+            let it = &self.history.operations[call.operation];
+            let answer =
+                if let Outcome::Answered(it) = &it.outcome { Some(read(it)) } else { None };
+            Call { member: *member, span: it.called_at..it.returned_at, answer }
         };
-        answered
-            .iter()
-            .map(|(called, _)| called + 1)
-            .chain([since])
-            .map(outage_from)
-            .max()
-            .unwrap_or(0)
+        calls.iter().map(call).collect()
     }
 
     fn judge_gray_drill(&mut self, drill: &GrayDrill, since: Micros) {
-        let is_lost = drill.renewals.iter().any(|call| {
-            matches!(self.outcome(*call), Some(Outcome::Answered(Response::LeaseKeepAlive(it))) if it.ttl == 0)
-        });
-        let no_write = self.longest_outage(&drill.writes, since);
-        let no_renewal = self.longest_outage(&drill.renewals, since);
-        let recovery = RECOVERY_TIMEOUTS * self.election();
+        let end = since + self.failure_span();
+        // No time passes for the lease while everything is paused.
+        let start =
+            if drill.failure == GrayFailure::PauseAll { end - self.election() } else { since };
+        let [start, end] = [start, end].map(Duration::from_micros);
+        let term = drill.term.filter(|_| drill.conditions.is_busy);
+        let mut record = self.liveness_record(start..end, drill.conditions.clone(), term);
 
-        let keeps_lease = ("a lease that is renewed on time never expires", !is_lost);
+        let is_alive = |it: &Response| matches!(it, Response::LeaseKeepAlive(it) if it.ttl > 0);
+        record.writes = self.calls(&drill.writes, |_| ());
+        record.leases.push(Lease {
+            id: LEASE,
+            ttl: Duration::from_secs(self.drill_ttl_seconds().cast_unsigned()),
+            granted: start..start,
+            renewals: self.calls(&drill.renewals, is_alive),
+            lookups: Vec::new(),
+        });
+
         // The knobs can make the leader's queue so short that it refuses whole rounds of renewals.
         let is_crowded = self.knobs.reads_max < drill.voters.len();
-        let prompt = if is_crowded { recovery } else { self.election() };
         // They can also make a checkpoint due before the first renewal, which then has to wait for a write.
-        let checkpoint_interval = self.knobs.checkpoint_interval_ms * MILLISECOND;
-        let may_need_write = checkpoint_interval <= 2 * self.election();
-        let is_prompt =
-            ("renewals do not wait for other requests", no_renewal <= prompt || may_need_write);
-        let keeps_leader =
-            ("a leader stays while no other would be faster", self.leader_term() == drill.term);
-        let recovers = (
-            "a working majority serves within five election timeouts",
-            no_write.max(no_renewal) <= recovery,
-        );
-        let rules: &[(&str, bool)] = match drill.failure {
-            GrayFailure::FaultyMinority => &[keeps_lease, recovers],
-            GrayFailure::SlowLinks | GrayFailure::BusyApply => {
-                &[keeps_lease, is_prompt, keeps_leader]
-            }
-            // The judge checks that no renewal succeeded after the revocation.
-            GrayFailure::LaggingLeader => &[],
-            GrayFailure::PauseAll => &[keeps_lease],
-        };
-
-        for (rule, _) in rules.iter().filter(|(_, holds)| !holds) {
-            let text = format!(
-                "{:?} from {since} us: no write for {no_write} us, no renewal for {no_renewal} us",
-                drill.failure
-            );
-            self.checkers.add_violation("liveness", rule, text);
-        }
+        let may_need_write = drill.conditions.is_busy
+            && self.knobs.checkpoint_interval_ms * MILLISECOND <= 2 * self.election();
+        self.checkers.liveness(&record, |rule| match rule {
+            // The lease was revoked. The witness checks that no renewal succeeded after that.
+            _ if drill.failure == GrayFailure::LaggingLeader => false,
+            "renewal-prompt" => !is_crowded && !may_need_write,
+            "majority-serves" => !may_need_write,
+            _ => true,
+        });
     }
 }

@@ -172,6 +172,7 @@ impl World {
     /// Proposes at any member that serves; true if the entry is committed in time.
     fn offer(&mut self, id: u64, data: Bytes) -> Result<bool, Broken> {
         let m = self.any_server()?;
+        self.call_in_segment();
         let from = self.log().len();
         self.proposals.awaited = Some(id);
         self.input(m, Input::Propose { id, data: data.clone() });

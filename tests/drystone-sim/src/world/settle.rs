@@ -327,9 +327,12 @@ impl World {
     }
 
     pub(crate) fn report(mut self) -> Report {
-        let searched =
-            self.checkers.replay.is_none() && self.checkers.history(&self.history, self.seed);
-        self.counts.searched += u64::from(searched);
+        if self.checkers.replay.is_some() {
+            self.checkers.verdict.extend(self.check_segments());
+        } else {
+            self.counts.searched += u64::from(self.checkers.history(&self.history, self.seed));
+        }
+
         let mut marks = drystone_probe::take_marks();
         marks.retain(|_, count| *count > 0);
         Report {
