@@ -1,7 +1,6 @@
 //! What many runs came to.
 
 use crate::attempt::{Attempt, Finding};
-use crate::marks::{MARKS, OUT_OF_REACH};
 use crate::report::Counts;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -73,13 +72,5 @@ impl Tally {
             }
         }
         kinds
-    }
-
-    /// Marks that no run passed, of those that are in reach.
-    #[must_use]
-    pub fn blind_spots(&self) -> Vec<&'static str> {
-        let in_reach = |mark: &&str| OUT_OF_REACH.iter().all(|(out, _)| out != mark);
-        let is_blind = |mark: &&str| !self.marks.contains_key(mark);
-        MARKS.iter().copied().filter(in_reach).filter(is_blind).collect()
     }
 }

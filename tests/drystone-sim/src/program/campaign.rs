@@ -1,9 +1,11 @@
 //! `--runs` and `--minutes`: many seeds.
 
 use super::{bar, brief, in_parallel, processor_time, shrink_and_keep};
+use anyhow::Context as _;
+use drystone_sim::marks::{self, OUT_OF_REACH};
 use drystone_sim::{Counts, Plan, Scenario, Tally, attempt};
 use indicatif::ProgressBar;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// Of so many runs one is made twice and compared with itself.
@@ -28,6 +30,10 @@ pub(crate) struct Campaign {
 
 /// Runs it and prints what came of it; true if nothing is wrong.
 pub(crate) fn run(campaign: &Campaign) -> anyhow::Result<bool> {
+    let marks = marks::in_sources(Path::new(""), "mark")
+        .context("cannot read the marks from the sources; run this at the repository's root")?;
+    let marks = Vec::from_iter(marks.into_keys());
+
     let began = Instant::now();
     let used = processor_time();
     let bar = bar((campaign.minutes.is_none()).then_some(campaign.runs));
@@ -35,17 +41,14 @@ pub(crate) fn run(campaign: &Campaign) -> anyhow::Result<bool> {
     bar.finish_and_clear();
     print_rates(&tally, began.elapsed(), processor_time().saturating_sub(used));
     print_counts(&tally.counts);
-    let sees_all = print_marks(&tally) || campaign.scenario.is_some();
-    println!("{} of {} runs made twice were alike", tally.twice - differing(&tally), tally.twice);
+    let sees_all = print_marks(&tally, marks) || campaign.scenario.is_some();
+    let alike = tally.twice - tally.differing.len() as u64;
+    println!("{alike} of {} runs made twice were alike", tally.twice);
     for seed in &tally.differing {
         println!("FOUND seed {seed} differs from itself");
     }
     print_failures(campaign, &tally)?;
     Ok(sees_all && tally.differing.is_empty() && tally.failures.is_empty())
-}
-
-fn differing(tally: &Tally) -> u64 {
-    tally.differing.len() as u64
 }
 
 /// Runs all seeds on as many threads as there are jobs.
@@ -101,7 +104,7 @@ pub(crate) fn print_counts(counts: &Counts) {
 }
 
 /// Prints the marks by how rare they are; false if some should have been passed and were not.
-fn print_marks(tally: &Tally) -> bool {
+fn print_marks(tally: &Tally, all: Vec<String>) -> bool {
     if !drystone_probe::ACTIVE {
         println!("this build does not count marks; run `cargo xtask sim`");
         return true;
@@ -111,7 +114,11 @@ fn print_marks(tally: &Tally) -> bool {
     for (name, passed) in marks {
         println!("  mark {name}: {} times in {} runs", passed.times, passed.runs);
     }
-    let blind = tally.blind_spots();
+
+    let mut blind = all;
+    blind.retain(|it| {
+        !tally.marks.contains_key(&**it) && OUT_OF_REACH.iter().all(|out| out.0 != it)
+    });
     let must = tally.runs >= RUNS_FOR_ALL_MARKS;
     for mark in &blind {
         let what = if must { "FOUND a blind spot" } else { "not passed in so few runs" };
