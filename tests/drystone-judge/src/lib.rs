@@ -76,11 +76,6 @@ pub use verdict::{VIOLATIONS_MAX, Verdict, Violation};
 pub use watches::watches;
 pub use witness::witness;
 
-// Former names, kept for existing users.
-pub use crate::check as judge;
-pub use history::StreamMessage as StreamHeard;
-pub use search::SearchResult as Searched;
-
 /// Runs all checkers that read a history once: [`witness()`], [`watches()`], [`leases()`].
 ///
 /// A complete history of a correct cluster has no violations. Neither has one without a log,

@@ -53,8 +53,6 @@ impl Verdict {
     /// True when there is a violation of `rule`.
     #[must_use]
     pub fn breaks(&self, rule: &str) -> bool {
-        // The rule's former name.
-        let rule = if rule == "nobody-asked" { "not-requested" } else { rule };
         self.violations.iter().any(|violation| violation.rule == rule)
     }
 

@@ -9,129 +9,144 @@ use crate::world::gray::GrayFailure;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
-/// The settings of a run. Times are in microseconds unless the name has another unit. What a saved
-/// plan lacks is as in [`Knobs::default`].
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-#[expect(missing_docs, reason = "each is the setting of its name, in the crate that has it")]
-pub struct Knobs {
-    pub scenario: Scenario,
+macro_rules! knobs {
+    ($($(#[$doc:meta])* $name:ident: $type:ty = $default:expr,)*) => {
+        /// The settings of a run. Times are in microseconds unless the name has another unit. What a saved
+        /// plan lacks is as in [`Knobs::default`].
+        #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(default)]
+        #[expect(missing_docs, reason = "each is the setting of its name, in the crate that has it")]
+        pub struct Knobs {
+            $($(#[$doc])* pub $name: $type,)*
+        }
+
+        /// Three members that are set as the server sets them, on quick disks and calm links.
+        impl Default for Knobs {
+            fn default() -> Self {
+                Self { $($name: $default,)* }
+            }
+        }
+    };
+}
+
+knobs! {
+    scenario: Scenario = Scenario::Clients,
     // The cluster.
-    pub members: u8,
+    members: u8 = 3,
     /// Requests of operators that change or list the members.
-    pub changes: u32,
+    changes: u32 = 0,
     /// Alarms that operators raise, and most of them clear.
-    pub alarms: u32,
+    alarms: u32 = 0,
     /// Changes of users, roles and permissions at any time; with any, authentication is
     /// enabled early in the run.
-    pub rights: u32,
+    rights: u32 = 0,
     /// Whether the servers check that a change leaves a quorum, which is their default.
-    pub strict_reconfig: bool,
-    pub learners_max: usize,
-    pub tick_ms: u64,
-    pub election_ticks: usize,
-    pub flush_entries: u64,
-    pub flush_bytes: u64,
-    pub catchup_entries: u64,
-    pub snapshot_hold_ticks: usize,
-    pub log_bytes_max: u64,
-    pub older_bytes_max: usize,
-    pub reads_max: usize,
-    pub read_retry_ticks: usize,
-    pub message_bytes_max: u64,
-    pub inflight_messages_max: usize,
-    pub uncommitted_bytes_max: u64,
-    pub committed_bytes_max_per_ready: u64,
-    pub unapplied_bytes_more: u64,
-    pub inbox_max: usize,
-    pub round_inputs_max: usize,
+    strict_reconfig: bool = true,
+    learners_max: usize = 1,
+    tick_ms: u64 = 100,
+    election_ticks: usize = 10,
+    flush_entries: u64 = 10_000,
+    flush_bytes: u64 = u64::MAX,
+    catchup_entries: u64 = 5_000,
+    snapshot_hold_ticks: usize = 100,
+    log_bytes_max: u64 = 512 << 20,
+    older_bytes_max: usize = usize::MAX,
+    reads_max: usize = 65_536,
+    read_retry_ticks: usize = 5,
+    message_bytes_max: u64 = 1 << 20,
+    inflight_messages_max: usize = 128,
+    uncommitted_bytes_max: u64 = 128 << 20,
+    committed_bytes_max_per_ready: u64 = 16 << 20,
+    unapplied_bytes_more: u64 = 128 << 20,
+    inbox_max: usize = 4_096,
+    round_inputs_max: usize = 4_096,
     // The log and the store.
-    pub segment_bytes: u32,
-    pub recycle_segments_max: usize,
-    pub wal_buffer_bytes_max: usize,
-    pub unflushed_batches_max: usize,
-    pub value_cache_bytes: usize,
-    pub delete_bytes_max: usize,
-    pub compaction_batch_revisions: usize,
-    pub compaction_sleep_ms: u64,
+    segment_bytes: u32 = 64 << 10,
+    recycle_segments_max: usize = 2,
+    wal_buffer_bytes_max: usize = 64 << 10,
+    unflushed_batches_max: usize = 4_096,
+    value_cache_bytes: usize = 1 << 20,
+    delete_bytes_max: usize = 128 << 20,
+    compaction_batch_revisions: usize = 1_000,
+    compaction_sleep_ms: u64 = 10,
     /// No compaction takes a step until the faults end, as while a purge waits for a slow disk.
-    pub are_sweeps_held: bool,
+    are_sweeps_held: bool = false,
     /// Bytes of the next segment that an idle log prepares at a time. Some must be left half prepared.
-    pub wal_prepare_bytes: u64,
+    wal_prepare_bytes: u64 = 16 << 10,
     // Leases.
-    pub ttl_seconds_min: i64,
-    pub expiry_retry_ms: u64,
-    pub checkpoint_interval_ms: u64,
-    pub expiries_max: usize,
-    pub spread_leases_min: usize,
+    ttl_seconds_min: i64 = drystone_judge::TTL_SECONDS_MIN,
+    expiry_retry_ms: u64 = 3_000,
+    checkpoint_interval_ms: u64 = 5_000,
+    expiries_max: usize = 500,
+    spread_leases_min: usize = 1_000,
     // Watches.
-    pub feed_bytes_max: usize,
-    pub piece_bytes: usize,
-    pub pieces_max: usize,
-    pub queue_responses_max: usize,
-    pub queue_bytes_max: usize,
-    pub queues_bytes_max: usize,
-    pub response_revisions_max: usize,
-    pub response_bytes_max: usize,
-    pub fragment_bytes: usize,
-    pub catch_up_watchers_max: usize,
-    pub catch_up_revisions: usize,
-    pub progress_interval_ms: u64,
+    feed_bytes_max: usize = 64 << 20,
+    piece_bytes: usize = 1 << 20,
+    pieces_max: usize = 4,
+    queue_responses_max: usize = 1_024,
+    queue_bytes_max: usize = 8 << 20,
+    queues_bytes_max: usize = 256 << 20,
+    response_revisions_max: usize = 1_000,
+    response_bytes_max: usize = 8 << 20,
+    fragment_bytes: usize = 2 << 20,
+    catch_up_watchers_max: usize = 4_096,
+    catch_up_revisions: usize = 4_000,
+    progress_interval_ms: u64 = 600_000,
     // Time that things take.
-    pub sync_us: (u64, u64),
-    pub apply_us: (u64, u64),
-    pub thread_us: (u64, u64),
-    pub flush_us: (u64, u64),
-    pub link_us: (u64, u64),
-    pub client_us: (u64, u64),
-    pub read_us: (u64, u64),
+    sync_us: (u64, u64) = (500, 2_000),
+    apply_us: (u64, u64) = (10, 100),
+    thread_us: (u64, u64) = (1, 50),
+    flush_us: (u64, u64) = (1_000, 10_000),
+    link_us: (u64, u64) = (100, 1_000),
+    client_us: (u64, u64) = (100, 1_000),
+    read_us: (u64, u64) = (1, 100),
     /// Reads in a hundred that hold on to what they read for a while, as long ones do.
-    pub long_reads_percent: u32,
+    long_reads_percent: u32 = 0,
     /// Batches in a hundred between whose application and whose news something else runs.
-    pub late_news_percent: u32,
+    late_news_percent: u32 = 0,
     /// Sectors of 4 KiB, not 512 bytes.
-    pub large_sectors: bool,
+    large_sectors: bool = false,
     // What links do when no fault is on.
-    pub loss_percent: u32,
-    pub duplicate_percent: u32,
-    pub drift_ppm_max: i64,
+    loss_percent: u32 = 0,
+    duplicate_percent: u32 = 0,
+    drift_ppm_max: i64 = 0,
     // Clients.
-    pub clients: u8,
-    pub operations: u32,
-    pub duration_ms: u64,
-    pub keys: u16,
-    pub leases: u8,
-    pub request_timeout_ms: u64,
-    pub faults: u32,
+    clients: u8 = 4,
+    operations: u32 = 400,
+    duration_ms: u64 = 15_000,
+    keys: u16 = 16,
+    leases: u8 = 4,
+    request_timeout_ms: u64 = 2_000,
+    faults: u32 = 10,
     // Sizes of batches.
-    pub log_batch_bytes_max: usize,
-    pub round_bytes_max: usize,
-    pub apply_entries_max: usize,
+    log_batch_bytes_max: usize = 8 << 20,
+    round_bytes_max: usize = 8 << 20,
+    apply_entries_max: usize = 4_096,
     // The life of the cluster.
-    pub birth: Birth,
+    birth: Birth = Birth::Founded,
     /// Whether each start of a member draws its own limit of learners and minimum TTL.
-    pub flags_vary: bool,
+    flags_vary: bool = false,
     /// How many starts of each member run the release that knew no feature levels.
-    pub earlier_release_starts: u8,
-    pub auto_join: bool,
+    earlier_release_starts: u8 = 0,
+    auto_join: bool = false,
     /// Lost stores and logs, diverging stores, and forced new clusters.
-    pub incidents: u32,
+    incidents: u32 = 0,
     /// Whether the run ends with a quiet time, a power failure, and a bare majority.
-    pub quiet_end: bool,
+    quiet_end: bool = false,
     /// The drill at the end of the run, if it is one with a gray failure.
-    pub gray_failure: Option<GrayFailure>,
+    gray_failure: Option<GrayFailure> = None,
     /// Whether a member asks for pre-votes as soon as it starts.
-    pub hastens_first_election: bool,
+    hastens_first_election: bool = false,
     /// Whether operators set leader priorities.
-    pub priorities: bool,
+    priorities: bool = false,
     /// Whether members are defragmented all the time, which erases their old log entries.
-    pub erases_logs: bool,
+    erases_logs: bool = false,
     /// Whether members keep their log entries until the backup releases them.
-    pub holds_logs: bool,
+    holds_logs: bool = false,
     /// Whether members collect the garbage of the delta layer all the time.
-    pub collects_deltas: bool,
+    collects_deltas: bool = false,
     /// The feature level that the members support, if it is not the newest.
-    pub feature_level: Option<u32>,
+    feature_level: Option<u32> = None,
 }
 
 /// What a run does besides the steps of every plan.
@@ -346,100 +361,5 @@ impl Knobs {
     #[must_use]
     pub fn election_ms(&self) -> u64 {
         self.tick_ms * self.election_ticks as u64
-    }
-}
-
-/// Three members that are set as the server sets them, on quick disks and calm links.
-impl Default for Knobs {
-    fn default() -> Self {
-        Self {
-            members: 3,
-            changes: 0,
-            alarms: 0,
-            rights: 0,
-            strict_reconfig: true,
-            learners_max: 1,
-            tick_ms: 100,
-            election_ticks: 10,
-            flush_entries: 10_000,
-            flush_bytes: u64::MAX,
-            catchup_entries: 5_000,
-            snapshot_hold_ticks: 100,
-            log_bytes_max: 512 << 20,
-            older_bytes_max: usize::MAX,
-            reads_max: 65_536,
-            long_reads_percent: 0,
-            late_news_percent: 0,
-            read_retry_ticks: 5,
-            message_bytes_max: 1 << 20,
-            inflight_messages_max: 128,
-            uncommitted_bytes_max: 128 << 20,
-            unapplied_bytes_more: 128 << 20,
-            committed_bytes_max_per_ready: 16 << 20,
-            inbox_max: 4_096,
-            round_inputs_max: 4_096,
-            large_sectors: false,
-            segment_bytes: 64 << 10,
-            recycle_segments_max: 2,
-            wal_buffer_bytes_max: 64 << 10,
-            unflushed_batches_max: 4_096,
-            value_cache_bytes: 1 << 20,
-            delete_bytes_max: 128 << 20,
-            compaction_batch_revisions: 1_000,
-            compaction_sleep_ms: 10,
-            are_sweeps_held: false,
-            wal_prepare_bytes: 16 << 10,
-            ttl_seconds_min: drystone_judge::TTL_SECONDS_MIN,
-            spread_leases_min: 1_000,
-            expiry_retry_ms: 3_000,
-            checkpoint_interval_ms: 5_000,
-            expiries_max: 500,
-            feed_bytes_max: 64 << 20,
-            piece_bytes: 1 << 20,
-            pieces_max: 4,
-            queue_responses_max: 1_024,
-            queue_bytes_max: 8 << 20,
-            queues_bytes_max: 256 << 20,
-            response_revisions_max: 1_000,
-            response_bytes_max: 8 << 20,
-            fragment_bytes: 2 << 20,
-            catch_up_watchers_max: 4_096,
-            catch_up_revisions: 4_000,
-            progress_interval_ms: 600_000,
-            sync_us: (500, 2_000),
-            apply_us: (10, 100),
-            thread_us: (1, 50),
-            flush_us: (1_000, 10_000),
-            link_us: (100, 1_000),
-            client_us: (100, 1_000),
-            read_us: (1, 100),
-            loss_percent: 0,
-            duplicate_percent: 0,
-            drift_ppm_max: 0,
-            clients: 4,
-            operations: 400,
-            duration_ms: 15_000,
-            keys: 16,
-            leases: 4,
-            request_timeout_ms: 2_000,
-            faults: 10,
-            log_batch_bytes_max: 8 << 20,
-            round_bytes_max: 8 << 20,
-            apply_entries_max: 4_096,
-            birth: Birth::Founded,
-            flags_vary: false,
-            earlier_release_starts: 0,
-            auto_join: false,
-            incidents: 0,
-            quiet_end: false,
-            gray_failure: None,
-            hastens_first_election: false,
-            priorities: false,
-            erases_logs: false,
-            holds_logs: false,
-            collects_deltas: false,
-            feature_level: None,
-            scenario: Scenario::Clients,
-        }
     }
 }

@@ -63,13 +63,3 @@ pub fn run(plan: Plan, keep_trace: bool) -> Report {
 pub fn run_without_load_rules(plan: Plan) -> Report {
     world::World::new(plan, false).run()
 }
-
-/// The earlier name of [`SavedPlan`].
-#[deprecated(note = "it is called `SavedPlan`")]
-pub type Kept = SavedPlan;
-
-/// The earlier name of [`capture_panics`].
-#[deprecated(note = "it is called `capture_panics`")]
-pub fn hear_panics() {
-    capture_panics();
-}
