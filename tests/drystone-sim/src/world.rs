@@ -37,7 +37,7 @@ pub(crate) use serve::response;
 use crate::attempt::PANIC;
 use crate::checkers::Checkers;
 use crate::clock::Micros;
-use crate::host::{Actor, Host, Sender};
+use crate::host::{Actor, Host, Input, Sender};
 use crate::knobs::Knobs;
 use crate::network::{Fate, Network};
 use crate::panics;
@@ -67,27 +67,10 @@ const EVENTS_MAX: u64 = 3_000_000;
 /// Something that is to happen.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// A thread of a process has something to do.
-    Run(usize, u64, Actor),
-    Synced(usize, u64),
-    /// A thread may have waited for as long as it wanted.
-    Timer(usize, u64, Actor),
-    /// A batch that was applied is reported.
-    Report(usize, u64),
-    /// A long read ends.
-    LongRead(usize, u64, u64),
-    Flushed(usize, u64),
+    /// For a member, unless its process is no longer that incarnation.
+    Process(usize, u64, Local),
     /// A message of a member arrives, with the store that a snapshot brings.
     Deliver(Box<Envelope>),
-    SnapshotLost(usize, u64, MemberId),
-    /// A member finds that the connections of another one have closed.
-    Disconnected(usize, u64, usize),
-    /// A request arrives at a member.
-    Request(usize, u64, u64),
-    /// A member tries a request again.
-    Again(usize, u64, u64),
-    /// The leader's answer to what a member passed on to it.
-    Relayed(usize, u64, u64, Box<Outcome>),
     /// An outcome reaches a client.
     Answer(u64, Box<Outcome>),
     Deadline(u64),
@@ -96,16 +79,10 @@ pub(crate) enum Event {
     Piece(usize, u64),
     /// A stream's client reads on.
     Read(usize),
-    /// The next request on a stream arrives at its member.
-    Command(usize, u64, usize),
     Step(usize),
     Start(usize, u64),
-    /// A member that does not serve clients yet publishes its name again.
-    Announce(usize, u64),
     /// A member that was added starts for the first time.
     Join(usize),
-    /// A member that was removed ends.
-    Retire(usize, u64),
     /// A member's disks are replaced by an old copy.
     PutBack(usize),
     /// A member that lost its data, a part of which may be left, takes its next step with
@@ -114,6 +91,36 @@ pub(crate) enum Event {
     /// `member replace` takes its next step.
     Replace(Box<replace::Replacement>),
     Settle,
+}
+
+/// Something that is to happen in one process.
+#[derive(Debug)]
+pub(crate) enum Local {
+    /// A thread of a process has something to do.
+    Run(Actor),
+    Synced,
+    /// A thread may have waited for as long as it wanted.
+    Timer(Actor),
+    /// A batch that was applied is reported.
+    Report,
+    /// A long read ends.
+    LongRead(u64),
+    Flushed,
+    SnapshotLost(MemberId),
+    /// A member finds that the connections of another one have closed.
+    Disconnected(usize),
+    /// A request arrives at a member.
+    Request(u64),
+    /// A member tries a request again.
+    Again(u64),
+    /// The leader's answer to what a member passed on to it.
+    Relayed(u64, Box<Outcome>),
+    /// The next request on a stream arrives at its member.
+    Command(usize),
+    /// A member that does not serve clients yet publishes its name again.
+    Announce,
+    /// A member that was removed ends.
+    Retire,
 }
 
 /// A message on its way.
@@ -277,6 +284,11 @@ impl World {
         self.at(self.now + micros, event);
     }
 
+    /// An event for the member's present process.
+    fn for_process(&self, m: usize, event: Local) -> Event {
+        Event::Process(m, self.hosts[m].incarnation, event)
+    }
+
     fn between(&mut self, span: (u64, u64)) -> Micros {
         self.timing.random_range(span.0..=span.1)
     }
@@ -286,81 +298,50 @@ impl World {
         self.next_id
     }
 
-    /// The member that an event is for, with the incarnation that it is for.
-    fn addressee(event: &Event) -> Option<(usize, u64)> {
-        match event {
-            Event::Run(m, incarnation, _)
-            | Event::Synced(m, incarnation)
-            | Event::Timer(m, incarnation, _)
-            | Event::Report(m, incarnation)
-            | Event::LongRead(m, incarnation, _)
-            | Event::Flushed(m, incarnation)
-            | Event::SnapshotLost(m, incarnation, _)
-            | Event::Disconnected(m, incarnation, _)
-            | Event::Request(m, incarnation, _)
-            | Event::Again(m, incarnation, _)
-            | Event::Relayed(m, incarnation, _, _)
-            | Event::Announce(m, incarnation)
-            | Event::Retire(m, incarnation)
-            | Event::Command(m, incarnation, _) => Some((*m, *incarnation)),
-            Event::Deliver(_)
-            | Event::Answer(..)
-            | Event::Deadline(_)
-            | Event::Retry(..)
-            | Event::Piece(..)
-            | Event::Read(_)
-            | Event::Step(_)
-            | Event::Start(..)
-            | Event::Join(_)
-            | Event::PutBack(_)
-            | Event::Rejoin(..)
-            | Event::Replace(_)
-            | Event::Settle => None,
-        }
-    }
-
     fn happen(&mut self, event: Event) {
-        if let Some((m, incarnation)) = Self::addressee(&event) {
-            let host = &self.hosts[m];
-            if host.incarnation != incarnation || host.process.is_none() {
-                return;
-            }
-            if self.now < host.paused_until {
-                // The disk works on while the process is suspended; the process learns of it later.
-                self.at(host.paused_until, event);
-                return;
-            }
-        }
         match event {
-            Event::Run(m, _, actor) => self.run_actor(m, actor),
-            Event::Synced(m, _) => self.synced(m),
-            Event::Timer(m, _, actor) => self.timer(m, actor),
-            Event::Report(m, _) => self.report_applied(m),
-            Event::LongRead(m, _, id) => self.long_read_ends(m, id),
-            Event::Flushed(m, _) => self.store_flushed(m),
+            Event::Process(m, incarnation, event) => self.happen_in(m, incarnation, event),
             Event::Deliver(envelope) => self.deliver(*envelope),
-            Event::SnapshotLost(m, _, to) => self.snapshot_lost(m, to),
-            Event::Disconnected(m, _, from) => {
-                self.input(m, crate::host::Input::disconnected(self.hosts[from].id))
-            }
-            Event::Request(m, _, call) => self.request_arrives(m, call),
-            Event::Again(m, _, id) => self.retry_request(m, id),
-            Event::Relayed(m, _, id, outcome) => self.relayed(m, id, *outcome),
             Event::Answer(call, outcome) => self.answer_arrives(call, *outcome),
             Event::Deadline(call) => self.deadline(call),
             Event::Retry(client, ask) => self.retry(client, *ask),
             Event::Piece(stream, at) => self.piece_arrives(stream, at),
             Event::Read(stream) => self.read_stream(stream),
-            Event::Command(m, _, stream) => self.hub_command(m, stream),
             Event::Step(n) => self.step(n),
             Event::Start(m, incarnation) => self.start_again(m, incarnation),
-            Event::Announce(m, _) => self.confirm_start(m),
             Event::Join(m) => self.join(m),
-            Event::Retire(m, _) => self.retire(m),
             Event::PutBack(m) => self.put_back(m),
             Event::Rejoin(m, has_leftovers, note) => self.rejoin(m, has_leftovers, note),
             Event::Replace(replacement) => self.replace(*replacement),
             Event::Settle => self.settle(),
+        }
+    }
+
+    fn happen_in(&mut self, m: usize, incarnation: u64, event: Local) {
+        let host = &self.hosts[m];
+        if host.incarnation != incarnation || host.process.is_none() {
+            return;
+        }
+        if self.now < host.paused_until {
+            // The disk works on while the process is suspended; the process learns of it later.
+            return self.at(host.paused_until, Event::Process(m, incarnation, event));
+        }
+
+        match event {
+            Local::Run(actor) => self.run_actor(m, actor),
+            Local::Synced => self.synced(m),
+            Local::Timer(actor) => self.timer(m, actor),
+            Local::Report => self.report_applied(m),
+            Local::LongRead(id) => self.long_read_ends(m, id),
+            Local::Flushed => self.store_flushed(m),
+            Local::SnapshotLost(to) => self.input(m, Input::SnapshotSent(to, false)),
+            Local::Disconnected(from) => self.input(m, Input::disconnected(self.hosts[from].id)),
+            Local::Request(call) => self.request_arrives(m, call),
+            Local::Again(id) => self.retry_request(m, id),
+            Local::Relayed(id, outcome) => self.relayed(m, id, *outcome),
+            Local::Command(stream) => self.hub_command(m, stream),
+            Local::Announce => self.confirm_start(m),
+            Local::Retire => self.retire(m),
         }
     }
 
@@ -381,8 +362,7 @@ impl World {
         let delay = self.between(self.knobs.thread_us);
         let Some(process) = &mut self.hosts[m].process else { return };
         if !std::mem::replace(&mut process.awake[actor as usize], true) {
-            let incarnation = self.hosts[m].incarnation;
-            self.after(delay, Event::Run(m, incarnation, actor));
+            self.after(delay, self.for_process(m, Local::Run(actor)));
         }
     }
 
@@ -396,8 +376,7 @@ impl World {
         // An event that comes earlier looks at the time again, which keeps events few.
         if timer.event_at.is_none_or(|at| at > due) {
             timer.event_at = Some(due);
-            let incarnation = host.incarnation;
-            self.at(due, Event::Timer(m, incarnation, actor));
+            self.at(due, self.for_process(m, Local::Timer(actor)));
         }
     }
 
@@ -410,8 +389,7 @@ impl World {
         match timer.due {
             Some(due) if due > now && timer.event_at.is_none() => {
                 timer.event_at = Some(due);
-                let incarnation = host.incarnation;
-                self.at(due, Event::Timer(m, incarnation, actor));
+                self.at(due, self.for_process(m, Local::Timer(actor)));
             }
             // The event for it is under way.
             Some(due) if due > now => {}
@@ -469,7 +447,8 @@ impl World {
             Fate::Lost => {
                 self.counts.messages_lost += 1;
                 if snapshot.is_some() {
-                    let lost = Event::SnapshotLost(m, from_incarnation, self.hosts[to].id);
+                    let lost =
+                        Event::Process(m, from_incarnation, Local::SnapshotLost(self.hosts[to].id));
                     self.after(SNAPSHOT_LOST, lost);
                 } else if self.timing.percent(20) {
                     self.unreachable(m, to);
@@ -491,7 +470,7 @@ impl World {
 
     fn unreachable(&mut self, m: usize, to: usize) {
         let id = self.hosts[to].id;
-        self.input(m, crate::host::Input::Unreachable(id));
+        self.input(m, Input::Unreachable(id));
     }
 
     fn deliver(&mut self, envelope: Envelope) {
@@ -518,7 +497,7 @@ impl World {
         let sender_lives = self.hosts[from].incarnation == from_incarnation;
         if snapshot.is_some() && sender_lives {
             let id = self.hosts[to].id;
-            self.input(from, crate::host::Input::SnapshotSent(id, arrived));
+            self.input(from, Input::SnapshotSent(id, arrived));
         }
     }
 
@@ -534,16 +513,12 @@ impl World {
             let Some(store) = store else { return false };
             disks.received.insert(snapshot.index, store);
         }
-        self.run_round_or_wake(to, crate::host::Input::Peer(message));
+        self.run_round_or_wake(to, Input::Peer(message));
         true
     }
 
-    fn snapshot_lost(&mut self, m: usize, to: MemberId) {
-        self.input(m, crate::host::Input::SnapshotSent(to, false));
-    }
-
     /// Puts something into a member's inbox and wakes it.
-    fn input(&mut self, m: usize, input: crate::host::Input) {
+    fn input(&mut self, m: usize, input: Input) {
         if let Some(process) = &mut self.hosts[m].process {
             process.inbox.push(input);
             self.wake(m, Actor::Node);

@@ -5,6 +5,7 @@ use super::extension::Extension;
 use crate::checkers::members::MembershipHistory;
 use crate::clock::Micros;
 use crate::host::Process;
+use crate::rule::equal;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::InternalRaftRequest;
@@ -322,61 +323,54 @@ impl Stores {
     }
 
     fn compare(&mut self, now: Micros, m: usize, process: &Process) {
-        let snapshot = process.apply.machine().reader().snapshot();
+        let machine = process.apply.machine();
+        let snapshot = machine.reader().snapshot();
         let (at, model) = &self.members[m];
-        let everything = Bytes::from_static(b"\0");
-        let query = RangeQuery::new(KeyRange::from_fields(everything.clone(), everything));
-        let pairs: Vec<Bytes> = match snapshot.range(&query) {
+        let place = format!("at {now} us m{m} at entry {at}");
+        let pairs = snapshot.range(&RangeQuery::new(KeyRange::from_fields("\0", "\0")));
+        let pairs: Vec<Bytes> = match pairs {
             Ok(found) => found.kvs,
             Err(error) => {
-                let text = format!("at {now} us m{m} at entry {at}: {error}");
-                return self.add_violation("everything can be read", format_args!("{text}"));
+                return self
+                    .add_violation("everything can be read", format_args!("{place}: {error}"));
             }
         };
-        let expected: Vec<Bytes> = model.pairs().map(|kv| kv.encode_to_vec().into()).collect();
-        let alarms: Vec<_> = model.alarms().collect();
-        let set: Vec<_> = process
-            .apply
-            .machine()
-            .alarms()
-            .list(None)
-            .map(|(member, alarm)| (member.0, alarm.number()))
-            .collect();
-        let rights = rights_differ(process.apply.machine().auth(), model.auth());
-        let place = (model.revision(), model.compacted());
-        let leases: Vec<i64> = model.leases().map(|(id, _)| id).collect();
-        let found: Vec<i64> = process.apply.machine().leases().iter().map(|id| id.0).collect();
-        let stands = (snapshot.revision(), snapshot.compacted());
-        let at = *at;
-        let mut sorted = found.clone();
-        sorted.sort_unstable();
-        if stands != place {
-            self.add_violation(
+
+        let revisions = (snapshot.revision(), snapshot.compacted());
+        let model_pairs = model.pairs().map(|kv| kv.encode_to_vec().into()).collect();
+        let alarms = machine.alarms().list(None).map(|(member, alarm)| (member.0, alarm.number()));
+        let mut leases = Vec::from_iter(machine.leases().iter().map(|id| id.0));
+        leases.sort_unstable();
+
+        let checks = [
+            equal(
                 "revision and compaction are the model's",
-                format_args!("at {now} us m{m} at entry {at}: {stands:?}, not {place:?}"),
-            );
-        }
-        if pairs != expected {
-            let text = format!("at {now} us m{m} at entry {at}: {pairs:?}, not {expected:?}");
-            self.add_violation("pairs are the model's", format_args!("{text}"));
-        }
-        if set != alarms {
-            self.add_violation(
+                &place,
+                revisions,
+                (model.revision(), model.compacted()),
+            ),
+            equal("pairs are the model's", &place, pairs, model_pairs),
+            equal(
                 "alarms are the model's",
-                format_args!("at {now} us m{m} at entry {at}: {set:?}, not {alarms:?}"),
-            );
-        }
-        if let Some(text) = rights {
-            self.add_violation(
+                &place,
+                Vec::from_iter(alarms),
+                model.alarms().collect(),
+            ),
+            equal(
                 "users, roles and permissions are the model's",
-                format_args!("at {now} us m{m} at entry {at}: {text}"),
-            );
-        }
-        if sorted != leases {
-            self.add_violation(
+                &place,
+                &rights(machine.auth()),
+                model.auth(),
+            ),
+            equal(
                 "leases are the model's",
-                format_args!("at {now} us m{m} at entry {at}: {sorted:?}, not {leases:?}"),
-            );
+                &place,
+                leases,
+                model.leases().map(|it| it.0).collect(),
+            ),
+        ];
+        for (rule, text) in checks.into_iter().filter_map(Result::err) {
+            self.add_violation(rule, format_args!("{text}"));
         }
     }
 
@@ -420,8 +414,8 @@ fn differs(
     }
 }
 
-/// How what a machine knows of users and roles differs from the model's.
-fn rights_differ(found: &Auth, model: &drystone_judge::Auth) -> Option<String> {
+/// What a machine knows of users and roles, in the model's terms.
+fn rights(found: &Auth) -> drystone_judge::Auth {
     let mut shown = drystone_judge::Auth {
         enabled: found.is_enabled(),
         revision: found.revision(),
@@ -436,5 +430,5 @@ fn rights_differ(found: &Auth, model: &drystone_judge::Auth) -> Option<String> {
         let held = held.map(|held| ((held.key, held.range_end), held.kind.number()));
         shown.roles.insert(name.to_owned(), held.collect());
     }
-    (shown != *model).then(|| format!("{shown:?}, not {model:?}"))
+    shown
 }

@@ -2,7 +2,7 @@
 
 use super::node::Driver;
 use super::tasks::Notice;
-use super::{Event, World};
+use super::{Local, World};
 use crate::host::{Actor, ApplyInput, ByNumber, Deltas, Input, Process, Token};
 use crate::plan::Moment;
 use crate::random::Draw;
@@ -83,11 +83,10 @@ impl World {
         }
         if now < process.apply_busy_until {
             let until = process.apply_busy_until;
-            let incarnation = self.hosts[m].incarnation;
             if let Some(process) = &mut self.hosts[m].process {
                 process.awake[Actor::Apply as usize] = true;
             }
-            self.at(until, Event::Run(m, incarnation, Actor::Apply));
+            self.at(until, self.for_process(m, Local::Run(Actor::Apply)));
             return;
         }
         let mut span = self.between(self.knobs.apply_us);
@@ -194,10 +193,9 @@ impl World {
         if self.timing.percent(self.knobs.late_news_percent) {
             // The thread is held up here: readers see the new state, and no caller has an answer.
             let span = self.between(self.knobs.apply_us);
-            let incarnation = self.hosts[m].incarnation;
             if let Some(process) = &mut self.hosts[m].process {
                 process.unreported = Some(batch);
-                self.after(span, Event::Report(m, incarnation));
+                self.after(span, self.for_process(m, Local::Report));
             }
             return;
         }
@@ -257,8 +255,7 @@ impl World {
             process.flush_again = true;
             return;
         }
-        let incarnation = self.hosts[m].incarnation;
-        self.after(span, Event::Flushed(m, incarnation));
+        self.after(span, self.for_process(m, Local::Flushed));
     }
 
     pub(super) fn store_flushed(&mut self, m: usize) {

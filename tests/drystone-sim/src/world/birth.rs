@@ -1,10 +1,9 @@
 //! The ways in which a cluster begins: founded, restored, imported, or forced out of one member.
 
+use super::World;
 use super::partial_restore::record_restored_state;
-use super::serve::{command, response};
-use super::{Event, World};
+use super::serve::response;
 use crate::checkers::replay::Replay;
-use crate::clock::MILLISECOND;
 use crate::knobs::Birth;
 use crate::plan::{Crash, Keys, Op, Put, Rev};
 use crate::random::{Draw, Purpose, stream};
@@ -101,7 +100,7 @@ impl World {
         for (index, op) in (1..).zip(&ops) {
             let request = requests::request(op, &Seen::default()).expect("these are requests");
             let id = self.fresh_id();
-            let mut command = command(request.clone());
+            let mut command = request.command().expect("these are writes");
             command.header = Some(header(id, None));
             let data = command.encode_to_vec().into();
             let entry = Entry { term: Term(1), index: LogIndex(index), data, ..Entry::default() };
@@ -139,8 +138,7 @@ impl World {
         let running = (0..self.hosts.len()).filter(|m| self.hosts[*m].process.is_some());
         for m in running.collect::<Vec<_>>() {
             self.crash(m, Crash::Kill);
-            let incarnation = self.hosts[m].incarnation;
-            self.after(MILLISECOND, Event::Start(m, incarnation));
+            self.come_back(m, 1);
         }
         self.hosts[survivor].is_forced = true;
         self.start(survivor);

@@ -1,7 +1,6 @@
 //! Clients: one call at a time each, and what they remember.
 
-use super::serve::revision;
-use super::{Event, World};
+use super::{Event, Local, World};
 use crate::clock::MILLISECOND;
 use crate::host::{Origin, PendingRequest, Stage};
 use crate::plan::{Ask, Op, Rev};
@@ -138,12 +137,11 @@ impl World {
         let reachable = self.hosts[m].process.as_ref().is_some_and(|process| process.serves());
         match self.network.client(m, self.now).filter(|_| reachable) {
             Some(at) => {
-                let incarnation = self.hosts[m].incarnation;
                 let until = self.now + timeout;
                 let stage = Stage::Waiting;
                 let pending = PendingRequest { origin: Origin::Client, request, until, stage };
                 self.relays.insert(id, pending);
-                self.at(at, Event::Request(m, incarnation, id));
+                self.at(at, self.for_process(m, Local::Request(id)));
             }
             None => {
                 // The connection is refused: nothing was sent.
@@ -232,7 +230,7 @@ impl World {
         let mut again = false;
         match &record.outcome {
             Outcome::Answered(response) => {
-                state.seen.revision = state.seen.revision.max(revision(response));
+                state.seen.revision = state.seen.revision.max(response.revision().unwrap_or(0));
                 self.counts.answered += 1;
             }
             Outcome::Refused(_) => self.counts.refused += 1,

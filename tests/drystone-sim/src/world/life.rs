@@ -1,7 +1,7 @@
 //! Members that start, stop and die.
 
 use super::tasks::{GRACE, Notice};
-use super::{Event, World};
+use super::{Event, Local, World};
 use crate::clock::{Clock, MILLISECOND, SECOND};
 use crate::host::{Actor, Deltas, Disks, Host, Process, Released, ScheduledCrash, Timer};
 use crate::network::Fate;
@@ -456,7 +456,7 @@ impl World {
                 let delay = self.between(self.knobs.link_us);
                 self.at(
                     times[0] + delay,
-                    Event::Disconnected(other, self.hosts[other].incarnation, m),
+                    Event::Process(other, self.hosts[other].incarnation, Local::Disconnected(m)),
                 );
             }
         }

@@ -1,6 +1,6 @@
 //! Drives the log loop: an append takes effect when its sync ends, and a crash may come before.
 
-use super::{Event, World};
+use super::{Local, World};
 use crate::host::{Actor, Input, Process, Promise};
 use crate::plan::Moment;
 use drystone_backend::Backend;
@@ -40,8 +40,7 @@ impl World {
         if hung.contains(&self.now) {
             span += hung.end - self.now;
         }
-        let incarnation = self.hosts[m].incarnation;
-        self.after(span, Event::Synced(m, incarnation));
+        self.after(span, self.for_process(m, Local::Synced));
     }
 
     pub(super) fn synced(&mut self, m: usize) {

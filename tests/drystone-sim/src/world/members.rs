@@ -1,7 +1,7 @@
 //! Changes of membership: what a server's cluster service does for them, and what operators and
 //! machines do around it.
 
-use super::{Event, World};
+use super::{Event, Local, World};
 use crate::checkers::members::MembershipChange;
 use crate::clock::{MILLISECOND, Micros, SECOND};
 use crate::host::{Input, Origin};
@@ -278,8 +278,7 @@ impl World {
         let Some(process) = &mut self.hosts[m].process else { return };
         process.announcement = Some(id);
         self.input(m, Input::Propose { id, data: request.encode_to_vec().into() });
-        let incarnation = self.hosts[m].incarnation;
-        self.after(PUBLISH_PAUSE, Event::Announce(m, incarnation));
+        self.after(PUBLISH_PAUSE, self.for_process(m, Local::Announce));
     }
 
     /// Raft carried out a change that the machine accepted.
@@ -346,7 +345,7 @@ impl World {
         }
 
         if !must_await_confirmation(membership, host.id) {
-            self.after(REMOVAL_GRACE, Event::Retire(m, host.incarnation));
+            self.after(REMOVAL_GRACE, Event::Process(m, host.incarnation, Local::Retire));
         }
         self.interrupt_last_removal(m);
     }
@@ -363,7 +362,7 @@ impl World {
     pub(super) fn reject_removed(&mut self, from: usize, incarnation: u64, by: usize) {
         if !self.network.is_cut(by, from, self.now) && self.is_released_by(from, by) {
             drystone_probe::mark!("sim.removed_member_was_notified");
-            self.after(REMOVAL_GRACE, Event::Retire(from, incarnation));
+            self.after(REMOVAL_GRACE, Event::Process(from, incarnation, Local::Retire));
         }
     }
 

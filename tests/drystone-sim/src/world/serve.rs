@@ -2,7 +2,7 @@
 //! do it.
 
 use super::node::START;
-use super::{Event, World};
+use super::{Event, Local, World};
 use crate::clock::MILLISECOND;
 use crate::host::{ApplyInput, Input, Origin, PendingRequest, Stage, Token};
 use crate::random::Draw;
@@ -61,7 +61,9 @@ impl World {
             | Request::LeaseGrant(_)
             | Request::LeaseRevoke(_)
             | Request::Alarm(_)
-            | Request::Auth(_) => self.propose_request(m, id, command(request)),
+            | Request::Auth(_) => {
+                self.propose_request(m, id, request.command().expect("it is no read"))
+            }
             Request::Members(request) => self.serve_members(m, id, &request),
         }
     }
@@ -125,8 +127,7 @@ impl World {
         let snapshot = process.apply.machine().reader().snapshot();
         if long {
             process.long_reads.insert(id, snapshot);
-            let incarnation = self.hosts[m].incarnation;
-            self.after(span, Event::LongRead(m, incarnation, id));
+            self.after(span, self.for_process(m, Local::LongRead(id)));
             return;
         }
         self.answer_read(m, id, &snapshot);
@@ -240,15 +241,13 @@ impl World {
             let origin = Origin::Member(m, id);
             let pending = PendingRequest { origin, request, until, stage: Stage::Waiting };
             self.relays.insert(call, pending);
-            let incarnation = self.hosts[to].incarnation;
-            self.at(times[0], Event::Request(to, incarnation, call));
+            self.at(times[0], self.for_process(to, Local::Request(call)));
         }
     }
 
     pub(super) fn try_later(&mut self, m: usize, id: u64) {
-        let incarnation = self.hosts[m].incarnation;
         let pause = FORWARD_PAUSE.max(self.knobs.link_us.1 * 4);
-        self.after(pause, Event::Again(m, incarnation, id));
+        self.after(pause, self.for_process(m, Local::Again(id)));
     }
 
     pub(super) fn retry_request(&mut self, m: usize, id: u64) {
@@ -378,9 +377,7 @@ impl World {
             Origin::Member(to, theirs) => {
                 let fate = self.network.fate(m, to, self.now, true);
                 if let crate::network::Fate::Arrives(times) = fate {
-                    let incarnation = self.hosts[to].incarnation;
-                    let event = Event::Relayed(to, incarnation, theirs, Box::new(outcome));
-                    self.at(times[0], event);
+                    self.at(times[0], self.for_process(to, Local::Relayed(theirs, outcome.into())));
                 }
             }
         }
@@ -400,27 +397,6 @@ fn check(request: &Request) -> Result<(), EtcdError> {
         _ => Ok(()),
     };
     checked.map_err(convert::invalid)
-}
-
-/// The command in the log that a request becomes.
-pub(super) fn command(request: Request) -> InternalRaftRequest {
-    let mut command = InternalRaftRequest::default();
-    match request {
-        Request::Put(put) => command.put = Some(put),
-        Request::DeleteRange(delete) => command.delete_range = Some(delete),
-        Request::Txn(txn) => command.txn = Some(txn),
-        Request::Compaction(compaction) => command.compaction = Some(compaction),
-        Request::LeaseGrant(grant) => command.lease_grant = Some(grant),
-        Request::LeaseRevoke(revoke) => command.lease_revoke = Some(revoke),
-        Request::Alarm(alarm) => command.alarm = Some(alarm),
-        Request::Auth(change) => command = *change,
-        Request::Range(_)
-        | Request::LeaseKeepAlive(_)
-        | Request::LeaseTimeToLive(_)
-        | Request::LeaseLeases
-        | Request::Members(_) => {}
-    }
-    command
 }
 
 /// A response with encoded pairs as one with plain ones: the same bytes on the wire.
@@ -464,9 +440,4 @@ fn complete(response: &mut Response, member: u64, term: u64) {
     if let Some(header) = header {
         (header.member_id, header.raft_term) = (member, term);
     }
-}
-
-/// The revision in a response's header.
-pub(super) fn revision(response: &Response) -> i64 {
-    response.header().map_or(0, |header| header.revision)
 }

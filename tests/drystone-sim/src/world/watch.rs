@@ -1,7 +1,7 @@
 //! Drives the watch loop, and the streams between it and clients.
 
 use super::client::STREAMS;
-use super::{Event, World};
+use super::{Event, Local, World};
 use crate::clock::{MILLISECOND, Micros};
 use crate::host::{Actor, HubCommand, Outlet, Process};
 use crate::knobs::Knobs;
@@ -183,7 +183,7 @@ impl World {
         entry.requests.push_back(command);
         let m = entry.member;
         let incarnation = entry.incarnation;
-        self.at(at, Event::Command(m, incarnation, stream));
+        self.at(at, Event::Process(m, incarnation, Local::Command(stream)));
     }
 
     /// Whichever event comes first brings the first request: a member that was stopped finds
