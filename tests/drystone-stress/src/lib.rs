@@ -42,12 +42,11 @@ mod members;
 pub mod operator;
 pub mod options;
 mod report;
-pub mod siege;
 pub mod snapshot;
 mod tools;
 mod trace;
 mod traffic;
 mod volume;
 
-pub use operator::{archive, chaos, mixed, rejoin, rotation, torture};
+pub use operator::{archive, chaos, mixed, rejoin, rotation, siege, torture};
 pub use report::{Report, Run};

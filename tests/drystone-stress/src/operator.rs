@@ -41,7 +41,7 @@ mod steps;
 mod tasks;
 
 pub use plan::{Plan, Selection};
-pub use presets::{Preset, archive, chaos, mixed, rejoin, rotation, torture};
+pub use presets::{Preset, archive, chaos, mixed, rejoin, rotation, siege, torture};
 
 use crate::options::{Server, or_random};
 use crate::report::Run;

@@ -13,6 +13,7 @@ mod rolling_restart;
 pub mod rotation;
 mod round_trip;
 mod rounds;
+pub mod siege;
 pub mod torture;
 mod turnover;
 mod upgrade;

@@ -3,9 +3,7 @@
 mod backups;
 mod client;
 mod rotation;
-mod siege;
 mod small;
-mod turnover;
 
 use drystone_stress::Report;
 use tokio::sync::{Mutex, MutexGuard};

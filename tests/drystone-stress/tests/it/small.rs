@@ -1,8 +1,9 @@
-//! Kills, a snapshot for a member that was down, and a list of everything.
+//! Subcommands with their smallest settings.
 
 use crate::{alone, assert_passed, figure, options};
 use drystone_cluster::Program;
-use drystone_stress::{list, rejoin, torture};
+use drystone_stress::operator::Preset;
+use drystone_stress::{list, rejoin, siege, torture};
 use std::os::unix::fs::PermissionsExt;
 
 const LIGHT: &str = "torture --minutes-max 3 --writes-per-second 300 --reads-per-second 200";
@@ -62,4 +63,28 @@ async fn a_list_of_everything_takes_no_memory() {
     let mut config: list::Config = options("list --keys 50000");
     config.plain = false;
     assert_passed(&list::run(&config).await.unwrap());
+}
+
+/// Latencies are checked by `cargo xtask stress siege`, on a machine without other load.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_under_attack_serves_and_keeps_to_its_memory() {
+    let _turn = alone().await;
+    let mut config: siege::Config = options("siege --rate 20 --seconds 0.5 --rounds 1");
+    config.connections_max = 4;
+    config.ratio_max = None;
+
+    let report = siege::run(&config).await.unwrap();
+
+    assert_passed(&report);
+    // The heading, and a line per attack.
+    assert!(report.lines.len() > 20, "the table has shrunk:\n{report}");
+}
+
+/// A wiped leader becomes a voter again by itself, though it is killed while it rejoins.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_come_go_and_come_back_wiped_while_writes_go_on() {
+    let _turn = alone().await;
+    let program = Program::drystone().unwrap_or_else(|error| panic!("{error}"));
+    let run = Preset::Turnover { writes: 500, wipes: 1, crashes: 2 }.run(&program, &[], 1).await;
+    assert!(run.seen.is_ok(), "{run}");
 }

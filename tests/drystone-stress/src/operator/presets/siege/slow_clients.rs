@@ -3,14 +3,14 @@
 use super::attacker::{Counters, Stream};
 use super::frames::{PREFACE, hello};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Pause between two bytes of a head.
 const DRIP: Duration = Duration::from_millis(500);
 /// Pause between two bytes of a preface, which is short.
 const PREFACE_DRIP: Duration = Duration::from_secs(4);
 /// The beginning of a TLS ClientHello, whose record header announces more bytes.
-const HALF_GREETING: [u8; 11] = [22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3];
+pub(super) const HALF_GREETING: [u8; 11] = [22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3];
 
 /// Sends some bytes, and nothing more.
 pub(super) async fn silence(mut stream: Stream, first: &[u8]) {
@@ -21,7 +21,7 @@ pub(super) async fn silence(mut stream: Stream, first: &[u8]) {
 }
 
 /// Reads until the server closes the connection.
-async fn read_to_end(stream: &mut Stream) {
+pub(super) async fn read_to_end(stream: &mut (impl AsyncRead + Unpin)) {
     let mut buffer = [0; 4 << 10];
     while stream.read(&mut buffer).await.is_ok_and(|count| count > 0) {}
 }
@@ -40,10 +40,6 @@ pub(super) async fn connect_and_close(mut stream: Stream) {
     if stream.write_all(&hello(None)).await.is_ok() {
         let _ = stream.read(&mut [0; 64]).await;
     }
-}
-
-pub(super) async fn half_handshake(stream: Stream) {
-    silence(stream, &HALF_GREETING).await;
 }
 
 /// An HTTP/1 request whose headers never end.
@@ -73,10 +69,8 @@ async fn drip(stream: Stream, first: &[u8], drops: impl Iterator<Item = u8>, pau
         }
         std::future::pending::<()>().await;
     };
-    let mut buffer = [0; 4 << 10];
-    let reading = async { while read.read(&mut buffer).await.is_ok_and(|count| count > 0) {} };
     tokio::select! {
         () = dripping => {}
-        () = reading => {}
+        () = read_to_end(&mut read) => {}
     }
 }

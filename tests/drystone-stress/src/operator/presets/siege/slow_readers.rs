@@ -2,9 +2,10 @@
 
 use super::attacker::{Counters, Stream};
 use super::frames::{
-    DATA, END_HEADERS, END_STREAM, HEAD_BYTES, HEADERS, INITIAL_WINDOW_SIZE, PAYLOAD_BYTES_MAX,
-    SETTINGS, WINDOW_UPDATE, call, frame, hello, message, stream,
+    DATA, END_HEADERS, END_STREAM, HEADERS, INITIAL_WINDOW_SIZE, PAYLOAD_BYTES_MAX, SETTINGS,
+    WINDOW_UPDATE, call, frame, hello, message, number, split, stream,
 };
+use super::slow_clients::read_to_end;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
@@ -64,15 +65,10 @@ pub(super) async fn uploads(counters: &Counters, mut connection: Stream) {
 }
 
 /// The windows of a stream and of the connection, from the server's first frames.
-fn windows(mut bytes: &[u8]) -> (usize, usize) {
+fn windows(bytes: &[u8]) -> (usize, usize) {
     let mut of_stream = WINDOW_BYTES;
     let mut of_connection = WINDOW_BYTES;
-    while let Some(head) = bytes.get(..HEAD_BYTES) {
-        let length = usize::from(head[0]) << 16 | usize::from(head[1]) << 8 | usize::from(head[2]);
-        let payload = bytes.get(HEAD_BYTES..HEAD_BYTES + length).unwrap_or_default();
-        let number = |bytes: &[u8]| {
-            bytes.iter().fold(0_usize, |number, byte| number << 8 | usize::from(*byte))
-        };
+    for (head, payload) in split(bytes) {
         match (head[3], &head[5..9]) {
             (WINDOW_UPDATE, [0, 0, 0, 0]) => of_connection += number(payload),
             (SETTINGS, _) => {
@@ -84,7 +80,6 @@ fn windows(mut bytes: &[u8]) -> (usize, usize) {
             }
             _ => {}
         }
-        bytes = bytes.get(HEAD_BYTES + length..).unwrap_or_default();
     }
     (of_stream, of_connection)
 }
@@ -92,11 +87,7 @@ fn windows(mut bytes: &[u8]) -> (usize, usize) {
 /// Sends pieces and then waits, with windows of 0 for all answers.
 async fn stuck(counters: &Counters, connection: Stream, pieces: impl Iterator<Item = Vec<u8>>) {
     let (mut read, mut write) = tokio::io::split(connection);
-    let reading = async {
-        let mut buffer = vec![0; 16 << 10];
-        while read.read(&mut buffer).await.is_ok_and(|count| count > 0) {}
-    };
-    tokio::join!(counters.send(&mut write, pieces), reading);
+    tokio::join!(counters.send(&mut write, pieces), read_to_end(&mut read));
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use super::attack::{Plan, Transport};
 use anyhow::Context as _;
-use drystone_tls::Connector;
+use drystone_tls::{Connector, Settings};
 use parking_lot::Mutex;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::Command;
@@ -88,9 +88,19 @@ impl Counters {
 #[derive(Clone)]
 pub(super) struct TlsConnectors {
     /// With a valid client certificate.
-    pub(super) good: Connector,
+    good: Connector,
     /// Without a client certificate.
-    pub(super) none: Connector,
+    none: Connector,
+}
+
+impl TlsConnectors {
+    pub(super) fn new(good: Settings) -> anyhow::Result<TlsConnectors> {
+        let none = Settings { client_pair: None, ..good.clone() };
+        Ok(TlsConnectors {
+            good: Connector::new(&good, &["h2"])?,
+            none: Connector::new(&none, &["h2"])?,
+        })
+    }
 }
 
 /// The server's address, and how to connect to it.

@@ -3,7 +3,7 @@
 /// The client's connection preface.
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Bytes before a frame's payload.
-pub(super) const HEAD_BYTES: usize = 9;
+const HEAD_BYTES: usize = 9;
 /// The largest payload that a server must accept.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 16 << 10;
 
@@ -34,6 +34,20 @@ pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8>
     bytes.extend(stream.to_be_bytes());
     bytes.extend(payload);
     bytes
+}
+
+/// The head and the payload of each frame. The payload of the last one is empty if it is incomplete.
+pub(super) fn split(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    std::iter::from_fn(move || {
+        let (head, rest) = bytes.split_at_checked(HEAD_BYTES)?;
+        let payload;
+        (payload, bytes) = rest.split_at_checked(number(&head[..3])).unwrap_or_default();
+        Some((head, payload))
+    })
+}
+
+pub(super) fn number(big_endian: &[u8]) -> usize {
+    big_endian.iter().fold(0, |number, byte| number << 8 | usize::from(*byte))
 }
 
 /// The preface and SETTINGS of a client, with an initial window of `window` bytes for each answer.

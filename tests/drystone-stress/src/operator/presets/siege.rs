@@ -11,20 +11,24 @@
 mod attack;
 mod attacker;
 mod busy_thread;
+mod counts;
 mod floods;
 mod frames;
-mod server;
 mod slow_clients;
 mod slow_readers;
 mod table;
 
-use crate::options;
+use crate::members::http_get;
+use crate::operator::cluster::{Operator, Setup};
+use crate::operator::plan::Security;
+use crate::operator::security::ROOT;
+use crate::options::Server;
 use crate::report::Report;
 use crate::traffic::{Latencies, Traffic};
-use attack::{PLANS, Plan};
-use attacker::{Attacker, Seen};
+use attack::{PLANS, Plan, Transport};
+use attacker::{Attacker, Seen, TlsConnectors};
+use drystone_client::Client;
 use drystone_cluster::process;
-use server::Server;
 use std::time::Duration;
 use table::Row;
 use tokio::time::{Instant, sleep};
@@ -42,6 +46,12 @@ const EVENTS_BYTES_MAX: u64 = 512 << 20;
 /// By how much a server's memory may grow for other reasons: the normal client's data, and what the
 /// allocator keeps.
 const SLACK_BYTES: u64 = 48 << 20;
+/// Keys that the attacks list, and bytes of each value.
+const FILL_KEYS: u64 = 2_000;
+const FILL_VALUE_BYTES: usize = 1 << 10;
+/// Puts under way at once.
+const FILL_CLIENTS: usize = 32;
+const FILL_MAX: Duration = Duration::from_secs(600);
 /// How long an attack may take until all of its connections were made.
 const OPENING_MAX: Duration = Duration::from_secs(60);
 /// How often that is checked.
@@ -53,7 +63,7 @@ const REST: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, clap::Parser)]
 pub struct Config {
     #[command(flatten)]
-    server: options::Server,
+    server: Server,
     /// Requests per second of the normal client.
     #[arg(long, default_value_t = 200)]
     rate: u32,
@@ -88,29 +98,49 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
     let mut report = Report::default();
     report.lines.push(table::heading(&program.title(), config));
 
-    for secure in [false, true] {
-        let plans = PLANS.iter().filter(|plan| plan.is_called(&config.only));
-        let plans: Vec<Plan> =
-            plans.filter(|plan| server::is_secure(plan) == secure).copied().collect();
+    for security in [Security::Open, Security::Tls] {
+        let mut plans = Vec::from(PLANS);
+        plans.retain(|plan| (plan.transport == Transport::Plain) == (security == Security::Open));
+        plans.retain(|plan| plan.name.contains(&config.only));
         if plans.is_empty() {
             continue;
         }
-        let server = Server::start(&program, secure, &config.server.flags).await?;
-        let client = Traffic::normal(server.client()?);
-        let _running = client.measure(config.rate, true).await?;
-        for plan in plans {
-            let row = measure(&server, &client, plan, config).await?;
-            eprintln!("{row}");
-            report.lines.push(row.to_string());
-            report.faults.extend(row.faults(config));
-        }
+
+        let mut setup = Setup::new(&program, 1, &config.server.flags);
+        setup.options.security = security;
+        let part = Operator::report(setup, async |it, part| attack(it, plans, config, part).await);
+        let Report { lines, faults, kept, .. } = part.await?;
+        report.lines.extend(lines);
+        report.faults.extend(faults);
+        report.kept = report.kept.or(kept);
     }
     Ok(report)
 }
 
+async fn attack(
+    operator: &Operator,
+    plans: Vec<Plan>,
+    config: &Config,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let client = Client::new(operator.clients.config(&[0]))?;
+    let writer = Traffic::new(client.clone(), "siege", FILL_KEYS, FILL_VALUE_BYTES);
+    writer.fill(FILL_KEYS, FILL_CLIENTS, FILL_MAX).await?;
+
+    let client = Traffic::normal(client);
+    let _running = client.measure(config.rate, true).await?;
+    for plan in plans {
+        let row = measure(operator, &client, plan, config).await?;
+        eprintln!("{row}");
+        report.lines.push(row.to_string());
+        report.faults.extend(row.faults(config));
+    }
+    Ok(())
+}
+
 /// Runs one attack in turns with a baseline.
 async fn measure(
-    server: &Server,
+    operator: &Operator,
     client: &Traffic,
     mut plan: Plan,
     config: &Config,
@@ -119,13 +149,20 @@ async fn measure(
     let mut baseline = Latencies::default();
     let mut attacked = Latencies::default();
     let mut seen = Seen::default();
-    let counted = server.counts().await?;
+
+    let server = &operator.nodes[0];
+    let address = server.process.client_address().parse()?;
+    let connectors = operator.certificates.of(ROOT).map(TlsConnectors::new).transpose()?;
+    // No attack uses that listener.
+    let metrics = || http_get(&server.metrics_address, "/metrics");
+    let first_metrics = metrics().await?;
     let before = process::memory(server.pid()?).now;
     process::reset_peak(server.pid()?)?;
+
     let mut share = 0.0;
     for _ in 0..config.rounds {
         drop(client.take());
-        let attacker = Attacker::begin(plan, server.address(), server.connectors())?;
+        let attacker = Attacker::begin(plan, address, connectors.clone())?;
         // Opening the connections counts too: for some attacks that is the worst. For idle connections
         // it does not.
         opened(&attacker, plan).await;
@@ -142,7 +179,7 @@ async fn measure(
         tokio::task::spawn_blocking(move || drop(busy_thread.join())).await?;
     }
     let peak = process::memory(server.pid()?).peak;
-    let counted = server.counts().await?.since(&counted).text();
+    let counted = counts::closed_between(&first_metrics, &metrics().await?);
     Ok(Row {
         name: plan.name,
         connections: plan.connections,
