@@ -98,11 +98,8 @@ async fn slow_disk(
         let [fast, slow] = [fast, slow].map(|mut it| it.percentile(50).unwrap_or_default());
         let ratio = slow.div_duration_f64(fast);
         report.lines.push(format!("| {name} | {fast:.2?} | {slow:.2?} | {ratio:.2} |"));
-        if ratio > RATIO_MAX {
-            report
-                .faults
-                .push(format!("a {name} takes {ratio:.2} times as long; the limit is {RATIO_MAX}"));
-        }
+        let fault = format!("a {name} takes {ratio:.2} times as long; the limit is {RATIO_MAX}");
+        report.require(ratio <= RATIO_MAX, fault);
     }
     Ok(())
 }
@@ -195,10 +192,7 @@ fn search(
         mib(rise),
         mib(command_bytes)
     ));
-    if rise.max(command_bytes) > MEMORY_BYTES_MAX {
-        report
-            .faults
-            .push(format!("`audit {arguments}` needs more than {}", mib(MEMORY_BYTES_MAX)));
-    }
+    let fault = format!("`audit {arguments}` needs more than {}", mib(MEMORY_BYTES_MAX));
+    report.require(rise.max(command_bytes) <= MEMORY_BYTES_MAX, fault);
     Ok(())
 }

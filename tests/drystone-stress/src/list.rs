@@ -3,14 +3,11 @@
 use crate::members::everything;
 use crate::options::Server;
 use crate::report::{Report, mib};
-use crate::traffic::value;
+use crate::traffic::Traffic;
 use anyhow::{Context as _, ensure};
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use drystone_api::etcdserverpb as pb;
-use drystone_api::etcdserverpb::request_op::Request as Op;
-use drystone_client::{Client, Config as ClientConfig, Transport};
+use drystone_client::{Config as ClientConfig, Transport};
 use drystone_cluster::{Cluster, Limits, Stop, process};
-use futures::{TryStreamExt as _, stream};
 use http_body_util::{BodyExt as _, Full};
 use prost::Message as _;
 use std::time::Duration;
@@ -36,9 +33,9 @@ pub struct Config {
     pub plain: bool,
 }
 
-/// Operations of one transaction while the store is filled, and transactions under way at once.
-const FILL_OPS: u64 = 16;
-const FILL_CLIENTS: usize = 32;
+/// Writes under way at once while the store is filled, and the limit on filling it.
+const FILL_CLIENTS: usize = 512;
+const FILL_MAX: Duration = Duration::from_secs(3600);
 /// Bound on one call; a list of everything is one.
 const CALL_MAX: Duration = Duration::from_secs(300);
 /// Bound on a restart, which reads all records.
@@ -62,7 +59,8 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
     launch.limits = Limits { start: START_MAX, call: CALL_MAX, ..Limits::default() };
     let mut cluster = Cluster::start(&program, &launch).await?;
     let begun = Instant::now();
-    fill(&cluster.client(), config).await?;
+    let writer = Traffic::new(cluster.client(), "list", config.keys, config.value_bytes);
+    writer.fill(config.keys, FILL_CLIENTS, FILL_MAX).await?;
     let filled = begun.elapsed();
     eprintln!("list: {} keys after {filled:.1?}; the server starts anew", config.keys);
     cluster.member_mut(0).restart(Stop::Terminate).await?;
@@ -108,9 +106,10 @@ async fn measure(
     eprintln!("list: {name}: {took:.1?}, {} more", mib(rise));
     let sizes = [bytes, before, peak, rise].map(mib).join(" | ");
     report.lines.push(format!("| {name} | {took:.2?} | {chunks} | {sizes} |"));
-    if rise >= rise_max {
-        report.faults.push(format!("{name}: {} more, not under {}", mib(rise), mib(rise_max)));
-    }
+    report.require(
+        rise < rise_max,
+        format!("{name}: {} more, not under {}", mib(rise), mib(rise_max)),
+    );
     Ok(())
 }
 
@@ -194,22 +193,4 @@ async fn at_once(cluster: &Cluster, config: &Config) -> anyhow::Result<(u64, u64
     let least = config.keys * u64::try_from(config.value_bytes)?;
     ensure!(length > least, "a message of {length} bytes cannot hold {least}");
     Ok((1, length))
-}
-
-/// Writes the keys, several in a transaction, of bytes that do not compress.
-async fn fill(client: &Client, config: &Config) -> anyhow::Result<()> {
-    let put = |n| {
-        let key = format!("list/{n:012}").into();
-        let value = value(n, config.value_bytes, config.value_bytes);
-        let put = pb::PutRequest { key, value, ..Default::default() };
-        pb::RequestOp { request: Some(Op::RequestPut(put)) }
-    };
-    let write = |batch: u64| async move {
-        let success =
-            (batch * FILL_OPS..config.keys.min((batch + 1) * FILL_OPS)).map(put).collect();
-        client.txn(pb::TxnRequest { success, ..Default::default() }).await.map(drop)
-    };
-
-    let batches = stream::iter((0..config.keys.div_ceil(FILL_OPS)).map(Ok));
-    batches.try_for_each_concurrent(FILL_CLIENTS, write).await.context("cannot fill the store")
 }

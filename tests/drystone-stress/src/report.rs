@@ -71,6 +71,11 @@ impl Report {
         self.figures.push((name.to_owned(), value.to_string()));
     }
 
+    /// Adds a fault unless a condition `holds`. The run continues.
+    pub(crate) fn require(&mut self, holds: bool, fault: impl fmt::Display) {
+        self.faults.extend((!holds).then(|| fault.to_string()));
+    }
+
     /// The hash that all members had at a revision.
     pub(crate) fn hash(&mut self, (revision, hash): (i64, u32)) {
         self.figure(&format!("hash at revision {revision}"), hash);

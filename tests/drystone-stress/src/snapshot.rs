@@ -82,12 +82,9 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
     report.figure("the second p99 over the first", format!("{times:.2}"));
     report.figure("rise of the server's memory", format!("{} MiB", rise_bytes >> 20));
 
-    if times >= P99_TIMES_MAX {
-        report.faults.push(format!("the p99 of puts must stay below {P99_TIMES_MAX} times"));
-    }
-    if rise_bytes >= RISE_BYTES_MAX {
-        report.faults.push(format!("memory must grow by less than {} MiB", RISE_BYTES_MAX >> 20));
-    }
+    report.require(times < P99_TIMES_MAX, format!("the p99 must stay below {P99_TIMES_MAX} times"));
+    let fault = format!("memory must grow by less than {} MiB", RISE_BYTES_MAX >> 20);
+    report.require(rise_bytes < RISE_BYTES_MAX, fault);
     Ok(report)
 }
 

@@ -44,7 +44,7 @@ where
 }
 
 /// A value that starts with `random_bytes` incompressible bytes. The rest is zeros.
-pub(crate) fn value(seed: u64, bytes: usize, random_bytes: usize) -> Bytes {
+fn value(seed: u64, bytes: usize, random_bytes: usize) -> Bytes {
     let mut value = vec![0; bytes];
     SmallRng::seed_from_u64(seed).fill_bytes(&mut value[..random_bytes]);
     value.into()

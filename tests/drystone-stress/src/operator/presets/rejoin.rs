@@ -95,46 +95,6 @@ impl Config {
     }
 }
 
-/// The observations that decide whether the run fails.
-#[derive(Clone, Debug)]
-struct Outcome {
-    /// Snapshots that were sent.
-    sendings: usize,
-    /// Writes that were acknowledged during the catch-up.
-    writes_on: u64,
-    /// The member's peak memory during the catch-up, relative to its peak before.
-    memory_times: f64,
-    memory_times_max: Option<f64>,
-    /// The member's log message about the snapshot.
-    line: Option<String>,
-}
-
-impl Outcome {
-    fn judge(&self, report: &mut Report) {
-        let mut faults = Vec::new();
-        if self.line.is_none() {
-            faults.push("its log has no message about an installed snapshot".to_owned());
-        }
-        if self.writes_on == 0 {
-            faults.push("no write was acknowledged while it caught up".to_owned());
-        }
-        if self.sendings > 1 {
-            faults.push(format!("{} snapshots were sent, where one is enough", self.sendings));
-        }
-        let times = self.memory_times;
-        if let Some(max) = self.memory_times_max.filter(|max| times > *max) {
-            faults.push(format!(
-                "its memory rose to {times:.2} times its earlier peak, more than {max}"
-            ));
-        }
-
-        report.figure("the second over the first", format!("{times:.2}"));
-        report.figure("log message of the snapshot", self.line.as_deref().unwrap_or("none"));
-        faults.iter().for_each(|fault| report.figure("FAULT", fault));
-        report.faults.extend(faults);
-    }
-}
-
 /// Runs it, with its progress on standard error.
 ///
 /// # Errors
@@ -143,7 +103,7 @@ pub async fn run(config: &Config) -> anyhow::Result<Report> {
     let program = config.server.program()?;
     Operator::report(config.setup(&program), async |operator, report| {
         report.figure("server", program.title());
-        rejoin(config, operator, report).await.map(|outcome| outcome.judge(report))
+        rejoin(config, operator, report).await
     })
     .await
 }
@@ -190,7 +150,7 @@ async fn rejoin(
     config: &Config,
     operator: &mut Operator,
     report: &mut Report,
-) -> anyhow::Result<Outcome> {
+) -> anyhow::Result<()> {
     let (writer, usual) = fall_behind(config, operator, report).await?;
     let leader = operator.until_there_is_a_leader().await?;
     let sender = operator.nodes[leader].pid()?;
@@ -215,7 +175,7 @@ async fn rejoin(
     let (revision, hash) = operator.check_hashes(None).await?;
     let member = &operator.nodes[DOWN].process;
     let logs = || operator.nodes.iter().map(|node| node.process.log_path());
-    let sendings = logs().map(|log| lines_with(log, &[SENDING]).len()).sum();
+    let sendings: usize = logs().map(|log| lines_with(log, &[SENDING]).len()).sum();
     let sent = logs().find_map(|log| number_after(&lines_with(log, &[SENT]).pop()?, "bytes"));
     let pace = mib(writes_on * config.value_bytes() as u64 / took.as_secs().max(1));
 
@@ -231,10 +191,18 @@ async fn rejoin(
     report.figure("receiver's peak before", mib(usual));
     report.figure("receiver's peak while it caught up", mib(peak));
 
-    let memory_times = peak as f64 / usual.max(1) as f64;
-    let memory_times_max = config.store_mib.map(|_| MEMORY_TIMES_MAX);
+    let times = peak as f64 / usual.max(1) as f64;
     let line = lines_with(member.log_path(), &RECEIVED).pop();
-    Ok(Outcome { sendings, writes_on, memory_times, memory_times_max, line })
+    report.figure("the second over the first", format!("{times:.2}"));
+    report.figure("log message of the snapshot", line.as_deref().unwrap_or("none"));
+
+    report.require(line.is_some(), "its log has no message about an installed snapshot");
+    report.require(writes_on > 0, "no write was acknowledged while it caught up");
+    report.require(sendings <= 1, format!("{sendings} snapshots were sent, where one is enough"));
+    let rise =
+        format!("its memory rose to {times:.2} times its earlier peak, above {MEMORY_TIMES_MAX}");
+    report.require(config.store_mib.is_none() || times <= MEMORY_TIMES_MAX, rise);
+    Ok(())
 }
 
 /// Starts the member, and freezes its disk repeatedly until it serves. Returns how often.
@@ -310,30 +278,5 @@ mod tests {
         assert_eq!(lines_with(&log, &RECEIVED).pop().as_deref(), Some("d installed a snapshot 2"));
         assert_eq!(lines_with(&log, &[SENT]).pop(), None);
         assert_eq!(lines_with(&dir.path().join("none"), &RECEIVED).pop(), None);
-    }
-
-    #[test]
-    fn what_counts_as_wrong() {
-        let right = Outcome {
-            sendings: 1,
-            writes_on: 1,
-            memory_times: 1.3,
-            memory_times_max: Some(1.3),
-            line: Some("installed a snapshot".into()),
-        };
-        let mut report = Report::default();
-        right.judge(&mut report);
-        assert_eq!(report.faults, [] as [&str; 0]);
-        for wrong in [
-            Outcome { writes_on: 0, ..right.clone() },
-            Outcome { line: None, ..right.clone() },
-            Outcome { sendings: 2, ..right.clone() },
-            Outcome { memory_times_max: Some(1.2), ..right.clone() },
-        ] {
-            let mut report = Report::default();
-            wrong.judge(&mut report);
-            assert_eq!(report.faults.len(), 1);
-            assert!(report.to_string().contains("FAULT"));
-        }
     }
 }
