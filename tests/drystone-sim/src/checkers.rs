@@ -22,8 +22,6 @@ use drystone_judge::liveness::{self, Record};
 use drystone_judge::{History, SearchResult, Verdict, Violation};
 use drystone_types::MemberId;
 
-/// Violations after which a run is stopped.
-const ENOUGH: usize = 1;
 /// Runs in a hundred whose history is also searched without the log.
 const SEARCHED_PERCENT: u32 = 10;
 /// Steps after which a search is given up.
@@ -78,19 +76,23 @@ impl Checkers {
         self.verdict.add(checker, rule, format_args!("{text}"));
     }
 
-    /// True when there are enough violations to stop the run.
+    /// True after the first violation, which stops the run.
     pub(crate) fn is_full(&self) -> bool {
-        let inside = [
-            &self.raft.verdict,
-            &self.store.verdict,
-            &self.hashes.verdict,
-            &self.bounds.verdict,
-            &self.stall.verdict,
-            &self.expiry.verdict,
-            &self.audit.verdict,
-            &self.verdict,
-        ];
-        inside.iter().map(|verdict| verdict.violations().len()).sum::<usize>() >= ENOUGH
+        self.verdicts().iter().any(|verdict| !verdict.is_clean())
+    }
+
+    fn verdicts(&self) -> [&Verdict; 8] {
+        let Self { verdict, raft, store, hashes, bounds, stall, expiry, audit, replay: _ } = self;
+        [
+            verdict,
+            &raft.verdict,
+            &store.verdict,
+            &hashes.verdict,
+            &bounds.verdict,
+            &stall.verdict,
+            &expiry.verdict,
+            &audit.verdict,
+        ]
     }
 
     /// Checks what clients saw. A sample of histories is also searched without the log, which
@@ -123,20 +125,7 @@ impl Checkers {
         }
     }
 
-    /// Takes all violations.
-    pub(crate) fn take(&mut self) -> Vec<Violation> {
-        let Self { verdict, raft, store, hashes, bounds, stall, expiry, audit, replay: _ } = self;
-        for other in [
-            &mut raft.verdict,
-            &mut store.verdict,
-            &mut hashes.verdict,
-            &mut bounds.verdict,
-            &mut stall.verdict,
-            &mut expiry.verdict,
-            &mut audit.verdict,
-        ] {
-            verdict.extend(std::mem::take(other));
-        }
-        std::mem::take(verdict).violations().to_vec()
+    pub(crate) fn violations(&self) -> Vec<Violation> {
+        self.verdicts().into_iter().flat_map(Verdict::violations).cloned().collect()
     }
 }

@@ -25,32 +25,25 @@ struct Arguments {
     verb: Option<Verb>,
     #[command(flatten)]
     what: What,
-    /// List the steps of the run's plan.
-    #[arg(long)]
-    steps: bool,
-    /// Print everything that happens in the run.
-    #[arg(long)]
-    trace: bool,
-    /// Print the hash of what happens in the run, and nothing else.
-    #[arg(long)]
-    hash: bool,
+    #[command(flatten)]
+    show: one::Show,
     /// Activate a mutant in the run, by its name in `src/faults.rs`.
     #[arg(long, alias = "plant", value_name = "NAME")]
     mutant: Option<String>,
     /// Shrink the failing plan, and save it as a file.
     #[arg(long)]
     shrink: bool,
-    /// The first seed of a campaign.
-    #[arg(long, value_name = "SEED", default_value_t = 0)]
-    from: u64,
-    /// Run only the seeds of this scenario in a campaign.
-    #[arg(long)]
-    scenario: Option<drystone_sim::Scenario>,
-    /// End a campaign after so many minutes.
-    #[arg(long)]
-    minutes: Option<u64>,
     #[command(flatten)]
-    common: Common,
+    campaign: Campaign,
+    /// Threads; as many as there are cores if not given.
+    #[arg(long, global = true)]
+    jobs: Option<usize>,
+    /// Where failing plans are saved.
+    #[arg(long, value_name = "DIR", global = true, default_value = "tests/drystone-sim/regress")]
+    keep: PathBuf,
+    /// With `cargo xtask`: use a fully optimized build instead of the test build. For long campaigns.
+    #[arg(long, global = true)]
+    release: bool,
 }
 
 #[derive(Args)]
@@ -70,19 +63,6 @@ struct What {
     repeat: Option<u64>,
 }
 
-#[derive(Args)]
-struct Common {
-    /// Threads; as many as there are cores if not given.
-    #[arg(long, global = true)]
-    jobs: Option<usize>,
-    /// Where failing plans are saved.
-    #[arg(long, value_name = "DIR", global = true, default_value = "tests/drystone-sim/regress")]
-    keep: PathBuf,
-    /// With `cargo xtask`: use a fully optimized build instead of the test build. For long campaigns.
-    #[arg(long, global = true)]
-    release: bool,
-}
-
 #[derive(Subcommand)]
 enum Verb {
     /// Replay the recorded plan of each mutant, and require that its checker finds it.
@@ -92,37 +72,24 @@ enum Verb {
 fn main() -> anyhow::Result<ExitCode> {
     let arguments = Arguments::parse();
     drystone_sim::capture_panics();
-    let jobs = match arguments.common.jobs {
+    let jobs = match arguments.jobs {
         Some(jobs) => jobs.max(1),
         None => std::thread::available_parallelism().map_or(1, usize::from),
     };
-    let is_clean = match (&arguments.verb, &arguments.what) {
-        (Some(Verb::Mutants(options)), _) => mutants::run(options, jobs)?,
-        (None, What { repeat: Some(count), .. }) => repeat::run(arguments.from, *count, jobs)?,
-        (None, What { seed, plan, .. }) if seed.is_some() || plan.is_some() => {
-            let mutant = arguments.mutant.as_deref().map(program::mutant).transpose()?;
-            let subject = match (seed, plan) {
-                (Some(seed), _) => one::Subject::seed(*seed, mutant),
-                (_, Some(path)) => one::Subject::file(path)?,
-                (None, None) => anyhow::bail!("neither a seed nor a plan"),
-            };
-            let show =
-                one::Show { steps: arguments.steps, trace: arguments.trace, hash: arguments.hash };
-            let keep = arguments.shrink.then_some(arguments.common.keep.as_path());
-            one::run(&subject, show, keep)?
-        }
+
+    let Arguments { verb, what, show, campaign, keep, .. } = arguments;
+    let mutant = arguments.mutant.as_deref().map(program::mutant).transpose()?;
+    let run_one = |subject| one::run(&subject, show, arguments.shrink.then_some(&*keep));
+    let is_clean = match (verb, what) {
+        (Some(Verb::Mutants(options)), _) => mutants::run(&options, jobs)?,
+        (None, What { repeat: Some(count), .. }) => repeat::run(campaign.from, count, jobs)?,
+        (None, What { seed: Some(seed), .. }) => run_one(one::Subject::seed(seed, mutant))?,
+        (None, What { plan: Some(path), .. }) => run_one(one::Subject::file(&path)?)?,
         (None, What { runs, .. }) => {
-            let runs = runs.or(arguments.minutes.map(|_| u64::MAX - arguments.from));
-            let campaign = Campaign {
-                from: arguments.from,
-                runs: runs
-                    .context("give --seed, --plan, --runs, --minutes, --repeat or mutants")?,
-                minutes: arguments.minutes,
-                scenario: arguments.scenario,
-                jobs,
-                keep: arguments.common.keep,
-            };
-            campaign::run(&campaign)?
+            let runs = runs.or(campaign.minutes.map(|_| u64::MAX - campaign.from));
+            let runs =
+                runs.context("give --seed, --plan, --runs, --minutes, --repeat or mutants")?;
+            campaign::run(&campaign, runs, jobs, &keep)?
         }
     };
     Ok(if is_clean { ExitCode::SUCCESS } else { ExitCode::FAILURE })

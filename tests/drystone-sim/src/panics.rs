@@ -8,35 +8,20 @@ use std::any::Any;
 use std::cell::RefCell;
 
 thread_local! {
-    static LAST: RefCell<Option<PanicMessage>> = const { RefCell::new(None) };
-}
-
-/// Where a panic came from, and its text.
-#[derive(Clone, Debug)]
-struct PanicMessage {
-    file: String,
-    line: u32,
-    text: String,
+    static LAST: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Keeps the messages of panics instead of printing them, in the whole process from now on.
 pub fn capture_panics() {
     std::panic::set_hook(Box::new(|info| {
-        let text = payload_text(info.payload());
-        let (file, line) = info.location().map_or_else(
-            || ("somewhere".to_owned(), 0),
-            |location| (location.file().to_owned(), location.line()),
-        );
-        LAST.set(Some(PanicMessage { file, line, text }));
+        let (file, line) = info.location().map_or(("somewhere", 0), |it| (it.file(), it.line()));
+        LAST.set(Some(format!("{}:{line}: {}", short(file), payload_text(info.payload()))));
     }));
 }
 
 /// The panic that was just caught in this thread: its file, its line and its text.
 pub(crate) fn caught(payload: &(dyn Any + Send)) -> String {
-    match LAST.take() {
-        Some(PanicMessage { file, line, text }) => format!("{}:{line}: {text}", short(&file)),
-        None => format!("somewhere: {}", payload_text(payload)),
-    }
+    LAST.take().unwrap_or_else(|| format!("somewhere: {}", payload_text(payload)))
 }
 
 /// A file's path from its crate on, which is the same on every machine.

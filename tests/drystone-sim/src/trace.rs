@@ -24,7 +24,7 @@ impl Trace {
         self.events += 1;
         self.feed(&at.to_le_bytes());
         // Formatting straight into the hash needs no memory.
-        let _ = fmt::Write::write_fmt(&mut Feed(self), text);
+        let _ = fmt::Write::write_fmt(self, text);
         if let Some(lines) = &mut self.lines
             && lines.len() < LINES_MAX
         {
@@ -55,11 +55,10 @@ impl Trace {
     }
 }
 
-struct Feed<'a>(&'a mut Trace);
-
-impl fmt::Write for Feed<'_> {
+/// Text goes into the hash alone.
+impl fmt::Write for Trace {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.0.feed(text.as_bytes());
+        self.feed(text.as_bytes());
         Ok(())
     }
 }

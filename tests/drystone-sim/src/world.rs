@@ -55,6 +55,7 @@ use drystone_types::{LogIndex, MemberId};
 use rand::Rng;
 use rand::rngs::StdRng;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use watch::Stream;
@@ -287,6 +288,11 @@ impl World {
     /// An event for the member's present process.
     fn for_process(&self, m: usize, event: Local) -> Event {
         Event::Process(m, self.hosts[m].incarnation, event)
+    }
+
+    /// Reports a rule that a member has broken just now.
+    fn blame(&mut self, m: usize, checker: &'static str, rule: &'static str, text: impl Display) {
+        self.checkers.add_violation(checker, rule, format!("m{m} at {} us: {text}", self.now));
     }
 
     fn between(&mut self, span: (u64, u64)) -> Micros {

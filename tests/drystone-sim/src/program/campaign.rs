@@ -5,7 +5,7 @@ use anyhow::Context as _;
 use drystone_sim::marks::{self, OUT_OF_REACH};
 use drystone_sim::{Counts, Plan, Scenario, Tally, attempt};
 use indicatif::ProgressBar;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Of so many runs one is made twice and compared with itself.
@@ -17,27 +17,34 @@ const SEEDS_LISTED_MAX: usize = 20;
 /// Checkers and rules for which a plan is shrunk and saved.
 const KEPT_MAX: usize = 8;
 
-/// What is to be run.
-#[derive(Debug)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct Campaign {
+    /// The first seed of a campaign.
+    #[arg(long, value_name = "SEED", default_value_t = 0)]
     pub(crate) from: u64,
-    pub(crate) runs: u64,
+    /// Run only the seeds of this scenario in a campaign.
+    #[arg(long)]
+    scenario: Option<Scenario>,
+    /// End a campaign after so many minutes.
+    #[arg(long)]
     pub(crate) minutes: Option<u64>,
-    pub(crate) scenario: Option<Scenario>,
-    pub(crate) jobs: usize,
-    pub(crate) keep: PathBuf,
 }
 
 /// Runs it and prints what came of it; true if nothing is wrong.
-pub(crate) fn run(campaign: &Campaign) -> anyhow::Result<bool> {
+pub(crate) fn run(
+    campaign: &Campaign,
+    runs: u64,
+    jobs: usize,
+    keep: &Path,
+) -> anyhow::Result<bool> {
     let marks = marks::in_sources(Path::new(""), "mark")
         .context("cannot read the marks from the sources; run this at the repository's root")?;
     let marks = Vec::from_iter(marks.into_keys());
 
     let began = Instant::now();
     let used = processor_time();
-    let bar = bar((campaign.minutes.is_none()).then_some(campaign.runs));
-    let tally = all(campaign, &bar);
+    let bar = bar((campaign.minutes.is_none()).then_some(runs));
+    let tally = all(campaign, runs, jobs, &bar);
     bar.finish_and_clear();
     print_rates(&tally, began.elapsed(), processor_time().saturating_sub(used));
     print_counts(&tally.counts);
@@ -47,19 +54,19 @@ pub(crate) fn run(campaign: &Campaign) -> anyhow::Result<bool> {
     for seed in &tally.differing {
         println!("FOUND seed {seed} differs from itself");
     }
-    print_failures(campaign, &tally)?;
+    print_failures(&tally, keep)?;
     Ok(sees_all && tally.differing.is_empty() && tally.failures.is_empty())
 }
 
 /// Runs all seeds on as many threads as there are jobs.
-fn all(campaign: &Campaign, bar: &ProgressBar) -> Tally {
+fn all(campaign: &Campaign, runs: u64, jobs: usize, bar: &ProgressBar) -> Tally {
     let end = campaign.minutes.map(|minutes| Instant::now() + Duration::from_secs(60 * minutes));
     let is_wanted = |seed: &u64| campaign.scenario.is_none_or(|it| it == Scenario::of(*seed));
-    let seeds = (campaign.from..).filter(is_wanted).zip(0..campaign.runs);
+    let seeds = (campaign.from..).filter(is_wanted).zip(0..runs);
     let seeds = seeds.take_while(|_| end.is_none_or(|end| Instant::now() < end));
 
     let tally = parking_lot::Mutex::new(Tally::default());
-    in_parallel(seeds, campaign.jobs, |(seed, _)| {
+    in_parallel(seeds, jobs, |(seed, _)| {
         let first = attempt(Plan::draw(seed), None, false);
         if let Some(finding) = &first.finding {
             bar.suspend(|| println!("FOUND seed {seed}: {}", brief(finding)));
@@ -127,7 +134,7 @@ fn print_marks(tally: &Tally, all: Vec<String>) -> bool {
     blind.is_empty() || !must
 }
 
-fn print_failures(campaign: &Campaign, tally: &Tally) -> anyhow::Result<()> {
+fn print_failures(tally: &Tally, keep: &Path) -> anyhow::Result<()> {
     println!("{} of {} runs were not clean", tally.failures.len(), tally.runs);
     for (number, (seed, finding, more)) in tally.kinds().into_iter().enumerate() {
         println!("{} runs: {}", more + 1, brief(finding));
@@ -138,7 +145,7 @@ fn print_failures(campaign: &Campaign, tally: &Tally) -> anyhow::Result<()> {
         println!("  replay: cargo xtask sim --seed {seed} --trace");
         // Most of what happens in a run with a script is not in its plan.
         if number < KEPT_MAX && Scenario::of(seed).script_checker().is_none() {
-            shrink_and_keep(Plan::draw(seed), None, finding, &campaign.keep)?;
+            shrink_and_keep(Plan::draw(seed), None, finding, keep)?;
         }
     }
     Ok(())

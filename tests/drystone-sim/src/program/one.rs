@@ -34,12 +34,17 @@ impl Subject {
     }
 }
 
-/// What is shown of it.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, clap::Args)]
 pub(crate) struct Show {
-    pub(crate) steps: bool,
-    pub(crate) trace: bool,
-    pub(crate) hash: bool,
+    /// List the steps of the run's plan.
+    #[arg(long)]
+    steps: bool,
+    /// Print everything that happens in the run.
+    #[arg(long)]
+    trace: bool,
+    /// Print the hash of what happens in the run, and nothing else.
+    #[arg(long)]
+    hash: bool,
 }
 
 /// Runs it; true if it was clean. A failing plan is shrunk and saved in `keep`, if given.

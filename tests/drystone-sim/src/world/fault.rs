@@ -3,7 +3,7 @@
 use super::life::LOG_DIR;
 use super::{Event, World};
 use crate::clock::{MILLISECOND, Micros};
-use crate::host::{Input, ScheduledCrash};
+use crate::host::{Disks, Input, ScheduledCrash};
 use crate::plan::{Crash, DiskOp, Fault, Incident, Misread, Moment, What};
 use drystone_types::LogIndex;
 use drystone_wal::testing::{Misread as LogMisread, Op};
@@ -176,13 +176,8 @@ impl World {
     fn strike_disk(&mut self, fault: Fault) {
         match fault {
             Fault::FailDisk { member, op, nth, .. } => {
-                let host = &mut self.hosts[usize::from(member) % self.knobs.members as usize];
-                let Some(disks) = host.disks.as_ref().filter(|_| host.process.is_some()) else {
-                    return;
-                };
-                host.impaired = true;
-                disks.log.fail_nth(disk_op(op), nth);
-                self.counts.fault("failing disk");
+                let m = usize::from(member) % self.knobs.members as usize;
+                self.impair(m, "failing disk", |disks| disks.log.fail_nth(disk_op(op), nth));
             }
             Fault::Misread { member, misread, nth } => {
                 let m = self.member(member);
@@ -203,28 +198,15 @@ impl World {
                 self.counts.fault("misread");
             }
             Fault::FailStore { member, flush, .. } => {
-                let m = self.member(member);
-                let host = &mut self.hosts[m];
-                let Some(disks) = host.disks.as_ref().filter(|_| host.process.is_some()) else {
-                    return;
-                };
-                host.impaired = true;
-                if flush {
-                    disks.store.fail_flush_after(0);
-                } else {
-                    disks.store.fail_write_after(0);
-                }
-                self.counts.fault("failing store");
+                self.impair(self.member(member), "failing store", |disks| match flush {
+                    true => disks.store.fail_flush_after(0),
+                    false => disks.store.fail_write_after(0),
+                });
             }
             Fault::FullDisk { member, room_bytes, .. } => {
-                let m = self.member(member);
-                let host = &mut self.hosts[m];
-                let Some(disks) = host.disks.as_ref().filter(|_| host.process.is_some()) else {
-                    return;
-                };
-                host.impaired = true;
-                disks.log.set_capacity_bytes(Some(disks.log.used_bytes() + room_bytes));
-                self.counts.fault("full disk");
+                self.impair(self.member(member), "full disk", |disks| {
+                    disks.log.set_capacity_bytes(Some(disks.log.used_bytes() + room_bytes));
+                });
             }
             Fault::FlipBit { member, place, ms } => {
                 self.flip_bit(self.member(member), place, ms, false)
@@ -244,6 +226,16 @@ impl World {
                 self.lost(m, false);
             }
             other => unreachable!("{other:?} is no fault of a disk"),
+        }
+    }
+
+    /// Arms a fault in the disks of a member, if it runs.
+    fn impair(&mut self, m: usize, kind: &'static str, arm: impl FnOnce(&Disks)) {
+        let host = &mut self.hosts[m];
+        if let (Some(disks), Some(_)) = (&host.disks, &host.process) {
+            host.impaired = true;
+            arm(disks);
+            self.counts.fault(kind);
         }
     }
 

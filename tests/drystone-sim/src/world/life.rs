@@ -140,10 +140,11 @@ impl World {
             Err(error) => {
                 self.trace.record(self.now, format_args!("m{m} cannot start: {error:#}"));
                 if !self.hosts[m].impaired {
-                    self.checkers.add_violation(
+                    self.blame(
+                        m,
                         "life",
                         "a member starts from what it left",
-                        format!("m{m} at {} us: {error:#}", self.now),
+                        format!("{error:#}"),
                     );
                 }
                 self.counts.starts_refused += 1;
@@ -469,11 +470,7 @@ impl World {
     pub(super) fn give_up(&mut self, m: usize, what: &str) {
         self.trace.record(self.now, format_args!("m{m} gives up: {what}"));
         if !self.hosts[m].impaired {
-            self.checkers.add_violation(
-                "life",
-                "no member stops by itself",
-                format!("m{m} at {} us: {what}", self.now),
-            );
+            self.blame(m, "life", "no member stops by itself", what);
         }
         self.counts.stops += 1;
         // Often the power goes as well: then names that were not synced may stand as they did.

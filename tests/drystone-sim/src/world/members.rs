@@ -293,10 +293,11 @@ impl World {
             Err(ApplyConfChangeError::Superseded { .. }) => {
                 drystone_probe::mark!("sim.change_superseded");
             }
-            Err(error) => self.checkers.add_violation(
+            Err(error) => self.blame(
+                m,
                 "raft",
                 "what the machine accepts can be carried out",
-                format!("m{m} at {} us, entry {index}: {error}", self.now),
+                format!("entry {index}: {error}"),
             ),
         }
     }

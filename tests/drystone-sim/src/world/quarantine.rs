@@ -66,8 +66,7 @@ impl World {
             return;
         }
         let Some(revision) = process.differs_after else {
-            let text = format!("m{m} at {} us: {status:?}", self.now);
-            return self.checkers.add_violation("quarantine", "a sound member serves", text);
+            return self.blame(m, "quarantine", "a sound member serves", format!("{status:?}"));
         };
         self.quarantine(m, revision + 1);
     }
@@ -119,8 +118,7 @@ impl World {
         };
         // Without a sound majority, no vote can tell which side is right.
         if 2 * wrong_voters < voters.len() && suspects.iter().any(is_sound) {
-            let text = format!("m{m} at {} us: {decision:?}", self.now);
-            return self.checkers.add_violation("quarantine", "a sound member serves", text);
+            return self.blame(m, "quarantine", "a sound member serves", format!("{decision:?}"));
         }
         if let (Decision::Quarantine { .. }, Some(revision)) = (decision, process.differs_after) {
             self.quarantine(m, revision + 1);

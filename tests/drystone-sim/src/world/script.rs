@@ -254,7 +254,7 @@ impl World {
         if let Err((rule, text)) =
             committed.and_then(|()| replay.compare(process.apply.machine(), entries, outcomes))
         {
-            self.checkers.add_violation(checker, rule, format!("m{m} at {} us: {text}", self.now));
+            self.blame(m, checker, rule, text);
         }
         true
     }

@@ -340,7 +340,7 @@ impl World {
             trace_hash: self.trace.hash(),
             events: self.trace.events(),
             simulated: self.duration(),
-            violations: self.checkers.take(),
+            violations: self.checkers.violations(),
             counts: self.counts,
             marks,
             trace: self.trace.take_lines(),
