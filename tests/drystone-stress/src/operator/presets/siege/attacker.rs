@@ -37,7 +37,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// Counters of an attack.
 #[derive(Debug, Default)]
-pub(super) struct Counters(Mutex<Seen>);
+pub(super) struct Counters(pub(super) Mutex<Seen>);
 
 /// The numbers of a [`Counters`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,18 +70,6 @@ impl Counters {
             self.0.lock().sent += piece.len() as u64;
         }
     }
-
-    pub(super) fn served(&self) {
-        self.0.lock().served += 1;
-    }
-
-    pub(super) fn count_goaway(&self, goaway: bool) {
-        self.0.lock().goaways += u64::from(goaway);
-    }
-
-    pub(super) fn seen(&self) -> Seen {
-        *self.0.lock()
-    }
 }
 
 /// TLS settings of the attacker.
@@ -105,18 +93,17 @@ impl TlsConnectors {
 
 /// The server's address, and how to connect to it.
 pub(super) struct Target {
+    plan: Plan,
     address: SocketAddr,
-    transport: Transport,
     connectors: Option<TlsConnectors>,
-    addresses: u8,
-    pub(super) counters: Arc<Counters>,
+    pub(super) counters: Counters,
 }
 
 impl Target {
     /// Makes the `n`th connection, from one of the attack's own addresses.
     async fn connect(&self, n: usize) -> std::io::Result<Stream> {
         let tcp = self.tcp(n).await?;
-        match (&self.connectors, self.transport) {
+        match (&self.connectors, self.plan.transport) {
             (Some(connectors), Transport::Tls) => {
                 Ok(Box::new(connectors.good.connect(tcp, SERVER_NAME).await?))
             }
@@ -127,7 +114,7 @@ impl Target {
     async fn tcp(&self, n: usize) -> std::io::Result<TcpStream> {
         let socket = TcpSocket::new_v4()?;
         // All of 127.0.0.0/8 is this machine. The normal client comes from 127.0.0.1.
-        let host = u8::try_from(n % usize::from(self.addresses)).unwrap_or_default();
+        let host = u8::try_from(n % usize::from(self.plan.addresses)).unwrap_or_default();
         socket.bind(SocketAddr::new(IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1 + host)), 0))?;
         let stream = socket.connect(self.address).await?;
         stream.set_nodelay(true)?;
@@ -147,57 +134,36 @@ impl Target {
 
 /// A running attack. It ends when this is dropped.
 pub(super) struct Attacker {
-    counters: Arc<Counters>,
-    stop: Option<oneshot::Sender<()>>,
+    target: Arc<Target>,
+    stop: oneshot::Sender<()>,
     /// Returns the share of a processor that it used.
-    thread: Option<JoinHandle<f64>>,
+    thread: JoinHandle<f64>,
 }
 
 impl Attacker {
     /// Begins an attack on the server at `address`.
-    ///
-    /// # Errors
-    /// The thread cannot be started.
     pub(super) fn begin(
         plan: Plan,
         address: SocketAddr,
         connectors: Option<TlsConnectors>,
     ) -> anyhow::Result<Attacker> {
-        let counters = Arc::new(Counters::default());
-        let addresses = plan.addresses;
-        let target = Target {
-            address,
-            transport: plan.transport,
-            connectors,
-            addresses,
-            counters: counters.clone(),
-        };
-        let (stop, stopped) = oneshot::channel();
+        let target = Arc::new(Target { plan, address, connectors, counters: Counters::default() });
+        let (shared, (stop, stopped)) = (target.clone(), oneshot::channel());
         let thread = std::thread::Builder::new()
             .name("attacker".into())
-            .spawn(move || run(plan, Arc::new(target), stopped))
+            .spawn(move || run(&shared, stopped))
             .context("cannot start the attacker's thread")?;
-        Ok(Attacker { counters, stop: Some(stop), thread: Some(thread) })
+        Ok(Attacker { target, stop, thread })
     }
 
     pub(super) fn seen(&self) -> Seen {
-        self.counters.seen()
+        *self.target.counters.0.lock()
     }
 
     /// Ends it. Returns what share of a processor it used, 0 to 1. Blocks.
-    pub(super) fn end(mut self) -> f64 {
-        self.join()
-    }
-
-    fn join(&mut self) -> f64 {
-        drop(self.stop.take());
-        self.thread.take().and_then(|thread| thread.join().ok()).unwrap_or_default()
-    }
-}
-
-impl Drop for Attacker {
-    fn drop(&mut self) {
-        self.join();
+    pub(super) fn end(self) -> f64 {
+        drop(self.stop);
+        self.thread.join().unwrap_or_default()
     }
 }
 
@@ -216,15 +182,15 @@ pub(super) fn lower_priority() {
     let _ = Command::new("chrt").args(["--idle", "--pid", "0", &thread]).status();
 }
 
-fn run(plan: Plan, target: Arc<Target>, stopped: oneshot::Receiver<()>) -> f64 {
+fn run(target: &Arc<Target>, stopped: oneshot::Receiver<()>) -> f64 {
     lower_priority();
     let begun = Instant::now();
     let used = processor_time();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let Ok(runtime) = runtime else { return 0.0 };
     runtime.block_on(async {
-        for n in 0..plan.connections {
-            tokio::spawn(attack(plan, target.clone(), n));
+        for n in 0..target.plan.connections {
+            tokio::spawn(attack(target.clone(), n));
         }
         // The sender is dropped to end the attack.
         let _ = stopped.await;
@@ -236,13 +202,13 @@ fn run(plan: Plan, target: Arc<Target>, stopped: oneshot::Receiver<()>) -> f64 {
 }
 
 /// Attacks on one connection, and reconnects when the server closes it.
-async fn attack(plan: Plan, target: Arc<Target>, n: usize) {
+async fn attack(target: Arc<Target>, n: usize) {
     // Each time from the next address, so that none is the only one that is refused.
     for attempt in n.. {
         match timeout(CONNECT_MAX, target.connect(attempt)).await {
             Ok(Ok(stream)) => {
                 target.counters.0.lock().opened += 1;
-                plan.attack.run(&target, stream).await;
+                target.plan.attack.run(&target, stream).await;
                 target.counters.0.lock().ended += 1;
             }
             Ok(Err(_)) | Err(_) => {

@@ -71,7 +71,9 @@ pub(super) async fn flood(counters: &Counters, connection: Stream, pieces: Piece
         let mut buffer = vec![0; 64 << 10];
         loop {
             match read.read(&mut buffer).await {
-                Ok(count) if count > 0 => counters.count_goaway(has_goaway(&buffer[..count])),
+                Ok(count) if count > 0 => {
+                    counters.0.lock().goaways += u64::from(has_goaway(&buffer[..count]))
+                }
                 _ => return,
             }
         }

@@ -30,7 +30,7 @@ pub(super) async fn read_to_end(stream: &mut (impl AsyncRead + Unpin)) {
 pub(super) async fn idle(counters: &Counters, mut stream: Stream) {
     let greeted = stream.write_all(&hello(None)).await.is_ok();
     if greeted && stream.read(&mut [0; 64]).await.is_ok_and(|count| count > 0) {
-        counters.served();
+        counters.0.lock().served += 1;
         read_to_end(&mut stream).await;
     }
 }
