@@ -30,6 +30,7 @@ impl Operator {
         let mut setup = Setup::new(&self.setup.program, 1, &self.setup.flags).with_load();
         setup.options = Options { security: Security::Auth, ..Options::default() };
         setup.load.first_writes = FIRST_WRITES;
+        setup.load.records_segments &= self.setup.load.records_segments;
         setup.volume_bytes = self.setup.volume_bytes;
         setup.coverage = self.setup.coverage.clone();
         let mut second = Operator::found(
