@@ -68,6 +68,16 @@ fn a_healthy_majority_must_write_soon_after_the_leaders_disk_hangs() {
 }
 
 #[test]
+fn the_slack_is_added_to_the_five_election_timeouts() {
+    let mut record = record([Voter::Hung, FAST, FAST], &[]);
+    set(&mut record.writes, &[1, 2], &span(10, 16), None);
+    assert_kept(&record);
+
+    record.slack.catch_up = Duration::ZERO;
+    assert_eq!(broken(&record), ["majority-serves"]);
+}
+
+#[test]
 fn a_healthy_majority_must_renew_leases() {
     let mut record = record([Voter::Absent, FAST, FAST], &[]);
     set(&mut record.leases[0].renewals, &[1], &span(20, END), None);

@@ -7,7 +7,6 @@ use super::World;
 use crate::clock::{MILLISECOND, Micros};
 use crate::plan::Crash;
 use crate::random::Draw;
-use drystone_judge::liveness::Conditions;
 use drystone_types::Term;
 use rand::Rng;
 use rand::seq::SliceRandom;
@@ -122,8 +121,7 @@ impl World {
 
     fn expect_term(&mut self, term: Term) {
         // For this rule, equally slow disks are as good as fast ones.
-        let conditions = Conditions::healthy(self.hosts.len());
-        let record = self.liveness_record(Duration::ZERO..self.duration(), conditions, Some(term));
+        let record = self.liveness_record(Duration::ZERO..self.duration(), false, Some(term));
         self.checkers.liveness(&record, |rule| rule == "leader-stays");
     }
 

@@ -11,7 +11,7 @@ use crate::plan::{Op, Put};
 use crate::random::Draw;
 use crate::requests::{self, Seen};
 use drystone_api::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest};
-use drystone_judge::liveness::{Call, Conditions, Lease, Phase, Record, Slack, Span, Voter};
+use drystone_judge::liveness::{Call, Conditions, Lease, Phase, Record, Slack, Span};
 use drystone_judge::{Outcome, Request, Response};
 use drystone_types::Term;
 use rand::Rng;
@@ -67,10 +67,8 @@ pub(super) struct GrayDrill {
     granted_at: Micros,
     stage: Stage,
     term: Option<Term>,
-    /// These three name each voter by its position in `voters`.
-    conditions: Conditions,
-    writes: Vec<(usize, LiveCall)>,
-    renewals: Vec<(usize, LiveCall)>,
+    writes: Vec<LiveCall>,
+    renewals: Vec<LiveCall>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -82,10 +80,8 @@ enum Stage {
 
 impl World {
     pub(super) fn plan_gray_drill(&self, failure: GrayFailure, voters: Vec<usize>) -> GrayDrill {
-        let is_busy = matches!(failure, GrayFailure::SlowLinks | GrayFailure::BusyApply);
         GrayDrill {
             failure,
-            conditions: Conditions { is_busy, ..Conditions::healthy(voters.len()) },
             voters,
             granted_at: self.now + REST_TIMEOUTS * self.election(),
             stage: Stage::Resting,
@@ -153,7 +149,7 @@ impl World {
         match drill.failure {
             GrayFailure::FaultyMinority => {
                 self.counts.fault("drill: faulty minority");
-                self.break_minority(drill, leader, until);
+                self.break_minority(drill.voters.clone(), leader, until);
             }
             GrayFailure::SlowLinks => {
                 self.counts.fault("drill: slow links");
@@ -187,27 +183,22 @@ impl World {
         self.use_cluster(drill);
     }
 
-    fn break_minority(&mut self, drill: &mut GrayDrill, leader: usize, until: Micros) {
-        let mut voters = Vec::from_iter(drill.voters.iter().copied().enumerate());
+    fn break_minority(&mut self, mut voters: Vec<usize>, leader: usize, until: Micros) {
         voters.shuffle(&mut self.timing);
         if self.timing.percent(80) {
-            voters.sort_by_key(|(_, m)| *m != leader);
+            voters.sort_by_key(|m| *m != leader);
         }
 
-        for &(at, faulty) in &voters[..(voters.len() - 1) / 2] {
+        for &faulty in &voters[..(voters.len() - 1) / 2] {
             let host = &mut self.hosts[faulty];
-            let trouble = self.timing.random_range(0..4);
-            match trouble {
+            match self.timing.random_range(0..4) {
                 0 | 1 => host.hung_disk = self.now..until,
                 2 => host.process.iter_mut().for_each(|it| it.apply_busy_until = until),
                 _ => {}
             }
-            if trouble < 3 {
-                drill.conditions.voters[at] = Voter::Hung;
-            }
 
             let drops_large = self.timing.percent(30);
-            for &(other_at, other) in voters.iter().filter(|(_, other)| *other != faulty) {
+            for &other in voters.iter().filter(|other| **other != faulty) {
                 let (outward, inward) = ((faulty, other), (other, faulty));
                 let cut: &[(usize, usize)] = match self.timing.random_range(0..8) {
                     0 | 1 => &[outward, inward],
@@ -219,21 +210,18 @@ impl World {
                 if drops_large {
                     self.network.limit(faulty, other, LargeMessages::Dropped, until);
                 }
-                drill
-                    .conditions
-                    .cuts
-                    .extend((drops_large || !cut.is_empty()).then_some((at, other_at)));
             }
         }
     }
 
     fn use_cluster(&mut self, drill: &mut GrayDrill) {
-        for (at, &m) in drill.voters.iter().enumerate() {
+        for &m in &drill.voters {
             if self.now < self.hosts[m].paused_until {
                 continue;
             }
-            let renewal = Request::LeaseKeepAlive(LeaseKeepAliveRequest { id: LEASE });
-            drill.renewals.push((at, self.call(m, renewal)));
+            drill
+                .renewals
+                .push(self.call(m, Request::LeaseKeepAlive(LeaseKeepAliveRequest { id: LEASE })));
 
             // A few are enough where they only queue up.
             if drill.failure == GrayFailure::FaultyMinority || drill.writes.len() < 3 {
@@ -241,21 +229,19 @@ impl World {
                     VALUES_FROM + u32::try_from(drill.writes.len()).expect("a drill is short");
                 let put =
                     requests::request(&Op::Put(Put { value, ..Put::default() }), &Seen::default());
-                drill.writes.push((at, self.call(m, put.expect("a put is a request"))));
+                drill.writes.push(self.call(m, put.expect("a put is a request")));
             }
         }
     }
 
     /// Begins a record of this `span` for the judge. With a `term`, it also shows whether the leader has changed.
-    pub(super) fn liveness_record(
-        &self,
-        span: Span,
-        conditions: Conditions,
-        term: Option<Term>,
-    ) -> Record {
+    ///
+    /// The client asks all voters at once, and needs one response. So the record has a single member, which must serve.
+    pub(super) fn liveness_record(&self, span: Span, is_busy: bool, term: Option<Term>) -> Record {
         let now = self.leader_term().map_or(u64::MAX, |term| term.0);
         let call = |at, term| Call { member: 0, span: at..at, answer: Some(term) };
         let terms = term.map(|term| vec![call(span.start, term.0), call(span.end, now)]);
+        let conditions = Conditions { is_busy, ..Conditions::healthy(1) };
         Record {
             election_timeout: Duration::from_micros(self.election()),
             slack: SLACK,
@@ -265,14 +251,17 @@ impl World {
         }
     }
 
-    fn calls<T>(&self, calls: &[(usize, LiveCall)], read: fn(&Response) -> T) -> Vec<Call<T>> {
-        let call = |(member, call): &(usize, LiveCall)| {
+    /// Of the calls that were sent together, the fastest success counts, unless one says that the lease is lost.
+    fn rounds<T: Copy + Ord>(&self, calls: &[LiveCall], read: fn(&Response) -> T) -> Vec<Call<T>> {
+        let calls = Vec::from_iter(calls.iter().map(|call| {
             let it = &self.history.operations[call.operation];
             let answer =
                 if let Outcome::Answered(it) = &it.outcome { Some(read(it)) } else { None };
-            Call { member: *member, span: it.called_at..it.returned_at, answer }
-        };
-        calls.iter().map(call).collect()
+            Call { member: 0, span: it.called_at..it.returned_at, answer }
+        }));
+        let rounds = calls.chunk_by(|one, next| one.span.start == next.span.start);
+        let rank = |it: &&Call<T>| (it.answer.is_none(), it.answer, it.span.end);
+        rounds.filter_map(|round| round.iter().min_by_key(rank).cloned()).collect()
     }
 
     fn judge_gray_drill(&mut self, drill: &GrayDrill, since: Micros) {
@@ -281,24 +270,25 @@ impl World {
         let start =
             if drill.failure == GrayFailure::PauseAll { end - self.election() } else { since };
         let [start, end] = [start, end].map(Duration::from_micros);
-        let term = drill.term.filter(|_| drill.conditions.is_busy);
-        let mut record = self.liveness_record(start..end, drill.conditions.clone(), term);
+        let is_busy = matches!(drill.failure, GrayFailure::SlowLinks | GrayFailure::BusyApply);
+        let term = drill.term.filter(|_| is_busy);
+        let mut record = self.liveness_record(start..end, is_busy, term);
 
         let is_alive = |it: &Response| matches!(it, Response::LeaseKeepAlive(it) if it.ttl > 0);
-        record.writes = self.calls(&drill.writes, |_| ());
+        record.writes = self.rounds(&drill.writes, |_| ());
         record.leases.push(Lease {
             id: LEASE,
             ttl: Duration::from_secs(self.drill_ttl_seconds().cast_unsigned()),
             granted: start..start,
-            renewals: self.calls(&drill.renewals, is_alive),
+            renewals: self.rounds(&drill.renewals, is_alive),
             lookups: Vec::new(),
         });
 
         // The knobs can make the leader's queue so short that it refuses whole rounds of renewals.
         let is_crowded = self.knobs.reads_max < drill.voters.len();
         // They can also make a checkpoint due before the first renewal, which then has to wait for a write.
-        let may_need_write = drill.conditions.is_busy
-            && self.knobs.checkpoint_interval_ms * MILLISECOND <= 2 * self.election();
+        let may_need_write =
+            is_busy && self.knobs.checkpoint_interval_ms * MILLISECOND <= 2 * self.election();
         self.checkers.liveness(&record, |rule| match rule {
             // The lease was revoked. The witness checks that no renewal succeeded after that.
             _ if drill.failure == GrayFailure::LaggingLeader => false,

@@ -30,7 +30,7 @@ fn key(segment: usize) -> bytes::Bytes {
 impl World {
     /// Sends a write or a read to any member, and does not wait for the response.
     pub(super) fn call_in_segment(&mut self) {
-        // That script predicts the revision of every response, so nobody else may write.
+        // The tenants' script predicts the revision of every response, so nobody else may write.
         if self.knobs.scenario == Scenario::Tenants {
             return;
         }
