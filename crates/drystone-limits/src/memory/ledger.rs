@@ -270,14 +270,17 @@ impl Ledger {
     /// Grants memory to a caller that cannot wait.
     pub(super) fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
         self.check_anonymous(id, bytes)?;
-        // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
-        // the overdraft, though, so it gets no more events while others wait.
-        let may_overdraw =
-            kind == Kind::Pinned && self.is_large(id, kind, bytes) && self.waiters.is_empty();
         if self.grant(id, kind, bytes) {
             return Ok(());
         }
-        if may_overdraw && self.overdraw(id, kind, bytes, 1) {
+
+        // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
+        // the overdraft, though, so it gets no more events while others wait.
+        // It takes one such revision at a time. Smaller events of its other watchers must not hold that back.
+        let Usage { pinned, borrowed, .. } = self.entries[id].usage;
+        let is_first = borrowed[OVERPINNED] == 0 && pinned <= SMALL_BYTES_MAX.max(bytes / 4);
+        let may_overdraw = kind == Kind::Pinned && is_first && self.is_large(id, kind, bytes);
+        if may_overdraw && self.waiters.is_empty() && self.overdraw(id, kind, bytes, 1) {
             self.lend(id, OVERPINNED, bytes.min(self.usage.bytes().saturating_sub(self.limit)));
             return Ok(());
         }

@@ -546,12 +546,39 @@ fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
 }
 
 #[test]
+fn a_stream_overdraws_for_one_revision_at_a_time() {
+    for (earlier, bytes, pins) in
+        [(0, 2 * LIMIT, 1), (MIB, 2 * LIMIT, 1), (0, LIMIT * 3 / 5, 1), (0, LIMIT * 2 / 5, 2)]
+    {
+        let ledger = &mut Ledger::new(LIMIT);
+        let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
+        let pin = |ledger: &mut Ledger, bytes| {
+            ledger.add(events, Kind::Call, bytes);
+            let is_pinned = ledger.try_add(stream, Kind::Pinned, bytes).is_ok();
+            ledger.release(events, Kind::Call, if is_pinned { 0 } else { bytes });
+            is_pinned
+        };
+
+        for _ in 0..3 {
+            assert!(pin(ledger, earlier));
+            assert_eq!((0..6).filter(|_| pin(ledger, bytes)).count(), pins, "{bytes}");
+            let (read, ticket) = ask(ledger, "reader", MIB);
+            assert_eq!(ticket, None);
+            ledger.close(read);
+
+            ledger.release(events, Kind::Call, earlier + pins * bytes);
+            ledger.release(stream, Kind::Pinned, earlier + pins * bytes);
+        }
+    }
+}
+
+#[test]
 fn a_pin_on_the_overdraft_excuses_only_its_own_events_and_only_while_they_exist() {
     let ledger = &mut Ledger::new(LIMIT);
     let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
     let pin_and_flood = |ledger: &mut Ledger, bytes, round: usize| {
         ledger.add(events, Kind::Call, bytes);
-        ledger.try_add(stream, Kind::Pinned, bytes).unwrap();
+        assert!(ledger.try_add(stream, Kind::Pinned, bytes).is_ok() || round > 0);
         for user in 100 * round..100 * (round + 1) {
             flood(ledger, &user.to_string(), Kind::Call, 100_000);
         }
