@@ -25,14 +25,14 @@ pub fn revision_after_loss(source_revision: i64, now_ms: u64) -> i64 {
         .map_or(source_revision.saturating_add(MARGIN), |it| it.max(source_revision + MARGIN_MIN))
 }
 
+/// Whether [`limited_bump`] keeps `revision` from getting ahead of the clock, at this time and any later one.
+pub fn is_bounded_by_clock(revision: i64, now_ms: u64) -> bool {
+    clock_near_or_above(revision, now_ms).is_some()
+}
+
 /// `bump`, or less if it would take `revision` ahead of the clock.
-///
-/// It must pass a copy of the data that has existed since `copied_ms`. If the clock set no limit then, the copy has got
-/// a whole bump, so there is no limit now either.
-pub fn limited_bump(revision: i64, bump: i64, copied_ms: u64, now_ms: u64) -> i64 {
-    let was_limited = copied_ms <= now_ms && clock_near_or_above(revision, copied_ms).is_some();
+pub fn limited_bump(revision: i64, bump: i64, now_ms: u64) -> i64 {
     // Also at the clock, a resume goes twice as far as a copy.
     let least = bump / (2 * MARGIN / MARGIN_MIN);
-    let clock = clock_near_or_above(revision, now_ms).filter(|_| was_limited);
-    clock.map_or(bump, |clock| (clock - revision).clamp(least, bump))
+    clock_near_or_above(revision, now_ms).map_or(bump, |it| (it - revision).clamp(least, bump))
 }

@@ -2,7 +2,7 @@ use crate::findings::{Severity, findings};
 use crate::quorum::{can_stop, failures_tolerated};
 use crate::recover::{Promise, best_survivor};
 use crate::restore::plan::Plan;
-use crate::revisions::{limited_bump, revision_after_loss};
+use crate::revisions::{is_bounded_by_clock, limited_bump, revision_after_loss};
 use crate::{join, replace};
 use drystone_api::adminpb::{ClusterSurvey, Details, Member, Report};
 
@@ -142,10 +142,10 @@ fn a_second_total_loss_gets_a_higher_revision_from_the_same_snapshot() {
 #[test]
 fn no_default_bump_gets_ahead_of_the_restore_after_a_total_loss() {
     let (now, minute, bump) = (1_800_000_000_000, 60_000, 2_000_000_000);
-    assert_eq!(limited_bump(500, bump, now, now), bump);
+    assert_eq!(limited_bump(500, bump, now), bump);
 
     let restored = revision_after_loss(500, now);
-    let resumed = restored + 9 + limited_bump(restored + 9, bump, now, now + minute);
+    let resumed = restored + 9 + limited_bump(restored + 9, bump, now + minute);
     assert!(resumed > restored + 1_000_000);
     assert!(revision_after_loss(restored, now + 2 * minute) > resumed);
 
@@ -153,10 +153,9 @@ fn no_default_bump_gets_ahead_of_the_restore_after_a_total_loss() {
     let recovered = revision_after_loss(restored + 1_000_000, now);
     assert!((restored + 1_000_001..revision_after_loss(500, now + minute)).contains(&recovered));
 
-    // An explicit bump, a wrong clock, and the random times in the transfer IDs of 0.4.
-    assert_eq!(limited_bump(restored + bump, bump, now, now), bump);
-    assert_eq!(limited_bump(500, bump, 0, 0), bump);
-    assert_eq!([0, 2 * now].map(|it| limited_bump(restored, bump, it, now)), [bump; 2]);
+    // An explicit bump, or a wrong clock.
+    assert_eq!(limited_bump(restored + bump, bump, now), bump);
+    assert_eq!(limited_bump(500, bump, 0), bump);
 }
 
 #[test]
@@ -169,9 +168,12 @@ fn a_resume_passes_a_copy_with_the_default_bump_whenever_either_happens() {
     for lead in leads.into_iter().flat_map(|it| [it, -it]) {
         let revision = revision_after_loss(0, exported_at) + lead;
         for (at, copied_at) in times.into_iter().enumerate() {
-            let of_copy = limited_bump(revision, bump, copied_at, copied_at);
+            let of_copy = limited_bump(revision, bump, copied_at);
             for resumed_at in &times[at..] {
-                let resumed = limited_bump(revision, 2 * bump, exported_at, *resumed_at);
+                let resumed = match is_bounded_by_clock(revision, exported_at) {
+                    true => limited_bump(revision, 2 * bump, *resumed_at),
+                    false => 2 * bump,
+                };
                 // The copy's own writes need room too.
                 let has_run = *resumed_at > copied_at + 600_000;
                 assert!(

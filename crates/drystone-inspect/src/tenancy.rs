@@ -128,16 +128,9 @@ fn service(transport: Transport) -> TenancyClient<Transport> {
     TenancyClient::new(transport).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
-/// The time in seconds, followed by 32 random bits.
+/// A random number.
 fn new_id() -> u64 {
-    (crate::now_ms() / 1_000) << 32 | RandomState::new().hash_one(0) >> 32
-}
-
-/// When the transfer with this ID began. Up to release 0.4, IDs were random, and so is their time.
-#[doc(hidden)]
-#[must_use]
-pub fn began_ms(transfer_id: u64) -> u64 {
-    (transfer_id >> 32) * 1_000
+    RandomState::new().hash_one(0)
 }
 
 /// Repeats a call while the cluster is unavailable. The call must be safe to repeat.

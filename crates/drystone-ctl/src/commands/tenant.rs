@@ -9,7 +9,6 @@ pub(crate) use relocate::relocate;
 pub(crate) use resume::resume;
 pub(crate) use transfer::{export, import, restore};
 
-use drystone_admin::revisions::limited_bump;
 use drystone_api::drystonepb::{Tenant, TenantName, TenantSettings, tenancy_change::Change};
 use drystone_api::transferpb::Phase;
 use drystone_go::format_bytes;
@@ -27,22 +26,11 @@ const RAISED: &str = "Note: the cluster's revision was raised. Take new snapshot
 
 /// The default of `tenant import`, and what the manual passes to etcdutl.
 const USUAL_BUMP: i64 = 1_000_000_000;
+/// The upper half of the transfer ID of an export whose copies stay behind the clock. Others may have got a whole bump.
+const BEHIND_CLOCK: u64 = 0x5d1a_86c0;
 
 fn given_bump(context: &Context<'_>) -> Option<i64> {
     context.flags.changed("bump-revision").then(|| context.flags.int("bump-revision"))
-}
-
-/// `usual`, or less after a recovery, because a revision ahead of the clock would fall in a restore after a total loss.
-fn default_bump(context: &mut Context<'_>, revision: i64, usual: i64, copied_ms: u64) -> i64 {
-    let bump = limited_bump(revision, usual, copied_ms, drystone_inspect::now_ms());
-    if bump < usual {
-        context.err(format!(
-            "Warning: revision {revision} is from a recently recovered or restored cluster, so the \
-             default bump is only {bump}. If the tenant's clients have seen higher revisions \
-             elsewhere, restart them. --bump-revision overrides this, but not afterward."
-        ));
-    }
-    bump
 }
 
 fn name(context: &Context<'_>) -> Result<String, Failure> {

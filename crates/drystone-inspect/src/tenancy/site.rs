@@ -35,6 +35,9 @@ pub struct TenantSite {
     /// Follows the size of the values.
     page_keys: AtomicUsize,
     began: Instant,
+    /// The upper half of its transfer IDs, which the cluster keeps for a later command to read.
+    #[doc(hidden)]
+    pub id_tag: Option<u64>,
 }
 
 impl TenantSite {
@@ -55,6 +58,7 @@ impl TenantSite {
             batch_bytes_max: BATCH_BYTES_MAX.min(request_bytes_max / 2),
             page_keys: AtomicUsize::new(crate::view::FIRST_PAGE_KEYS),
             began: Instant::now(),
+            id_tag: None,
         }
     }
 }
@@ -145,7 +149,7 @@ impl Site for TenantSite {
     }
 
     fn random(&self) -> u64 {
-        super::new_id()
+        self.id_tag.map_or_else(super::new_id, |tag| tag << 32 | super::new_id() >> 32)
     }
 
     fn now(&self) -> Duration {

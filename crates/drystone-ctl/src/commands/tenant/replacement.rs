@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use drystone_admin::revisions::limited_bump;
 use drystone_api::drystonepb::Tenant;
 use drystone_api::transferpb::Phase;
 use drystone_inspect::tenancy::{self, Contents, Import, Method, Purpose, TenantSite};
@@ -14,7 +15,7 @@ use drystone_transfer::{Replaced, Site as _};
 use drystone_types::KeyRange;
 
 use super::resume::{exported_warning, reclaim, reclaim_bump};
-use super::{RAISED, USUAL_BUMP, default_bump};
+use super::{RAISED, USUAL_BUMP};
 use crate::commands::inspect::{Field, Records, Waiter, keys};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -50,12 +51,11 @@ impl Replacement {
         let (tenant, mut import) = self.plan(context, file, bump).await?;
         self.inspector.progress().clear();
 
-        // An exported tenant is first resumed. `--bump-revision` may raise that bump, but not lower it.
+        // An exported tenant is first resumed, with a bump that `--bump-revision` cannot lower.
         let mut reclaims_by = None;
         if import.phase == Phase::Exported && import.method == Method::Restore {
             let found = self.waiter.wait(import.site.describe(false)).await?;
-            let given = bump.filter(|it| *it >= 2 * USUAL_BUMP).map(|_| 2 * USUAL_BUMP);
-            reclaims_by = Some(given.unwrap_or_else(|| reclaim_bump(context, &found)));
+            reclaims_by = Some(reclaim_bump(context, &found));
         }
         self.waiter.wait(check_risks(context, &self.name, &import, source)).await?;
 
@@ -125,8 +125,7 @@ impl Replacement {
         let contents =
             waiter.wait(Contents::read(file, folder, &tenant.prefix, inspector.progress())).await?;
         let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
-        let bump = bump
-            .unwrap_or_else(|| default_bump(context, contents.revision(), USUAL_BUMP, now_ms()));
+        let bump = bump.unwrap_or(limited_bump(contents.revision(), USUAL_BUMP, now_ms()));
         Ok((tenant.clone(), waiter.wait(Import::plan(site, &tenancy, contents, bump)).await?))
     }
 

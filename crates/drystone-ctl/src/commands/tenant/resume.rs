@@ -1,11 +1,12 @@
 //! `tenant resume`.
 
+use drystone_admin::revisions::limited_bump;
 use drystone_api::drystonepb::{TenantName, tenancy_change::Change};
 use drystone_api::transferpb::{Description, Phase, step::Action};
-use drystone_inspect::tenancy::{TenantSite, began_ms};
+use drystone_inspect::tenancy::TenantSite;
 use drystone_transfer::{Site as _, Transfer, tenant_of};
 
-use super::{RAISED, USUAL_BUMP, default_bump, given_bump, name, report};
+use super::{BEHIND_CLOCK, RAISED, USUAL_BUMP, given_bump, name, report};
 use crate::commands::inspect::open;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -103,9 +104,23 @@ pub(super) fn exported_warning(name: &str) -> String {
     )
 }
 
-/// Twice the bump of an import, which the tenant's clients may have seen elsewhere.
+/// Twice the bump of an import, which the tenant's clients may have seen elsewhere. It stops at the clock if the copy
+/// did, because a revision ahead of the clock would fall in a restore after a total loss.
 pub(super) fn reclaim_bump(context: &mut Context<'_>, found: &Description) -> i64 {
-    default_bump(context, found.revision, 2 * USUAL_BUMP, began_ms(found.transfer_id))
+    let whole = 2 * USUAL_BUMP;
+    if found.phase() == Phase::Exported && found.transfer_id >> 32 != BEHIND_CLOCK {
+        return whole;
+    }
+
+    let bump = limited_bump(found.revision, whole, drystone_inspect::now_ms());
+    if bump < whole && given_bump(context).is_none_or(|it| it == 0) {
+        context.err(format!(
+            "Warning: this cluster was recently recovered or restored, so the default bump is only \
+             {bump}. If the tenant's clients have seen higher revisions elsewhere, restart them. \
+             `tenant resume --bump-revision` overrides this, but only until the tenant is active."
+        ));
+    }
+    bump
 }
 
 /// Takes back a tenant with this version, above the revisions that its clients saw elsewhere. Returns its new version.

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use drystone_admin::revisions::limited_bump;
+use drystone_admin::revisions::{is_bounded_by_clock, limited_bump};
 use drystone_api::drystonepb::Tenant;
 use drystone_inspect::tenancy::{self, Contents, Exported, Purpose, TenantSite, TenantState};
 use drystone_inspect::text::shell_word;
-use drystone_inspect::{Inspector, KeySelection, Point, View};
+use drystone_inspect::{Inspector, KeySelection, Point, View, now_ms};
 
 use super::replacement::{Replacement, import_command, require_current};
-use super::{USUAL_BUMP, given_bump, name};
+use super::{BEHIND_CLOCK, USUAL_BUMP, given_bump, name};
 use crate::commands::exact_args;
 use crate::commands::inspect::{Field, Waiter, keys, open_with_settings, required_point, warn_of};
 use crate::context::{Context, Limit};
@@ -38,8 +38,7 @@ pub(crate) async fn export(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
 
     // A resume is limited in the same way, and must still pass the copy's revision.
-    let now_ms = drystone_inspect::now_ms();
-    let bump = limited_bump(view.revision, USUAL_BUMP, now_ms, now_ms);
+    let bump = limited_bump(view.revision, USUAL_BUMP, now_ms());
     if leaving.is_some() && bump < USUAL_BUMP {
         context.err(format!(
             "Note: this cluster was recently recovered or restored. If you restore the file with \
@@ -67,16 +66,16 @@ async fn site_if_frozen(
     let cluster = inspector.cluster()?;
     let tenancy = cluster.tenancy().await?;
     let tenant = tenancy.local_tenant(name)?;
+    let found = cluster.describe_tenant(name, false).await?;
     match tenancy::state(tenant) {
         TenantState::Active => context.err(format!(
             "Note: tenant {name} is not frozen, so it may make writes that this export does not \
              include."
         )),
-        TenantState::Frozen if cluster.describe_tenant(name, false).await?.is_supported => {
-            return Ok(Some((
-                TenantSite::new(cluster, &tenancy, tenant, inspector.progress()),
-                tenant.version,
-            )));
+        TenantState::Frozen if found.is_supported => {
+            let mut site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
+            site.id_tag = is_bounded_by_clock(found.revision, now_ms()).then_some(BEHIND_CLOCK);
+            return Ok(Some((site, tenant.version)));
         }
         TenantState::Frozen => context.err(format!(
             "Warning: some members of this cluster run version 0.2, so the cluster keeps \

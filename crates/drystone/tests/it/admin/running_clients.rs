@@ -92,15 +92,26 @@ fn after_a_recovery_a_resume_still_passes_a_copy_with_the_bump_that_the_export_n
     site.ok("ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k v");
     assert!(![export, resume].iter().any(|it| site.ok(it).contains("--bump-revision")));
 
+    // The revision jumps to the clock between this export and its resume.
+    site.ok(export);
     site.assert_equal_hashes();
     site.kill(2);
     site.eventually("drystone utl recover --data-dir d1 -y");
+    assert!(site.ok(resume).contains("the default bump is only"));
+
     let note = site.ok(export);
     let (_, rest) = note.split_once("--bump-revision=").expect(&note);
     let bump: i64 = rest.split_once(',').unwrap().0.parse().unwrap();
     let of_copy = site.revision() + bump;
 
     assert!(site.ok(resume).contains("the default bump is only"));
+    assert!(site.revision() > of_copy);
+
+    // Just too far ahead of the clock for a limit, so a copy gets a whole bump. The resume must pass that too.
+    site.ok(&format!("{export}; ctl tenant resume shop --bump-revision=20000000"));
+    assert!(!site.ok(export).contains("--bump-revision"));
+    let of_copy = site.revision() + 1_000_000_000;
+    site.ok(resume);
     assert!(site.revision() > of_copy);
 }
 
