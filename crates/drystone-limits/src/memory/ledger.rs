@@ -276,11 +276,12 @@ impl Ledger {
 
         // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
         // the overdraft, though, so it gets no more events while others wait.
-        // It takes one such revision at a time. Smaller events of its other watchers must not hold that back.
+        // It takes one huge revision at a time. That and the ordinary events of its other watchers pass each other.
         let Usage { pinned, borrowed, .. } = self.entries[id].usage;
         let is_first = borrowed[OVERPINNED] == 0 && pinned <= SMALL_BYTES_MAX.max(bytes / 4);
-        let may_overdraw = kind == Kind::Pinned && is_first && self.is_large(id, kind, bytes);
-        if may_overdraw && self.waiters.is_empty() && self.overdraw(id, kind, bytes, 1) {
+        let is_next = (is_first || bytes <= self.limit / PARTS) && self.waiters.is_empty();
+        let may_overdraw = kind == Kind::Pinned && is_next && self.is_large(id, kind, bytes);
+        if may_overdraw && self.overdraw(id, kind, bytes, 1) {
             self.lend(id, OVERPINNED, bytes.min(self.usage.bytes().saturating_sub(self.limit)));
             return Ok(());
         }

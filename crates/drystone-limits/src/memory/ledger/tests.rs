@@ -562,12 +562,13 @@ fn a_stream_overdraws_for_one_revision_at_a_time() {
         for _ in 0..3 {
             assert!(pin(ledger, earlier));
             assert_eq!((0..6).filter(|_| pin(ledger, bytes)).count(), pins, "{bytes}");
+            assert!(pin(ledger, 100_000), "its other watchers must not fall behind a compaction");
             let (read, ticket) = ask(ledger, "reader", MIB);
             assert_eq!(ticket, None);
             ledger.close(read);
 
-            ledger.release(events, Kind::Call, earlier + pins * bytes);
-            ledger.release(stream, Kind::Pinned, earlier + pins * bytes);
+            ledger.release(events, Kind::Call, earlier + pins * bytes + 100_000);
+            ledger.release(stream, Kind::Pinned, earlier + pins * bytes + 100_000);
         }
     }
 }
@@ -578,7 +579,7 @@ fn a_pin_on_the_overdraft_excuses_only_its_own_events_and_only_while_they_exist(
     let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
     let pin_and_flood = |ledger: &mut Ledger, bytes, round: usize| {
         ledger.add(events, Kind::Call, bytes);
-        assert!(ledger.try_add(stream, Kind::Pinned, bytes).is_ok() || round > 0);
+        ledger.try_add(stream, Kind::Pinned, bytes).unwrap();
         for user in 100 * round..100 * (round + 1) {
             flood(ledger, &user.to_string(), Kind::Call, 100_000);
         }
