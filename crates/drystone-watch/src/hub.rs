@@ -103,8 +103,8 @@ pub struct Hub {
     shares: Shares,
     /// The time for the rates of shares.
     now: Duration,
-    /// Stalled streams that have nothing to drain, with the bytes that had no memory, and when they are tried again.
-    starved: VecDeque<(StreamId, usize)>,
+    /// Stalled streams that have nothing to drain, and when they are tried again.
+    starved: VecDeque<StreamId>,
     retry_at: Duration,
 }
 
@@ -517,7 +517,7 @@ impl Hub {
 
     fn unstall(&mut self, stream_slot: Slot) {
         let stream = &mut self.streams[stream_slot];
-        stream.stalled = false;
+        (stream.stalled, stream.refused_bytes) = (false, 0);
         mark!("watch.stream_went_on");
         for slot in &stream.unsynced {
             self.positions.set_runnable(&mut self.shares, &self.watchers[*slot], *slot, true);
@@ -537,8 +537,9 @@ impl Hub {
             self.announce(stream_slot);
         } else {
             if !stream.stalled && stream.queue.is_empty() {
-                self.starved.push_back((stream.id, watcher.pending.size().iter().sum()));
+                self.starved.push_back(stream.id);
             }
+            stream.refused_bytes = stream.refused_bytes.max(watcher.pending.size().iter().sum());
             stream.queue.report([0; 2]);
             watcher.pending = Pending::default();
             self.stall(stream_slot);

@@ -37,6 +37,8 @@ pub(crate) struct Stream {
     pub(crate) compacted: usize,
     /// The queue was full and has not been half emptied since: no events until then.
     pub(crate) stalled: bool,
+    /// The most that one of its watchers could not queue when it stalled.
+    pub(crate) refused_bytes: usize,
     /// The caller was notified that there is output.
     pub(crate) announced: bool,
     /// The stream is in the list for the next [`Hub::ready_streams`](crate::Hub::ready_streams).
@@ -61,6 +63,7 @@ impl Stream {
             future: 0,
             compacted: 0,
             stalled: false,
+            refused_bytes: 0,
             announced: false,
             listed: false,
             progress_wanted: false,

@@ -33,19 +33,20 @@ impl Hub {
 
         let mut resumed_bytes = 0;
         for _ in 0..self.starved.len() {
-            let (stream, bytes) = self.starved.pop_front().expect("it was counted");
+            let stream = self.starved.pop_front().expect("it was counted");
             let Some(&slot) = self.stream_slots.get(&stream) else { continue };
             if !self.streams[slot].stalled {
                 continue;
             }
             // It will read and encode the events again, so they count as its own.
+            let bytes = self.streams[slot].refused_bytes;
             let has_room = self.streams[slot].queue.report([0, bytes]);
             self.streams[slot].queue.report([0; 2]);
             if has_room {
                 self.unstall(slot);
                 resumed_bytes += bytes;
             } else {
-                self.starved.push_back((stream, bytes));
+                self.starved.push_back(stream);
             }
             if resumed_bytes >= self.config.queue_bytes_max {
                 break;

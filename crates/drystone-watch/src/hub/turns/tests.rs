@@ -183,3 +183,25 @@ fn a_stream_without_memory_queues_nothing_loses_nothing_and_delays_nobody() {
         fixture.hub.check();
     }
 }
+
+#[test]
+fn a_stream_without_memory_reads_history_only_once_its_largest_watcher_has_room() {
+    let mut fixture = Fixture::new(Config::default());
+    fixture.put(NOISY, 100_000);
+    let stream = fixture.hub.open_stream(Duration::ZERO);
+    for prev_kv in [false, true] {
+        fixture.hub.create(stream, Create { prev_kv, ..key_of(NOISY) });
+    }
+    fixture.events(stream);
+    let room = Room::default();
+    fixture.hub.meter_queue(stream, Box::new(room.clone()));
+    fixture.put(NOISY, 1);
+
+    for (bytes, resumes) in [(50_000, false), (200_000, true)] {
+        room.0.store(bytes, Ordering::Relaxed);
+        (0..100).for_each(|_| fixture.pass());
+        assert_eq!(fixture.hub.wants_catch_up(), resumes);
+    }
+    fixture.hub.catch_up(&fixture.store, 100).unwrap();
+    assert_eq!(fixture.events(stream), 2);
+}
