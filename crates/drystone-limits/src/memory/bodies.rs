@@ -252,8 +252,16 @@ impl HttpBody for CountedResponse {
             if is_paid && !call.demand.is_converted {
                 return data;
             }
-            call.update_response(0, |response| response.sending += data.len());
-            Bytes::from_owner(Owner { _guard: Sending(call.clone(), data.len()), data })
+
+            let bytes = data.len();
+            call.update_response(0, |response| response.sending += bytes);
+            let sending = scopeguard::guard(call.clone(), move |call| {
+                call.update_response(0, |response| {
+                    response.sending -= bytes;
+                    response.paused.take().into_iter().for_each(Waker::wake);
+                });
+            });
+            Bytes::from_owner(Owner { data, _guard: sending })
         };
         Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(count))))
     }
@@ -264,17 +272,5 @@ impl HttpBody for CountedResponse {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
-    }
-}
-
-/// So many bytes of a response that the transport has taken.
-struct Sending(Arc<Reservation>, usize);
-
-impl Drop for Sending {
-    fn drop(&mut self) {
-        self.0.update_response(0, |response| {
-            response.sending -= self.1;
-            response.paused.take().into_iter().for_each(Waker::wake);
-        });
     }
 }
