@@ -26,7 +26,7 @@ const RAISED: &str = "Note: the cluster's revision was raised. Take new snapshot
 
 /// The default of `tenant import`, and what the manual passes to etcdutl.
 const USUAL_BUMP: i64 = 1_000_000_000;
-/// The upper half of the transfer ID of an export whose copies stay behind the clock. Others may have got a whole bump.
+/// The upper half of the ID of an export or a move whose copy stays behind the clock. Others may have got a whole bump.
 const BEHIND_CLOCK: u64 = 0x5d1a_86c0;
 
 fn given_bump(context: &Context<'_>) -> Option<i64> {

@@ -1,11 +1,12 @@
 //! `tenant move`.
 
-use drystone_inspect::Inspector;
+use drystone_admin::revisions::is_bounded_by_clock;
 use drystone_inspect::tenancy::TenantSite;
+use drystone_inspect::{Inspector, now_ms};
 use drystone_transfer::{Move, Moved, Plan};
 
 use super::replacement::UNASKED_RAISE_MAX;
-use super::{name, report};
+use super::{BEHIND_CLOCK, name, report};
 use crate::commands::inspect::{Field, keys, open_with_settings};
 use crate::commands::quota::warn_if_overcommitted;
 use crate::context::{Context, Limit};
@@ -35,11 +36,9 @@ pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure>
     let target = Inspector::of_cluster(client, None, progress.clone());
     let there = waiter.wait(target.cluster()?.tenancy()).await.map_err(of_target)?;
 
-    let procedure = Move {
-        source: &TenantSite::new(source.cluster()?, &here, tenant, progress),
-        target: &TenantSite::new(target.cluster()?, &there, tenant, progress),
-    };
-    let (plan, from, onto) = waiter.wait(procedure.plan()).await?;
+    let mut old = TenantSite::new(source.cluster()?, &here, tenant, progress);
+    let new = TenantSite::new(target.cluster()?, &there, tenant, progress);
+    let (plan, from, onto) = waiter.wait(Move { source: &old, target: &new }.plan()).await?;
     let action = match plan {
         Plan::Nothing => format!("Tenant {name} is already on {to}"),
         Plan::Open => format!("Finish moving tenant {name} to {to}"),
@@ -72,7 +71,9 @@ pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure>
         waiter.wait(context.confirm(&format!("{action}?"))).await?;
     }
 
-    let moved = waiter.wait(procedure.run()).await;
+    let highest = from.revision.max(onto.revision);
+    old.id_tag = is_bounded_by_clock(highest, now_ms()).then_some(BEHIND_CLOCK);
+    let moved = waiter.wait(Move { source: &old, target: &new }.run()).await;
     let Moved { keys: count, leases, held } = moved.inspect_err(|_| context.err(UNFINISHED))?;
     let text = format!(
         "Tenant {name} is now on {to} with {}. Point the tenant's clients to that cluster.\n\

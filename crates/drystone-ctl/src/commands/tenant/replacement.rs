@@ -51,11 +51,11 @@ impl Replacement {
         let (tenant, mut import) = self.plan(context, file, bump).await?;
         self.inspector.progress().clear();
 
-        // An exported tenant is first resumed, with a bump that `--bump-revision` cannot lower.
-        let mut reclaims_by = None;
+        // An exported tenant is first resumed, with a bump that `--bump-revision` can only free from its limit.
+        let mut seen_elsewhere = None;
         if import.phase == Phase::Exported && import.method == Method::Restore {
             let found = self.waiter.wait(import.site.describe(false)).await?;
-            reclaims_by = Some(reclaim_bump(context, &found));
+            seen_elsewhere = Some(found.revision.saturating_add(reclaim_bump(context, &found)));
         }
         self.waiter.wait(check_risks(context, &self.name, &import, source)).await?;
 
@@ -73,8 +73,8 @@ impl Replacement {
                 import.while_held(&mut version, self.save(context, &tenant)).await?
             };
             let mut version = version;
-            if let Some(bump) = reclaims_by {
-                version = self.waiter.wait(reclaim(&import.site, version, bump)).await?;
+            if let Some(seen) = seen_elsewhere {
+                version = self.waiter.wait(reclaim(&import.site, version, seen)).await?;
             }
             self.has_begun = true;
             Ok::<_, Failure>((saved, self.waiter.wait(Box::pin(import.run(version))).await?))

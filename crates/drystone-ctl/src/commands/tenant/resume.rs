@@ -91,7 +91,7 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
         context.confirm(&question).await?;
     }
 
-    reclaim(site, version, bump).await?;
+    reclaim(site, version, found.revision.saturating_add(bump)).await?;
     context.err(RAISED);
     Ok(())
 }
@@ -108,12 +108,12 @@ pub(super) fn exported_warning(name: &str) -> String {
 /// did, because a revision ahead of the clock would fall in a restore after a total loss.
 pub(super) fn reclaim_bump(context: &mut Context<'_>, found: &Description) -> i64 {
     let whole = 2 * USUAL_BUMP;
-    if found.phase() == Phase::Exported && found.transfer_id >> 32 != BEHIND_CLOCK {
+    if found.transfer_id >> 32 != BEHIND_CLOCK || given_bump(context) >= Some(whole) {
         return whole;
     }
 
     let bump = limited_bump(found.revision, whole, drystone_inspect::now_ms());
-    if bump < whole && given_bump(context).is_none_or(|it| it == 0) {
+    if bump < whole {
         context.err(format!(
             "Warning: this cluster was recently recovered or restored, so the default bump is only \
              {bump}. If the tenant's clients have seen higher revisions elsewhere, restart them. \
@@ -123,10 +123,9 @@ pub(super) fn reclaim_bump(context: &mut Context<'_>, found: &Description) -> i6
     bump
 }
 
-/// Takes back a tenant with this version, above the revisions that its clients saw elsewhere. Returns its new version.
-pub(super) async fn reclaim(site: &TenantSite, version: u64, bump: i64) -> Result<u64, Failure> {
+/// Takes back a tenant with this version, above the revisions that its clients have `seen` elsewhere. Returns its new version.
+pub(super) async fn reclaim(site: &TenantSite, version: u64, seen: i64) -> Result<u64, Failure> {
     let transfer = Transfer::new(site);
-    let seen = site.describe(false).await?.revision.saturating_add(bump);
     transfer.step_from(version, Action::Reclaim(seen)).await?;
     Ok(tenant_of(&transfer.describe(false).await?).map_or(0, |it| it.version))
 }

@@ -90,10 +90,11 @@ fn after_a_recovery_a_resume_still_passes_a_copy_with_the_bump_that_the_export_n
         "first; ctl tenant freeze shop; rm -f shop.db; ctl tenant export shop shop.db 2>&1";
     let resume = "first; ctl tenant resume shop 2>&1";
     site.ok("ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k v");
-    assert!(![export, resume].iter().any(|it| site.ok(it).contains("--bump-revision")));
+    assert!(!site.ok(export).contains("--bump-revision"));
+    assert!(!site.ok(resume).contains("the default bump is only"));
 
     // The revision jumps to the clock between this export and its resume.
-    site.ok(export);
+    site.ok(&format!("{export}; cp shop.db old.db"));
     site.assert_equal_hashes();
     site.kill(2);
     site.eventually("drystone utl recover --data-dir d1 -y");
@@ -107,8 +108,12 @@ fn after_a_recovery_a_resume_still_passes_a_copy_with_the_bump_that_the_export_n
     assert!(site.ok(resume).contains("the default bump is only"));
     assert!(site.revision() > of_copy);
 
-    // Just too far ahead of the clock for a limit, so a copy gets a whole bump. The resume must pass that too.
-    site.ok(&format!("{export}; ctl tenant resume shop --bump-revision=20000000"));
+    // A whole bump that is asked for also applies when the tenant returns through an older file.
+    let before = site.revision();
+    site.ok(&format!("{export}; ctl tenant import shop old.db -y --bump-revision=2000000000"));
+    assert!(site.revision() > before + 2_000_000_000);
+
+    // The cluster is now ahead of the clock, so a copy gets a whole bump. The resume must pass that too.
     assert!(!site.ok(export).contains("--bump-revision"));
     let of_copy = site.revision() + 1_000_000_000;
     site.ok(resume);
