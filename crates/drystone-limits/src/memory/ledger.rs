@@ -313,7 +313,11 @@ impl Ledger {
 
         // A stream keeps its overdraft until it is small again, and has sent the response that it made with it.
         let is_done = lasting > 0 && large == 0 && (kind == Kind::Response || calls == 0);
-        self.overdrafts = self.overdrafts.map(|it| it.filter(|it| *it != id || !is_done));
+        // One that only pins events may stay behind forever, so it also loses the overdraft below the limit.
+        let is_needed =
+            |it: Id| self.entries[it].usage.calls > 0 || self.usage.bytes() > self.limit;
+        let keeps = |it: &Id| (*it != id || !is_done) && is_needed(*it);
+        self.overdrafts = self.overdrafts.map(|it| it.filter(keeps));
         self.serve_lines();
     }
 

@@ -34,10 +34,9 @@ impl Hub {
         let mut resumed_bytes = 0;
         for _ in 0..self.starved.len() {
             let stream = self.starved.pop_front().expect("it was counted");
-            let Some(&slot) = self.stream_slots.get(&stream) else { continue };
-            if !self.streams[slot].stalled {
-                continue;
-            }
+            let slot = self.stream_slots.get(&stream).filter(|it| self.streams[**it].stalled);
+            let Some(&slot) = slot else { continue };
+
             // It will read and encode the events again, so they count as its own.
             let bytes = self.streams[slot].refused_bytes;
             let has_room = self.streams[slot].queue.report([0, bytes]);

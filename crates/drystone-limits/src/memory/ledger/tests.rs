@@ -574,6 +574,25 @@ fn a_stream_overdraws_for_one_revision_at_a_time() {
 }
 
 #[test]
+fn a_stream_that_stays_behind_does_not_keep_the_overdraft_below_the_limit() {
+    for behind in [60_000, 400_000] {
+        let ledger = &mut Ledger::new(LIMIT);
+        let [events, slow, fast] =
+            ["events", "slow", "fast"].map(|it| ledger.open_connection(it.into()));
+        ledger.try_add(slow, Kind::Pinned, behind).unwrap();
+
+        // The slow one is first, while the revision that the fast one needs is being encoded.
+        ledger.add(events, Kind::Call, 2 * LIMIT);
+        ledger.try_add(slow, Kind::Pinned, 50_000).unwrap();
+        assert_eq!(ledger.try_add(fast, Kind::Pinned, 2 * LIMIT), Err(Refused));
+        ledger.release(events, Kind::Call, 2 * LIMIT);
+
+        ledger.add(events, Kind::Call, 2 * LIMIT);
+        assert_eq!(ledger.try_add(fast, Kind::Pinned, 2 * LIMIT), Ok(()));
+    }
+}
+
+#[test]
 fn a_pin_on_the_overdraft_excuses_only_its_own_events_and_only_while_they_exist() {
     let ledger = &mut Ledger::new(LIMIT);
     let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
