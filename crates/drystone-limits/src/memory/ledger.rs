@@ -279,9 +279,9 @@ impl Ledger {
         // It takes one huge revision at a time. That and the ordinary events of its other watchers pass each other.
         let Usage { pinned, borrowed, .. } = self.entries[id].usage;
         let is_first = borrowed[OVERPINNED] == 0 && pinned <= SMALL_BYTES_MAX.max(bytes / 4);
-        let is_next = (is_first || bytes <= self.limit / PARTS) && self.waiters.is_empty();
+        let is_next = is_first || self.overdrafts[1] == Some(id) && bytes <= self.limit / PARTS;
         let may_overdraw = kind == Kind::Pinned && is_next && self.is_large(id, kind, bytes);
-        if may_overdraw && self.overdraw(id, kind, bytes, 1) {
+        if may_overdraw && self.waiters.is_empty() && self.overdraw(id, kind, bytes, 1) {
             self.lend(id, OVERPINNED, bytes.min(self.usage.bytes().saturating_sub(self.limit)));
             return Ok(());
         }
@@ -313,10 +313,10 @@ impl Ledger {
 
         // A stream keeps its overdraft until it is small again, and has sent the response that it made with it.
         let is_done = lasting > 0 && large == 0 && (kind == Kind::Response || calls == 0);
-        // One that only pins events may stay behind forever, so it also loses the overdraft below the limit.
-        let is_needed =
-            |it: Id| self.entries[it].usage.calls > 0 || self.usage.bytes() > self.limit;
-        let keeps = |it: &Id| (*it != id || !is_done) && is_needed(*it);
+        // It may stay behind forever, so below the limit a short backlog of events is not enough to keep it.
+        let is_over = self.usage.bytes() > self.limit;
+        let needs_it = |usage: &Usage| is_over || usage.calls > 0 || usage.pinned > self.limit / 16;
+        let keeps = |it: &Id| (*it != id || !is_done) && needs_it(&self.entries[*it].usage);
         self.overdrafts = self.overdrafts.map(|it| it.filter(keeps));
         self.serve_lines();
     }

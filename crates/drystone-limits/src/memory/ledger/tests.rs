@@ -575,7 +575,7 @@ fn a_stream_overdraws_for_one_revision_at_a_time() {
 
 #[test]
 fn a_stream_that_stays_behind_does_not_keep_the_overdraft_below_the_limit() {
-    for behind in [60_000, 400_000] {
+    for behind in [60_000, 400_000, LIMIT / 8] {
         let ledger = &mut Ledger::new(LIMIT);
         let [events, slow, fast] =
             ["events", "slow", "fast"].map(|it| ledger.open_connection(it.into()));
@@ -583,12 +583,27 @@ fn a_stream_that_stays_behind_does_not_keep_the_overdraft_below_the_limit() {
 
         // The slow one is first, while the revision that the fast one needs is being encoded.
         ledger.add(events, Kind::Call, 2 * LIMIT);
-        ledger.try_add(slow, Kind::Pinned, 50_000).unwrap();
-        assert_eq!(ledger.try_add(fast, Kind::Pinned, 2 * LIMIT), Err(Refused));
+        assert_eq!(ledger.try_add(slow, Kind::Pinned, 50_000).is_ok(), behind <= SMALL_BYTES_MAX);
         ledger.release(events, Kind::Call, 2 * LIMIT);
 
         ledger.add(events, Kind::Call, 2 * LIMIT);
         assert_eq!(ledger.try_add(fast, Kind::Pinned, 2 * LIMIT), Ok(()));
+    }
+}
+
+#[test]
+fn a_second_copy_of_a_huge_revision_waits_until_the_first_is_nearly_sent() {
+    for (rest, is_admitted) in [(LIMIT / 2, false), (LIMIT / 8, false), (LIMIT / 32, true)] {
+        let ledger = &mut Ledger::new(LIMIT);
+        let [events, first] = ["events", "first"].map(|it| ledger.open_connection(it.into()));
+        ledger.add(first, Kind::State, 1);
+        ledger.add(events, Kind::Call, 2 * LIMIT);
+        ledger.try_add(first, Kind::Pinned, 2 * LIMIT).unwrap();
+        ledger.release(first, Kind::Pinned, 2 * LIMIT - rest);
+        ledger.release(events, Kind::Call, 2 * LIMIT - rest);
+
+        ledger.add(events, Kind::Call, 2 * LIMIT);
+        assert_eq!(is_granted(ledger, "second", Kind::Pinned, 2 * LIMIT), is_admitted, "{rest}");
     }
 }
 
