@@ -66,22 +66,24 @@ async fn site_if_frozen(
     let cluster = inspector.cluster()?;
     let tenancy = cluster.tenancy().await?;
     let tenant = tenancy.local_tenant(name)?;
-    let found = cluster.describe_tenant(name, false).await?;
     match tenancy::state(tenant) {
         TenantState::Active => context.err(format!(
             "Note: tenant {name} is not frozen, so it may make writes that this export does not \
              include."
         )),
-        TenantState::Frozen if found.is_supported => {
-            let mut site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
-            site.id_tag = is_bounded_by_clock(found.revision, now_ms()).then_some(BEHIND_CLOCK);
-            return Ok(Some((site, tenant.version)));
+        TenantState::Frozen => {
+            let found = cluster.describe_tenant(name, false).await?;
+            if found.is_supported {
+                let mut site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
+                site.id_tag = is_bounded_by_clock(found.revision, now_ms()).then_some(BEHIND_CLOCK);
+                return Ok(Some((site, tenant.version)));
+            }
+            context.err(format!(
+                "Warning: some members of this cluster run version 0.2, so the cluster keeps \
+                 renewing the leases of tenant {name}. Run `drystone ctl tenant remove {name}` \
+                 before you import the file elsewhere."
+            ));
         }
-        TenantState::Frozen => context.err(format!(
-            "Warning: some members of this cluster run version 0.2, so the cluster keeps \
-             renewing the leases of tenant {name}. Run `drystone ctl tenant remove {name}` \
-             before you import the file elsewhere."
-        )),
         TenantState::Importing { .. } | TenantState::Removed { .. } => {}
     }
     Ok(None)
