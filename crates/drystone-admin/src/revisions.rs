@@ -32,7 +32,7 @@ pub fn is_bounded_by_clock(revision: i64, now_ms: u64) -> bool {
 
 /// `bump`, or less if it would take `revision` ahead of the clock.
 pub fn limited_bump(revision: i64, bump: i64, now_ms: u64) -> i64 {
-    // Also at the clock, a resume goes twice as far as a copy.
+    // The minimum is proportional to `bump`, so that a resume passes a copy even when the clock leaves no room.
     let least = bump / (2 * MARGIN / MARGIN_MIN);
     clock_near_or_above(revision, now_ms).map_or(bump, |it| (it - revision).clamp(least, bump))
 }

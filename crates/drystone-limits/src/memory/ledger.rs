@@ -70,7 +70,7 @@ pub enum Kind {
     InFlight,
     /// A response, or a stream's own copy of events.
     Response,
-    /// What a write's response needs beyond its estimate. It cannot wait, so it may use the room of connections.
+    /// What a write's response needs beyond its estimate. It cannot wait, so it may use the room for watchers.
     Applied,
     /// Shared watch events. They count against each stream that pins them, but not toward the total.
     Pinned,
@@ -276,7 +276,7 @@ impl Ledger {
 
         // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
         // the overdraft, though, so it gets no more events while others wait.
-        // It takes one huge revision at a time. That and the ordinary events of its other watchers pass each other.
+        // A stream overdraws for one huge revision at a time. Its other watchers still get ordinary events meanwhile.
         let Usage { pinned, borrowed, .. } = self.entries[id].usage;
         let is_first = borrowed[OVERPINNED] == 0 && pinned <= SMALL_BYTES_MAX.max(bytes / 4);
         let is_next = is_first || self.overdrafts[1] == Some(id) && bytes <= self.limit / PARTS;

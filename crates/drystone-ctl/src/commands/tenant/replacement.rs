@@ -51,7 +51,7 @@ impl Replacement {
         let (tenant, mut import) = self.plan(context, file, bump).await?;
         self.inspector.progress().clear();
 
-        // An exported tenant is first resumed, with a bump that `--bump-revision` can only free from its limit.
+        // An exported tenant is resumed first. `--bump-revision` never lowers that bump, but can lift the clock's limit.
         let mut seen_elsewhere = None;
         if import.phase == Phase::Exported && import.method == Method::Restore {
             let found = self.waiter.wait(import.site.describe(false)).await?;
