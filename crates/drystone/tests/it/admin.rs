@@ -53,6 +53,10 @@ impl Site {
         let mut site = Self::init(members);
         (1..=members).for_each(|n| site.start(n, flags));
         site.wait_for_voters(members);
+        // A backup has no revision from before its first base image.
+        if flags.contains(BACKUP) {
+            site.wait_for_backup();
+        }
         site
     }
 
