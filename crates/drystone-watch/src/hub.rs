@@ -378,11 +378,8 @@ impl Hub {
             // The next response makes the stream ready again, unless it is in the list already.
             stream.announced = stream.listed;
         }
-        // A stream that had nothing to drain is waiting for memory.
-        if stream.stalled
-            && !taken.is_empty()
-            && stream.queue.has_room(&self.config, self.queued_bytes)
-        {
+        let was_full = stream.stalled && stream.refused_bytes == 0;
+        if was_full && stream.queue.has_room(&self.config, self.queued_bytes) {
             self.unstall(slot);
         }
         self.answer_progress(slot);
@@ -530,17 +527,24 @@ impl Hub {
         let watcher = &mut self.watchers[slot];
         let stream_slot = watcher.stream;
         let stream = &mut self.streams[stream_slot];
+        let size @ [bytes, own] = watcher.pending.size();
+        if !stream.stalled && !stream.queue.report(size, watcher.pending.events.last_mut()) {
+            self.starved.push_back(stream.id);
+            stream.refused_bytes = bytes + own;
+        }
+
+        let (config, total) = (&self.config, &mut self.queued_bytes);
         let taken = !stream.stalled
-            && stream.queue.offer(&self.config, &mut self.queued_bytes, watcher, header_revision);
+            && stream.refused_bytes == 0
+            && stream.queue.offer(config, total, watcher, header_revision, bytes);
         if taken {
             watcher.quiet = false;
             self.announce(stream_slot);
         } else {
-            if !stream.stalled && stream.queue.is_empty() {
-                self.starved.push_back(stream.id);
+            if stream.refused_bytes > 0 {
+                stream.refused_bytes = stream.refused_bytes.max(bytes + own);
             }
-            stream.refused_bytes = stream.refused_bytes.max(watcher.pending.size().iter().sum());
-            stream.queue.report([0; 2]);
+            stream.queue.report([0; 2], None);
             watcher.pending = Pending::default();
             self.stall(stream_slot);
         }

@@ -14,5 +14,6 @@ pub trait EventMeter: Debug + Send + Sync {
 #[doc(hidden)]
 pub trait QueueMeter: Debug + Send + Sync {
     /// False if the queue may not grow now. The stream's watchers then read the events from history later.
-    fn resize(&mut self, bytes: usize, own_bytes: usize) -> bool;
+    /// The meter may replace the last of the new events with an equal one, to learn when they have been sent.
+    fn resize(&mut self, bytes: usize, own_bytes: usize, last_event: Option<&mut Bytes>) -> bool;
 }

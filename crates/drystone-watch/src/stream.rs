@@ -37,7 +37,7 @@ pub(crate) struct Stream {
     pub(crate) compacted: usize,
     /// The queue was full and has not been half emptied since: no events until then.
     pub(crate) stalled: bool,
-    /// The most that one of its watchers could not queue when it stalled.
+    /// If it stalled for lack of memory, the most that one of its watchers could not queue.
     pub(crate) refused_bytes: usize,
     /// The caller was notified that there is output.
     pub(crate) announced: bool,
@@ -148,8 +148,9 @@ impl Queue {
 
     /// Reports the queue's size, as it would be with events of this [`Pending::size`]. False if there is no memory for
     /// them. Unless they are then queued, the caller must report again.
-    pub(crate) fn report(&mut self, [bytes, own]: [usize; 2]) -> bool {
-        self.meter.as_mut().is_none_or(|it| it.resize(self.bytes + bytes, self.own_bytes + own))
+    pub(crate) fn report(&mut self, [bytes, own]: [usize; 2], last: Option<&mut Bytes>) -> bool {
+        let (bytes, own) = (self.bytes + bytes, self.own_bytes + own);
+        self.meter.as_mut().is_none_or(|meter| meter.resize(bytes, own, last))
     }
 
     /// Queues a response without events.
@@ -162,21 +163,17 @@ impl Queue {
         }
     }
 
-    /// Queues a watcher's pending events, unless the queue is full or has no memory: then they stay with the
-    /// watcher. They are merged into its last response if that is still queued and stays small
-    /// enough.
+    /// Queues a watcher's pending events, which have so many `bytes`, unless the queue is full: then they stay with
+    /// the watcher. They are merged into its last response if that is still queued and stays small enough.
     pub(crate) fn offer(
         &mut self,
         config: &Config,
         total: &mut usize,
         watcher: &mut Watcher,
         header_revision: i64,
+        bytes: usize,
     ) -> bool {
         watcher.is_busy = watcher.pending.events.len() > 1;
-        let size @ [bytes, _] = watcher.pending.size();
-        if !self.report(size) {
-            return false;
-        }
         if let Some(last) = self.joinable(config, *total, watcher, bytes) {
             mark!("watch.events_joined_a_response");
             let Pending { mut events, revisions, .. } = std::mem::take(&mut watcher.pending);

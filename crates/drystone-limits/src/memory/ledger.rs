@@ -37,8 +37,8 @@ const LASTING_PARTS: usize = 6;
 /// Separate reserves for small requests, small responses, small events, state, renewals and connections, so that
 /// no amount of one kind can stop the others.
 const RESERVE_PARTS: [usize; 6] = [6, 4, 2, 2, 1, 2];
-/// Events that are pinned on the overdraft are borrowed too, but from no reserve. So others lose no room to them.
-const OVERPINNED: usize = RESERVE_PARTS.len();
+/// An oversized revision is borrowed too, but from no reserve. So others lose no room to it.
+const OVERSIZED: usize = RESERVE_PARTS.len();
 /// What the buffers of all connections share at the limit. Each write may take a sixteenth of what is left of it.
 const BUFFER_PARTS: usize = 2;
 /// A connection's fixed cost covers a write of this size.
@@ -74,6 +74,8 @@ pub enum Kind {
     Applied,
     /// Shared watch events. They count against each stream that pins them, but not toward the total.
     Pinned,
+    /// The part of a stream's pins that had no room, usually one huge revision. It takes the large overdraft.
+    Oversized,
     /// Watchers and waiting locks, which last for as long as the client wants.
     State,
     /// A stream of lease renewals.
@@ -93,7 +95,7 @@ impl Kind {
             Self::State => Some(3),
             Self::Renewal => Some(4),
             Self::Connection => Some(5),
-            Self::Buffer => None,
+            Self::Buffer | Self::Oversized => None,
         }
     }
 }
@@ -107,6 +109,7 @@ pub struct Usage {
     pub lasting: usize,
     buffers: usize,
     pinned: usize,
+    oversized: usize,
     /// The part of the above that belongs to anonymous calls, with what they wait for.
     anonymous: usize,
     /// What small and large calls have, unless they are waiting. A call that waits cannot release anything.
@@ -122,11 +125,17 @@ impl Usage {
         self.calls + self.lasting + self.buffers
     }
 
+    /// What makes a call large. An oversized revision and its copy do not, so that the stream's other watchers go on.
+    fn weight(&self) -> usize {
+        self.pinned.saturating_sub(self.oversized) + if self.oversized > 0 { 0 } else { self.calls }
+    }
+
     fn of(&mut self, kind: Kind) -> &mut usize {
         match kind {
             Kind::Call | Kind::InFlight | Kind::Response | Kind::Applied => &mut self.calls,
             Kind::Buffer => &mut self.buffers,
             Kind::Pinned => &mut self.pinned,
+            Kind::Oversized => &mut self.oversized,
             Kind::State | Kind::Renewal | Kind::Connection => &mut self.lasting,
         }
     }
@@ -138,6 +147,7 @@ impl Usage {
         self.lasting = sum(self.lasting, old.lasting, new.lasting);
         self.buffers = sum(self.buffers, old.buffers, new.buffers);
         self.pinned = sum(self.pinned, old.pinned, new.pinned);
+        self.oversized = sum(self.oversized, old.oversized, new.oversized);
         self.anonymous = sum(self.anonymous, old.anonymous, new.anonymous);
         self.busy = from_fn(|line| sum(self.busy[line], old.busy[line], new.busy[line]));
         self.borrowed = from_fn(|it| sum(self.borrowed[it], old.borrowed[it], new.borrowed[it]));
@@ -274,15 +284,12 @@ impl Ledger {
             return Ok(());
         }
 
-        // Nothing else could deliver a revision that is larger than the reserve. A busy stream would never return
-        // the overdraft, though, so it gets no more events while others wait.
-        // A stream overdraws for one huge revision at a time. Its other watchers still get ordinary events meanwhile.
-        let Usage { pinned, borrowed, .. } = self.entries[id].usage;
-        let is_first = borrowed[OVERPINNED] == 0 && pinned <= SMALL_BYTES_MAX.max(bytes / 4);
-        let is_next = is_first || self.overdrafts[1] == Some(id) && bytes <= self.limit / PARTS;
-        let may_overdraw = kind == Kind::Pinned && is_next && self.is_large(id, kind, bytes);
+        // Nothing else could deliver a huge revision. Others wait until it is sent, so no long backlog may be ahead of it.
+        let Usage { pinned, oversized, .. } = self.entries[id].usage;
+        let is_next = kind == Kind::Oversized && oversized == 0 && pinned <= bytes;
+        let may_overdraw = is_next && self.is_large(id, Kind::Pinned, bytes);
         if may_overdraw && self.waiters.is_empty() && self.overdraw(id, kind, bytes, 1) {
-            self.lend(id, OVERPINNED, bytes.min(self.usage.bytes().saturating_sub(self.limit)));
+            self.lend(id, OVERSIZED, bytes.min(self.usage.bytes().saturating_sub(self.limit)));
             return Ok(());
         }
 
@@ -303,21 +310,20 @@ impl Ledger {
             *usage.of(kind) -= bytes;
             // Calls and events repay last, because they change their form and their size while they are sent.
             usage.borrowed = from_fn(|reserve| match reserve {
-                ..=2 | OVERPINNED => debts[reserve].min(usage.calls + usage.pinned),
+                ..=2 => debts[reserve].min(usage.calls + usage.pinned),
+                OVERSIZED => debts[reserve].min(usage.oversized),
                 _ if kind.reserve() == Some(reserve) => debts[reserve].saturating_sub(bytes),
                 _ => debts[reserve],
             });
         });
-        let Usage { lasting, calls, busy: [_, large], borrowed, .. } = self.entries[id].usage;
+        let Usage { lasting, calls, oversized, borrowed, .. } = self.entries[id].usage;
         self.repay(from_fn(|reserve| debts[reserve] - borrowed[reserve]));
 
-        // A stream keeps its overdraft until it is small again, and has sent the response that it made with it.
-        let is_done = lasting > 0 && large == 0 && (kind == Kind::Response || calls == 0);
-        // It may stay behind forever, so below the limit a short backlog of events is not enough to keep it.
-        let is_over = self.usage.bytes() > self.limit;
-        let needs_it = |usage: &Usage| is_over || usage.calls > 0 || usage.pinned > self.limit / 16;
-        let keeps = |it: &Id| (*it != id || !is_done) && needs_it(&self.entries[*it].usage);
-        self.overdrafts = self.overdrafts.map(|it| it.filter(keeps));
+        // A stream keeps its overdraft until it has sent the revision or the response that it got with it.
+        let is_sent = matches!(kind, Kind::Response | Kind::Oversized) && calls <= SMALL_BYTES_MAX;
+        if lasting > 0 && oversized == 0 && (is_sent || calls == 0) {
+            self.overdrafts = self.overdrafts.map(|it| it.filter(|it| *it != id));
+        }
         self.serve_lines();
     }
 
@@ -326,7 +332,7 @@ impl Ledger {
         let old = entry.usage;
         change(entry);
 
-        let weight = entry.usage.calls + entry.usage.pinned;
+        let weight = entry.usage.weight();
         let busy = if weight > SMALL_BYTES_MAX { [0, weight] } else { [weight, 0] };
         entry.usage.busy = if entry.waiting == 0 { busy } else { [0; 2] };
         entry.usage.anonymous =
@@ -341,9 +347,8 @@ impl Ledger {
 
     /// Whether a request counts as large, which is also the index of its line and its overdraft.
     fn is_large(&self, id: Id, kind: Kind, more: usize) -> bool {
-        let usage = &self.entries[id].usage;
         matches!(kind, Kind::Call | Kind::Response | Kind::Pinned)
-            && usage.calls + usage.pinned + more > SMALL_BYTES_MAX
+            && self.entries[id].usage.weight() + more > SMALL_BYTES_MAX
     }
 
     fn check_anonymous(&mut self, id: Id, bytes: usize) -> Result<(), Refused> {

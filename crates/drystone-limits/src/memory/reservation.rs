@@ -342,6 +342,15 @@ impl Charge {
         }
     }
 
+    /// Grows a pin that was refused, if the overdraft is free. The stream then has that until `last_event` is dropped.
+    pub fn oversize(&mut self, bytes: usize, last_event: &mut Bytes) -> Result<(), EtcdError> {
+        let mut oversized = self.call.charge(Kind::Oversized);
+        oversized.resize(bytes - self.bytes)?;
+        self.set(bytes);
+        *last_event = oversized.owning(last_event.clone());
+        Ok(())
+    }
+
     /// [`Self::resize`] for memory that is already in use.
     pub fn set(&mut self, bytes: usize) {
         assert!(!self.is_buffer, "a buffer can be refused");
@@ -356,7 +365,7 @@ impl Charge {
     }
 
     /// Bytes that keep this charge for as long as they exist.
-    pub fn owning(self, data: Vec<u8>) -> Bytes {
+    pub fn owning(self, data: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         Bytes::from_owner(Owner { data, _guard: self })
     }
 

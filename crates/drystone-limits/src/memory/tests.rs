@@ -222,3 +222,32 @@ async fn a_watcher_waits_for_calls_to_end_and_is_refused_only_for_other_watchers
     let mut more = stream.charge(Kind::State);
     assert_eq!(more.resize_when_free(20 * MIB).await, Err(EtcdError::Busy));
 }
+
+#[test]
+fn the_overdraft_ends_with_the_oversized_revision_however_far_its_stream_stays_behind() {
+    for (behind, is_copied) in [(0, false), (20 * MIB, false), (20 * MIB, true)] {
+        let memory = member();
+        let huge = memory.limit() * 3 / 2;
+        let [first, second] = ["first", "second"].map(|user| call(&memory, user));
+        let _watchers = [&first, &second].map(|it| it.charge(Kind::State).of(1));
+        let [mut pinned, mut replayed] = [&first, &second].map(|it| it.charge(Kind::Pinned));
+        let mut events = memory.open("events").charge(Kind::Call).of(huge);
+
+        let mut last_event = Bytes::from_static(b"event");
+        assert!(pinned.resize(huge).is_err());
+        pinned.oversize(huge, &mut last_event).unwrap();
+        assert_eq!(last_event, "event");
+        assert!(!is_copied || first.try_expect(huge));
+        pinned.resize(huge + 100_000).expect("its other watchers go on");
+
+        // Nearly all of it is sent, and other events have piled up.
+        events.set(behind + 100);
+        pinned.set(behind + 100);
+        first.expect_nothing();
+        events.set(behind + huge);
+        assert!(replayed.oversize(huge, &mut Bytes::new()).is_err());
+
+        drop(last_event);
+        replayed.oversize(huge, &mut Bytes::new()).unwrap();
+    }
+}

@@ -21,7 +21,7 @@ impl Hub {
 
     /// Reports a drained queue. The caller first counts what it took, so that the events are never uncounted.
     pub fn report_queue(&mut self, stream: StreamId) {
-        self.stream_slots.get(&stream).map(|slot| self.streams[*slot].queue.report([0; 2]));
+        self.stream_slots.get(&stream).map(|slot| self.streams[*slot].queue.report([0; 2], None));
     }
 
     /// Each stream that resumes reads history, and may be refused again. So only a few resume at a time.
@@ -34,13 +34,13 @@ impl Hub {
         let mut resumed_bytes = 0;
         for _ in 0..self.starved.len() {
             let stream = self.starved.pop_front().expect("it was counted");
-            let slot = self.stream_slots.get(&stream).filter(|it| self.streams[**it].stalled);
-            let Some(&slot) = slot else { continue };
+            let Some(&slot) = self.stream_slots.get(&stream) else { continue };
 
             // It will read and encode the events again, so they count as its own.
-            let bytes = self.streams[slot].refused_bytes;
-            let has_room = self.streams[slot].queue.report([0, bytes]);
-            self.streams[slot].queue.report([0; 2]);
+            let (bytes, queue) = (self.streams[slot].refused_bytes, &mut self.streams[slot].queue);
+            let has_room = queue.has_room(&self.config, self.queued_bytes)
+                && queue.report([0, bytes], Some(&mut Default::default()));
+            queue.report([0; 2], None);
             if has_room {
                 self.unstall(slot);
                 resumed_bytes += bytes;

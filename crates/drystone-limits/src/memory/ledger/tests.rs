@@ -124,6 +124,10 @@ impl World {
         match call.actions.pop() {
             None => return false,
             Some(Action::Idle) => call.actions.push(Action::Idle),
+            Some(Action::Try(Kind::Pinned, bytes)) => {
+                return self.try_add(id, Kind::Pinned, bytes)
+                    || pin(&mut self.ledger, id, bytes).is_some();
+            }
             Some(Action::Try(kind, bytes)) => return self.try_add(id, kind, bytes),
             Some(Action::Shrink) => {
                 self.ledger.release(id, Kind::Response, 1);
@@ -218,6 +222,9 @@ impl World {
         let Ledger { usage, overdrafts, entries, .. } = &self.ledger;
         let overdrawn = overdrafts[1].map_or(0, |id| entries[id].usage.calls);
         assert!(usage.bytes() - overdrawn <= LIMIT + RESERVES + SMALL_BYTES_MAX, "{usage:?}");
+        assert!(
+            entries.iter().all(|(id, it)| it.usage.oversized == 0 || overdrafts[1] == Some(id))
+        );
         assert!(usage.anonymous <= LIMIT / 16 + self.connections.len() * LOGIN_BYTES);
         assert!(overdrafts[1].is_none_or(|id| entries[id].waiting == 0), "it never waits");
         for (line, overdraft) in self.ledger.lines.iter().zip(overdrafts) {
@@ -524,16 +531,27 @@ fn a_stream_can_always_pin_one_short_event_but_no_second_one() {
     );
 }
 
+/// Pins events as a stream's queue does. If they are pinned, returns how many bytes are oversized.
+fn pin(ledger: &mut Ledger, stream: Id, bytes: usize) -> Option<usize> {
+    if ledger.try_add(stream, Kind::Pinned, bytes).is_ok() {
+        return Some(0);
+    }
+    ledger.try_add(stream, Kind::Oversized, bytes).ok()?;
+    ledger.add(stream, Kind::Pinned, bytes);
+    Some(bytes)
+}
+
 #[test]
 fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
     // The second is a replay, beside a first stream that has the same revision below the limit.
     for revisions in [&[LIMIT * 3 / 2][..], &[LIMIT * 4 / 5; 2]] {
         let ledger = &mut Ledger::new(LIMIT);
         let events = ledger.open_connection("events".into());
-        for (stream, bytes) in revisions.iter().enumerate() {
+        for bytes in revisions {
             ledger.add(events, Kind::Call, *bytes);
             assert!(is_granted(ledger, "early", Kind::Connection, 16 << 10), "while it is encoded");
-            assert!(is_granted(ledger, &stream.to_string(), Kind::Pinned, *bytes));
+            let stream = ledger.open_connection("watcher".into());
+            pin(ledger, stream, *bytes).unwrap();
         }
         let before = ledger.usage.bytes();
 
@@ -542,78 +560,76 @@ fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
         (0..100).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::Call, 100_000));
         assert!(flood(ledger, "new", Kind::Connection, 16 << 10) > 200);
         assert!(ledger.usage.bytes() - before <= LIMIT / PARTS * (LASTING_PARTS + 2));
+        assert!(ask(ledger, "lister", LIMIT / 4).1.is_some(), "one overdraft serves both");
     }
 }
 
 #[test]
-fn a_stream_overdraws_for_one_revision_at_a_time() {
+fn one_revision_at_a_time_is_oversized() {
     for (earlier, bytes, pins) in
-        [(0, 2 * LIMIT, 1), (MIB, 2 * LIMIT, 1), (0, LIMIT * 3 / 5, 1), (0, LIMIT * 2 / 5, 2)]
+        [(0, 2 * LIMIT, 1), (MIB, 2 * LIMIT, 1), (0, LIMIT * 3 / 5, 2), (0, LIMIT * 2 / 5, 2)]
     {
         let ledger = &mut Ledger::new(LIMIT);
         let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
-        let pin = |ledger: &mut Ledger, bytes| {
+        ledger.add(stream, Kind::State, 1);
+        let publish = |ledger: &mut Ledger, bytes| {
             ledger.add(events, Kind::Call, bytes);
-            let is_pinned = ledger.try_add(stream, Kind::Pinned, bytes).is_ok();
+            let is_pinned = pin(ledger, stream, bytes).is_some();
             ledger.release(events, Kind::Call, if is_pinned { 0 } else { bytes });
             is_pinned
         };
 
         for _ in 0..3 {
-            assert!(pin(ledger, earlier));
-            assert_eq!((0..6).filter(|_| pin(ledger, bytes)).count(), pins, "{bytes}");
-            assert!(pin(ledger, 100_000), "its other watchers must not fall behind a compaction");
+            assert!(publish(ledger, earlier));
+            assert_eq!((0..6).filter(|_| publish(ledger, bytes)).count(), pins, "{bytes}");
+            if bytes > LIMIT {
+                assert!(publish(ledger, 100_000), "its other watchers must not fall behind");
+            }
             let (read, ticket) = ask(ledger, "reader", MIB);
             assert_eq!(ticket, None);
             ledger.close(read);
 
-            ledger.release(events, Kind::Call, earlier + pins * bytes + 100_000);
-            ledger.release(stream, Kind::Pinned, earlier + pins * bytes + 100_000);
+            let Usage { pinned, oversized, .. } = ledger.usage;
+            ledger.release(events, Kind::Call, pinned);
+            ledger.release(stream, Kind::Oversized, oversized);
+            ledger.release(stream, Kind::Pinned, pinned);
         }
     }
 }
 
 #[test]
-fn a_stream_that_stays_behind_does_not_keep_the_overdraft_below_the_limit() {
-    for behind in [60_000, 400_000, LIMIT / 8] {
+fn an_event_behind_a_longer_backlog_is_not_oversized() {
+    for (behind, oversized) in [(100_000, Some(200_000)), (400_000, None)] {
         let ledger = &mut Ledger::new(LIMIT);
-        let [events, slow, fast] =
-            ["events", "slow", "fast"].map(|it| ledger.open_connection(it.into()));
-        ledger.try_add(slow, Kind::Pinned, behind).unwrap();
-
-        // The slow one is first, while the revision that the fast one needs is being encoded.
-        ledger.add(events, Kind::Call, 2 * LIMIT);
-        assert_eq!(ledger.try_add(slow, Kind::Pinned, 50_000).is_ok(), behind <= SMALL_BYTES_MAX);
-        ledger.release(events, Kind::Call, 2 * LIMIT);
+        let [events, slow] = ["events", "slow"].map(|it| ledger.open_connection(it.into()));
+        pin(ledger, slow, behind).unwrap();
 
         ledger.add(events, Kind::Call, 2 * LIMIT);
-        assert_eq!(ledger.try_add(fast, Kind::Pinned, 2 * LIMIT), Ok(()));
+        assert_eq!(pin(ledger, slow, 200_000), oversized);
     }
 }
 
 #[test]
-fn a_second_copy_of_a_huge_revision_waits_until_the_first_is_nearly_sent() {
-    for (rest, is_admitted) in [(LIMIT / 2, false), (LIMIT / 8, false), (LIMIT / 32, true)] {
-        let ledger = &mut Ledger::new(LIMIT);
-        let [events, first] = ["events", "first"].map(|it| ledger.open_connection(it.into()));
-        ledger.add(first, Kind::State, 1);
-        ledger.add(events, Kind::Call, 2 * LIMIT);
-        ledger.try_add(first, Kind::Pinned, 2 * LIMIT).unwrap();
-        ledger.release(first, Kind::Pinned, 2 * LIMIT - rest);
-        ledger.release(events, Kind::Call, 2 * LIMIT - rest);
+fn a_stream_that_stays_behind_returns_the_overdraft_with_its_response() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let stream = ledger.open_connection("tenant".into());
+    ledger.add(stream, Kind::State, 1);
+    pin(ledger, stream, LIMIT / 4).unwrap();
+    assert_eq!(ledger.add_or_wait(stream, Kind::Response, 2 * LIMIT), Ok(None));
 
-        ledger.add(events, Kind::Call, 2 * LIMIT);
-        assert_eq!(is_granted(ledger, "second", Kind::Pinned, 2 * LIMIT), is_admitted, "{rest}");
-    }
+    let (_, ticket) = ask(ledger, "lister", 2 * LIMIT);
+    assert!(!is_served(ledger, ticket));
+    ledger.release(stream, Kind::Response, 2 * LIMIT);
+    assert!(is_served(ledger, ticket));
 }
 
 #[test]
-fn a_pin_on_the_overdraft_excuses_only_its_own_events_and_only_while_they_exist() {
+fn an_oversized_revision_excuses_only_its_own_events_and_only_while_they_exist() {
     let ledger = &mut Ledger::new(LIMIT);
     let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
     let pin_and_flood = |ledger: &mut Ledger, bytes, round: usize| {
         ledger.add(events, Kind::Call, bytes);
-        ledger.try_add(stream, Kind::Pinned, bytes).unwrap();
+        pin(ledger, stream, bytes).unwrap();
         for user in 100 * round..100 * (round + 1) {
             flood(ledger, &user.to_string(), Kind::Call, 100_000);
         }
@@ -624,7 +640,7 @@ fn a_pin_on_the_overdraft_excuses_only_its_own_events_and_only_while_they_exist(
     (1..10).for_each(|round| pin_and_flood(ledger, 100, round));
     assert!(ledger.usage.bytes() <= 2 * LIMIT + room + 1_000);
 
-    // A tenant's stream frees the events when it converts them, and keeps its pin.
+    // Events are freed as they are sent.
     ledger.release(events, Kind::Call, 2 * LIMIT);
     pin_and_flood(ledger, 100, 10);
     assert!(ledger.usage.bytes() <= LIMIT + room + 1_000);

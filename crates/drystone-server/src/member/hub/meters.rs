@@ -25,6 +25,8 @@ pub(crate) struct Unsent {
     pinned: Charge,
     /// The part of that which no other stream shares.
     own: Charge,
+    /// An oversized revision ends with its last event, which a tenant's or JSON stream drops before it sends the copy.
+    _last_event: Option<Bytes>,
 }
 
 impl Unsent {
@@ -33,15 +35,17 @@ impl Unsent {
         let own = responses.iter().map(Response::own_bytes).sum();
         let [pinned, own] = rounded(&stream.memory, [bytes + own, own]);
         let pinned = stream.charge(Kind::Pinned).of(pinned);
-        Self { pinned, own: stream.charge(Kind::Buffer).of(own) }
+        let last_event = responses.last().and_then(|it| it.events.last().cloned());
+        Self { pinned, own: stream.charge(Kind::Buffer).of(own), _last_event: last_event }
     }
 }
 
 impl QueueMeter for Unsent {
-    fn resize(&mut self, bytes: usize, own: usize) -> bool {
+    fn resize(&mut self, bytes: usize, own: usize, last_event: Option<&mut Bytes>) -> bool {
         let [pinned, own] = rounded(self.own.memory(), [bytes + own, own]);
         self.own.set(own);
         self.pinned.resize(pinned).is_ok()
+            || last_event.is_some_and(|event| self.pinned.oversize(pinned, event).is_ok())
     }
 }
 

@@ -145,7 +145,7 @@ fn replaying_history_delays_only_its_own_tenant_even_after_a_reconnect() {
 struct Room(Arc<AtomicUsize>);
 
 impl QueueMeter for Room {
-    fn resize(&mut self, bytes: usize, own_bytes: usize) -> bool {
+    fn resize(&mut self, bytes: usize, own_bytes: usize, _: Option<&mut bytes::Bytes>) -> bool {
         bytes + own_bytes <= self.0.load(Ordering::Relaxed)
     }
 }
@@ -204,4 +204,23 @@ fn a_stream_without_memory_reads_history_only_once_its_largest_watcher_has_room(
     }
     fixture.hub.catch_up(&fixture.store, 100).unwrap();
     assert_eq!(fixture.events(stream), 2);
+}
+
+#[test]
+fn a_drain_does_not_resume_a_stream_without_memory() {
+    let mut fixture = Fixture::new(Config::default());
+    let stream = fixture.hub.open_stream(Duration::ZERO);
+    fixture.hub.create(stream, key_of(NOISY));
+    let room = Room(Arc::new(50_000.into()));
+    fixture.hub.meter_queue(stream, Box::new(room.clone()));
+    fixture.put(NOISY, 1);
+    fixture.put(NOISY, 100_000);
+
+    assert_eq!(fixture.events(stream), 1);
+    assert!(!fixture.hub.wants_catch_up());
+
+    room.0.store(200_000, Ordering::Relaxed);
+    (0..100).for_each(|_| fixture.pass());
+    fixture.hub.catch_up(&fixture.store, 100).unwrap();
+    assert_eq!(fixture.events(stream), 1);
 }
