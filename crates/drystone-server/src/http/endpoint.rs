@@ -10,7 +10,6 @@ use super::web::{self, is_web};
 use crate::services::Services;
 use crate::services::accounts::Identity;
 use crate::services::stack::{Grpc, grpc};
-use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_gateway::BODY_GROWTH;
 use drystone_limits::connection::ConnectionInfo;
 use drystone_limits::memory::{Demand, Reservation, counted_request, counted_response};
@@ -202,9 +201,8 @@ impl Calls {
         identity: &Identity,
         memory: Arc<Reservation>,
     ) -> Answering {
-        let config = &self.endpoint.services.cluster.config;
-        let length_max =
-            (config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES).saturating_mul(BODY_GROWTH);
+        let cluster = &self.endpoint.services.cluster;
+        let length_max = cluster.message_bytes_max().saturating_mul(BODY_GROWTH);
         let login = self.tenants.await_login(&request, identity, &memory);
         let mut request = counted_request(request, memory.clone(), length_max, login);
 

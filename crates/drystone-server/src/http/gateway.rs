@@ -2,7 +2,6 @@
 
 use crate::services::Services;
 use crate::services::stack::Grpc;
-use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_gateway::{Config, Gateway, Meter};
 use drystone_limits::memory::Reservation;
 use http::Request;
@@ -19,7 +18,7 @@ pub(crate) type JsonGateway = MapRequest<Gateway<Grpc>, fn(Request<Body>) -> Req
 
 /// The gateway to these services, unless it is disabled.
 pub(crate) fn gateway(services: &Services, grpc: &Grpc) -> Option<JsonGateway> {
-    let message_bytes_max = services.cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES;
+    let message_bytes_max = services.cluster.message_bytes_max();
     let gateway = Gateway::new(grpc.clone(), Config { message_bytes_max });
     services.cluster.config.grpc_gateway.then(|| MapRequest::new(gateway, metered as fn(_) -> _))
 }

@@ -12,7 +12,6 @@ use super::gateway::JsonGateway;
 use crate::services::Services;
 use bytes::{Bytes, BytesMut};
 use charged::ChargedReader;
-use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_gateway::BODY_GROWTH;
 use drystone_limits::connection::ConnectionInfo;
 use drystone_limits::memory::{Reservation, counted_response};
@@ -117,11 +116,9 @@ pub(super) fn open(
     if text(request.headers(), &SEC_WEBSOCKET_PROTOCOL).is_some_and(|p| p.starts_with(BEARER)) {
         headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
     }
-    let config = &services.cluster.config;
     let bounds = Bounds {
-        message_bytes_max: (config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES)
-            .saturating_mul(BODY_GROWTH),
-        ping_interval: config.grpc_keepalive_interval,
+        message_bytes_max: services.cluster.message_bytes_max().saturating_mul(BODY_GROWTH),
+        ping_interval: services.cluster.config.grpc_keepalive_interval,
     };
     let ready = hyper::upgrade::on(&mut request);
     // After the upgrade there is no HTTP body.

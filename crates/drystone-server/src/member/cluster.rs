@@ -30,6 +30,7 @@ use crate::member::times::Times;
 use crate::member::view::{ThisMember, View};
 use dashmap::DashMap;
 use drystone_api::etcdserverpb::ResponseHeader;
+use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_auth::Auth;
 use drystone_backend::{Backend, Size};
@@ -204,6 +205,11 @@ impl Cluster {
     /// Users, roles and permissions, as this member has applied them.
     pub(crate) fn auth(&self) -> Arc<Auth> {
         self.view.read().auth()
+    }
+
+    /// The longest gRPC message that a client may send.
+    pub(crate) fn message_bytes_max(&self) -> usize {
+        self.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES
     }
 
     /// A response's header.

@@ -15,7 +15,6 @@ use drystone_access::{Authorized, cancel_reason};
 use drystone_api::drystonepb::WatchStream;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
-use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_auth::Auth;
 use drystone_config::scaled;
 use drystone_limits::memory::{Memory, Reservation};
@@ -233,7 +232,7 @@ impl HubThread {
         queue: Receiver<Command>,
     ) -> Self {
         let config = drystone_watch::Config {
-            fragment_bytes: cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
+            fragment_bytes: cluster.message_bytes_max(),
             response_bytes_max: scaled(RESPONSE_BYTES_MAX),
             progress_interval: cluster.config.watch_progress_interval,
             queues_bytes_max: scaled(QUEUES_BYTES_MAX),

@@ -1,12 +1,11 @@
 //! Splits the body of a request into gRPC messages, and charges the memory of each before it is decoded.
 
+use crate::member::cluster::Cluster;
 use crate::services::{gzip, request_cost};
 use bytes::Bytes;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_api::frames::{Frames, HEADER_BYTES, TooLong, framed, length};
-use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_api::methods::{Form, Lease, Method};
-use drystone_config::Config;
 use drystone_limits::memory::{Charge, Reservation};
 use drystone_observability::calls::Record;
 use http::Request;
@@ -69,7 +68,7 @@ impl Messages {
         request: Request<Body>,
         method: Method,
         is_gzip: bool,
-        config: &Config,
+        cluster: &Cluster,
     ) -> Result<Request<Body>, Status> {
         let call = request.extensions().get::<Arc<Reservation>>().cloned();
         let call = call.expect("the transport reserves memory for each call");
@@ -86,8 +85,8 @@ impl Messages {
                 call,
                 passed_bytes: 0,
                 record,
-                bytes_max: config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
-                txn_ops_max: config.max_txn_ops,
+                bytes_max: cluster.message_bytes_max(),
+                txn_ops_max: cluster.config.max_txn_ops,
             })
         }))
     }

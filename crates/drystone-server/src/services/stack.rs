@@ -35,7 +35,6 @@ use drystone_api::etcdserverpb::cluster_server::ClusterServer;
 use drystone_api::etcdserverpb::lease_server::LeaseServer;
 use drystone_api::etcdserverpb::maintenance_server::MaintenanceServer;
 use drystone_api::health::health_server::HealthServer;
-use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_api::methods::Method;
 use drystone_api::raw::kv_server::KvServer;
 use drystone_api::transferpb::transfer_server::TransferServer;
@@ -68,7 +67,7 @@ struct Stack {
 
 /// The services of this member.
 pub(crate) fn grpc(services: &Services) -> Grpc {
-    let receive_max = services.cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES;
+    let receive_max = services.cluster.message_bytes_max();
     let send_max = drystone_api::limits::RESPONSE_BYTES_MAX;
     macro_rules! sized {
         ($server:expr) => {
@@ -138,17 +137,15 @@ impl Stack {
         mut request: Request<Body>,
         is_gzip: bool,
     ) -> Result<Response<Body>, Status> {
-        let config = &self.cluster.config;
         CallRules::of(request.uri().path(), request.headers()).admit(&self.cluster).await?;
 
         // An unknown method is refused without reading its request.
         let method = Method::of_path(request.uri().path());
         if let Some(method) = method {
-            request = Messages::of(request, method, is_gzip, config)?;
+            request = Messages::of(request, method, is_gzip, &self.cluster)?;
         }
         if let Some(Method::Watch(_)) = method {
-            let bytes_max = config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES;
-            return Box::pin(self.watch.serve(request, bytes_max)).await;
+            return Box::pin(self.watch.serve(request)).await;
         }
         let Ok(response) = self.routes.clone().oneshot(request).await;
         Ok(send_body(response))

@@ -34,12 +34,8 @@ use tonic::metadata::MetadataMap;
 const NARROW_PIECE_BYTES: usize = 768;
 
 impl WatchService {
-    /// Serves `Watch` as gRPC. `bytes_max` is the maximum size of a request.
-    pub(crate) async fn serve(
-        &self,
-        request: Request<Body>,
-        bytes_max: usize,
-    ) -> Result<Response<Body>, Status> {
+    /// Serves `Watch` as gRPC.
+    pub(crate) async fn serve(&self, request: Request<Body>) -> Result<Response<Body>, Status> {
         let (parts, body) = request.into_parts();
         if let Some(encoding) = parts.headers.get("grpc-encoding")
             && encoding != "identity"
@@ -49,6 +45,7 @@ impl WatchService {
                 "Content is compressed with `{encoding}` which isn't supported"
             )));
         }
+        let bytes_max = self.cluster.message_bytes_max();
         let requests = body.into_data_stream().map(move |message| decode(&message?, bytes_max));
         let memory = parts.extensions.get().cloned();
         let metadata = MetadataMap::from_headers(parts.headers);
