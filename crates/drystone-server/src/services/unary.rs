@@ -16,8 +16,9 @@ use crate::services::{framing, request_cost};
 use bytes::Bytes;
 use drystone_access::Caller;
 use drystone_api::etcdserverpb as pb;
+use drystone_api::frames;
 use drystone_api::limits::RESPONSE_BYTES_MAX;
-use drystone_api::{frames, methods};
+use drystone_api::methods::{KV, Method};
 use drystone_limits::connection::ConnectionInfo;
 use drystone_limits::memory::{Reservation, counted_response};
 use drystone_limits::read_batch::ReadBatch;
@@ -45,17 +46,9 @@ enum Output {
     Body(Body),
 }
 
-#[derive(Clone, Copy)]
-enum Method {
-    Range,
-    Put,
-    DeleteRange,
-    Txn,
-}
-
 /// What the calls of a connection that have the same headers share.
 pub(crate) struct UnaryRoute {
-    method: Method,
+    method: KV,
     kv: KvService,
     caller: Caller,
     rules: CallRules,
@@ -82,11 +75,8 @@ impl UnaryService {
         request: Request<Body>,
         response_headers: HeaderMap,
     ) -> Option<Arc<UnaryRoute>> {
-        let method = match request.uri().path().strip_prefix("/etcdserverpb.KV/")? {
-            "Range" => Method::Range,
-            "Put" => Method::Put,
-            "DeleteRange" => Method::DeleteRange,
-            "Txn" => Method::Txn,
+        let method = match Method::of_path(request.uri().path())? {
+            Method::KV(method @ (KV::Range | KV::Put | KV::DeleteRange | KV::Txn)) => method,
             _ => return None,
         };
         let (mut head, _) = request.into_parts();
@@ -136,11 +126,11 @@ impl UnaryService {
             }};
         }
         match route.method {
-            Method::Range => start!(range),
-            Method::Put => start!(put),
-            Method::DeleteRange => start!(delete_range),
-            Method::Txn => {
-                let method = methods::Method::KV(methods::KV::Txn);
+            KV::Range => start!(range),
+            KV::Put => start!(put),
+            KV::DeleteRange => start!(delete_range),
+            KV::Txn => {
+                let method = Method::KV(KV::Txn);
                 let ops_max = self.services.cluster.config.max_txn_ops;
                 let message = &body[FRAME_HEADER_BYTES..];
                 let cost = request_cost::of_message(
@@ -153,6 +143,7 @@ impl UnaryService {
                 memory.cover_request(cost).ok()?;
                 start!(txn)
             }
+            KV::RangeStream | KV::Compact => None,
         }
     }
 
