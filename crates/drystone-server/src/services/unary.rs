@@ -40,11 +40,8 @@ pub(crate) enum Reply {
     Response(Response<Body>),
 }
 
-/// The result of a method.
-enum Output {
-    Message(Bytes),
-    Body(Body),
-}
+/// The result of a method. A whole message has gRPC's prefix.
+type Output = KvReply<Bytes>;
 
 /// What the calls of a connection that have the same headers share.
 pub(crate) struct UnaryRoute {
@@ -170,11 +167,11 @@ impl UnaryService {
 
 impl UnaryRoute {
     async fn range(&self, caller: &Caller, request: pb::RangeRequest) -> Result<Output, Status> {
-        output(self.kv.list(caller, request).await?)
+        encode(self.kv.list(caller, request).await?)
     }
 
     async fn put(&self, caller: &Caller, request: pb::PutRequest) -> Result<Output, Status> {
-        output(self.kv.serve_put(caller, request).await?)
+        encode(self.kv.serve_put(caller, request).await?)
     }
 
     async fn delete_range(
@@ -182,20 +179,20 @@ impl UnaryRoute {
         caller: &Caller,
         request: pb::DeleteRangeRequest,
     ) -> Result<Output, Status> {
-        output(self.kv.serve_delete_range(caller, request).await?)
+        encode(self.kv.serve_delete_range(caller, request).await?)
     }
 
     async fn txn(&self, caller: &Caller, request: pb::TxnRequest) -> Result<Output, Status> {
-        output(self.kv.serve_txn(caller, request).await?)
+        encode(self.kv.serve_txn(caller, request).await?)
     }
 
     fn reply(&self, output: Result<Output, Status>, caller: &Caller, end: CallEnd) -> Reply {
         let mut response = match output {
-            Ok(Output::Message(message)) => {
+            Ok(KvReply::Whole(message)) => {
                 end.succeeded(&message);
                 return Reply::Message(message);
             }
-            Ok(Output::Body(body)) => Response::new(body),
+            Ok(KvReply::Paged(body)) => Response::new(body),
             Err(status) => status.into_http(),
         };
         response.headers_mut().extend(self.response_headers.clone());
@@ -204,18 +201,15 @@ impl UnaryRoute {
     }
 }
 
-fn output(reply: KvReply<impl Message>) -> Result<Output, Status> {
-    match reply {
-        KvReply::Whole(message) => encode(&message),
-        KvReply::Paged(body) => Ok(Output::Body(body)),
-    }
-}
-
-fn encode(message: &impl Message) -> Result<Output, Status> {
+fn encode(reply: KvReply<impl Message>) -> Result<Output, Status> {
+    let message = match reply {
+        KvReply::Whole(message) => message,
+        KvReply::Paged(body) => return Ok(KvReply::Paged(body)),
+    };
     let length = message.encoded_len();
     // A length above the limit is refused before any of this memory is touched.
     let mut bytes = Vec::with_capacity(FRAME_HEADER_BYTES + length.min(RESPONSE_BYTES_MAX));
     frame(length, &mut bytes)?;
     message.encode_raw(&mut bytes);
-    Ok(Output::Message(bytes.into()))
+    Ok(KvReply::Whole(bytes.into()))
 }
