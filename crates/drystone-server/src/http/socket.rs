@@ -28,7 +28,6 @@ use http_body_util::{BodyExt as _, StreamBody};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use std::convert::Infallible;
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -66,12 +65,6 @@ impl Upgraded {
     /// The task to run after HTTP has ended, if the connection was upgraded.
     pub(super) fn take(&self) -> Option<BoxFuture<'static, ()>> {
         self.0.lock().take()
-    }
-}
-
-impl fmt::Debug for Upgraded {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Upgraded").field(&self.0.lock().is_some()).finish()
     }
 }
 
