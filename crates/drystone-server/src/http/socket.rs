@@ -15,7 +15,7 @@ use charged::ChargedReader;
 use drystone_gateway::BODY_GROWTH;
 use drystone_limits::connection::ConnectionInfo;
 use drystone_limits::memory::{Reservation, counted_response};
-use futures::future::{BoxFuture, FutureExt as _};
+use futures::future::{BoxFuture, FutureExt as _, OptionFuture};
 use futures::{Sink, SinkExt as _, Stream, StreamExt as _};
 use http::header::{
     AUTHORIZATION, CONNECTION, COOKIE, HeaderName, ORIGIN, REFERER, SEC_WEBSOCKET_ACCEPT,
@@ -236,9 +236,10 @@ async fn send_lines(
 ) -> Result<(), Error> {
     let mut line = Line::default();
     loop {
+        let ping_due = OptionFuture::from(pings.as_mut().map(Interval::tick));
         let frame = tokio::select! {
             frame = body.frame() => frame,
-            () = due(&mut pings) => {
+            Some(_) = ping_due => {
                 if !is_alive.swap(false, Ordering::Relaxed) {
                     return Err(Error::ConnectionClosed);
                 }
@@ -288,15 +289,6 @@ fn pings(every: Duration) -> Option<Interval> {
     // The first tick would be due at once.
     pings.reset();
     Some(pings)
-}
-
-async fn due(pings: &mut Option<Interval>) {
-    match pings {
-        Some(pings) => {
-            pings.tick().await;
-        }
-        None => std::future::pending().await,
-    }
 }
 
 /// The token of a handshake as the value of an `Authorization` header.
