@@ -167,7 +167,7 @@ fn frames(
                 Part::Deferred(key, rest) => (key, Vec::new(), rest),
             };
             loop {
-                for piece in Pieces::of_field(key, page) {
+                for piece in Pieces::new(None, key, page) {
                     yield Frame::data(piece);
                 }
                 if rest.is_empty() {

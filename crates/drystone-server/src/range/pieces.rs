@@ -72,7 +72,7 @@ impl Pieces {
         let raw::RangeResponse { header, kvs, more, count } = response;
         let pairs = kvs.iter().map(|kv| framed_bytes(kv.len())).sum();
         let (head, tail) = ends(header, more, count, pairs, is_chunk)?;
-        Ok(Self { tail, ..Self::on(Some(head), kvs) })
+        Ok(Self { tail, ..Self::new(Some(head), KVS_KEY, kvs) })
     }
 
     /// A response to watchers. The events come last, since their field has the highest number.
@@ -87,17 +87,12 @@ impl Pieces {
         let mut head = BytesMut::with_capacity(FRAME_HEADER_BYTES + before_bytes);
         frame(length, &mut head)?;
         response.encode_raw(&mut head);
-        Ok(Self { key: EVENTS_KEY, ..Self::on(Some(head.freeze()), events) })
+        Ok(Self::new(Some(head.freeze()), EVENTS_KEY, events))
     }
 
-    /// Pairs of the field with this protobuf key.
-    pub(crate) fn of_field(key: u8, kvs: Vec<Bytes>) -> Self {
-        Self { key, ..Self::on(None, kvs) }
-    }
-
-    /// More pairs of a message.
-    fn on(head: Option<Bytes>, kvs: Vec<Bytes>) -> Self {
-        Self { head, key: KVS_KEY, kvs: kvs.into_iter(), shared: None, tail: None }
+    /// Pairs of the field with this protobuf key, after `head` if they begin a message.
+    pub(crate) fn new(head: Option<Bytes>, key: u8, kvs: Vec<Bytes>) -> Self {
+        Self { head, key, kvs: kvs.into_iter(), shared: None, tail: None }
     }
 
     /// The body of a successful call with this one message.
@@ -225,7 +220,7 @@ pub(crate) fn of_streamed(range: StreamedRange) -> Result<impl Stream<Item = Sen
         let mut sent = 0_usize;
         loop {
             sent += page.iter().map(|kv| framed_bytes(kv.len())).sum::<usize>();
-            for piece in Pieces::on(head.take(), page) {
+            for piece in Pieces::new(head.take(), KVS_KEY, page) {
                 yield Frame::data(piece);
             }
             // Cached pairs need no other thread, and no reference counts. After a short piece the
