@@ -280,22 +280,36 @@ impl Ledger {
     /// Grants memory to a caller that cannot wait.
     pub(super) fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
         self.check_anonymous(id, bytes)?;
-        if self.grant(id, kind, bytes) {
-            return Ok(());
-        }
-
-        // Nothing else could deliver a huge revision. Others wait until it is sent, so no long backlog may be ahead of it.
-        let Usage { pinned, oversized, .. } = self.entries[id].usage;
-        let is_next = kind == Kind::Oversized && oversized == 0 && pinned <= bytes;
-        let may_overdraw = is_next && self.is_large(id, Kind::Pinned, bytes);
-        if may_overdraw && self.waiters.is_empty() && self.overdraw(id, kind, bytes, 1) {
-            self.lend(id, OVERSIZED, bytes.min(self.usage.bytes().saturating_sub(self.limit)));
+        if self.grant(id, kind, bytes) || kind == Kind::Oversized && self.oversize(id, bytes) {
             return Ok(());
         }
 
         self.refused_bytes = self.refused_bytes.max(bytes);
         self.is_short = true;
         Err(Refused)
+    }
+
+    /// Gives a stream the large overdraft for events without room. Nothing else could deliver a huge revision.
+    fn oversize(&mut self, id: Id, bytes: usize) -> bool {
+        // Others wait until the events are sent, so no long backlog may be ahead of them.
+        let Usage { pinned, oversized, .. } = self.entries[id].usage;
+        if oversized > 0 || pinned > bytes || !self.is_large(id, Kind::Pinned, bytes) {
+            return false;
+        }
+
+        // If these events alone exceed the limit, others have needed the overdraft only since they were encoded.
+        // Two huge revisions at once would take too much memory, though.
+        let excess = self.usage.bytes().saturating_sub(self.limit);
+        let is_cause = excess <= bytes && self.usage.oversized <= self.limit / 4;
+        self.overdrafts[1].take_if(|_| is_cause);
+
+        let is_next = is_cause || self.waiters.is_empty();
+        let is_granted = is_next && self.overdraw(id, Kind::Oversized, bytes, 1);
+        if is_granted {
+            self.lend(id, OVERSIZED, bytes.min(excess));
+            self.serve_lines();
+        }
+        is_granted
     }
 
     /// Counts memory that is already in use, and cannot be given up.
@@ -393,7 +407,12 @@ impl Ledger {
         let is_cause = kind == Kind::State && self.usage.lasting > self.limit;
         let lasting = if is_cause { holder.usage.lasting } else { 0 };
         if is_large {
-            return fits(holder.usage.busy[1], excess, LARGE_PARTS);
+            let has_room = fits(holder.usage.busy[1], excess, LARGE_PARTS);
+            // What queues behind an oversized revision stays for long, and must not take the room of others.
+            if has_room && kind == Kind::Pinned && self.entries[id].usage.oversized > 0 {
+                self.lend(id, OVERSIZED, bytes);
+            }
+            return has_room;
         }
         let goes_first = matches!(kind, Kind::State | Kind::Connection | Kind::Applied);
         if goes_first && fits(lasting, excess, LASTING_PARTS) {

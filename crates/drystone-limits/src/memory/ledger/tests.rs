@@ -222,9 +222,8 @@ impl World {
         let Ledger { usage, overdrafts, entries, .. } = &self.ledger;
         let overdrawn = overdrafts[1].map_or(0, |id| entries[id].usage.calls);
         assert!(usage.bytes() - overdrawn <= LIMIT + RESERVES + SMALL_BYTES_MAX, "{usage:?}");
-        assert!(
-            entries.iter().all(|(id, it)| it.usage.oversized == 0 || overdrafts[1] == Some(id))
-        );
+        let on_overdraft = overdrafts[1].map_or(0, |id| entries[id].usage.oversized);
+        assert!(usage.oversized - on_overdraft <= LIMIT / 4);
         assert!(usage.anonymous <= LIMIT / 16 + self.connections.len() * LOGIN_BYTES);
         assert!(overdrafts[1].is_none_or(|id| entries[id].waiting == 0), "it never waits");
         for (line, overdraft) in self.ledger.lines.iter().zip(overdrafts) {
@@ -595,6 +594,49 @@ fn one_revision_at_a_time_is_oversized() {
             ledger.release(stream, Kind::Pinned, pinned);
         }
     }
+}
+
+#[test]
+fn a_huge_revision_gets_the_overdraft_from_whoever_took_it_while_it_was_encoded() {
+    for is_watcher in [false, true] {
+        let ledger = &mut Ledger::new(LIMIT);
+        let [events, other, fast] =
+            ["events", "other", "fast"].map(|it| ledger.open_connection(it.into()));
+        ledger.add(events, Kind::Call, 2 * LIMIT);
+        match is_watcher {
+            true => assert_eq!(pin(ledger, other, 600_000), Some(600_000)),
+            false => assert_eq!(ledger.add_or_wait(other, Kind::Call, 600_000), Ok(None)),
+        }
+        let (_, ticket) = ask(ledger, "reader", 200_000);
+        assert!(!is_served(ledger, ticket));
+
+        assert_eq!(pin(ledger, fast, 2 * LIMIT), Some(2 * LIMIT));
+        assert!(is_served(ledger, ticket));
+    }
+}
+
+#[test]
+fn a_huge_revision_leaves_the_overdraft_to_a_call_that_exceeds_the_limit_without_it() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
+    assert_eq!(ask(ledger, "lister", 2 * LIMIT).1, None);
+    ledger.add(events, Kind::Call, LIMIT);
+    assert_eq!(pin(ledger, stream, LIMIT), None);
+}
+
+#[test]
+fn events_behind_an_oversized_revision_have_a_room_of_their_own() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
+    let mut publish = |bytes| {
+        ledger.add(events, Kind::Call, bytes);
+        pin(ledger, stream, bytes).is_some()
+    };
+    assert!(publish(2 * LIMIT));
+
+    let queued = (0..1_000).take_while(|_| publish(50_000)).count() * 50_000;
+    assert!((LIMIT / 11..=LIMIT / 10).contains(&queued), "{queued}");
+    assert!(is_granted(ledger, "writer", Kind::Call, MIB));
 }
 
 #[test]
