@@ -1,7 +1,7 @@
 //! Elections that do not wait for a random timeout.
 //!
-//! A follower whose leader is disconnected, or silent for an election timeout, forgets it and asks for
-//! pre-votes at once. Members that still hear the leader ignore that, so no minority deposes it.
+//! A follower whose leader is disconnected forgets it and asks for pre-votes at once. Members that still hear the
+//! leader ignore that, so no minority deposes it. Silence is left to raft's random timeouts, which often outlast a pause.
 //!
 //! All followers do so at nearly the same time. Ranks keep them from splitting the votes: each grants its
 //! pre-vote only to the best candidate that it has seen, and withdraws unless that is itself. The best one may
@@ -31,7 +31,7 @@ pub(super) struct RankedElection {
 
 impl Replica {
     /// Enables fast failover, which every replica in the group must support (etcd does not):
-    /// * A lost leader is replaced without a random timeout; see [`Replica::report_disconnected`].
+    /// * A disconnected leader is replaced without a random timeout; see [`Replica::report_disconnected`].
     /// * A proposal enters the log in the current [`Replica::term`] or not at all. If an entry from
     ///   a later term is committed and the proposal is not before it, the proposal can safely be
     ///   retried.
@@ -103,20 +103,11 @@ impl Replica {
         }
     }
 
-    /// True if the tick is used up.
-    pub(super) fn tick_failover(&mut self) -> bool {
+    pub(super) fn tick_failover(&mut self) {
         if let Some(election) = self.ranked.take().filter(|it| it.ticks_left > 1) {
             self.ranked = Some(RankedElection { ticks_left: election.ticks_left - 1, ..election });
             self.ask_for_pre_votes();
         }
-        let is_silent = self.leader().is_some_and(|leader| leader != self.id())
-            && self.raw.raft.election_elapsed + 1 >= self.config.election_ticks;
-        let begins = self.has_fast_failover && is_silent && self.may_campaign();
-        if begins {
-            mark!("raft.leader_silent");
-            self.begin_ranked_election();
-        }
-        begins
     }
 
     /// Asks for pre-votes without waiting for the first election timeout. That cannot disturb a running leader.

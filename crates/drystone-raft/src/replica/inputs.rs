@@ -19,9 +19,11 @@ impl Replica {
     pub fn tick(&mut self) {
         self.tick_cold_start();
         self.tick_challenge();
-        if self.tick_vote_timing() || self.tick_failover() {
+        if self.tick_vote_timing() {
             return self.settle();
         }
+
+        self.tick_failover();
         let raft = &mut self.raw.raft;
         let due = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
         if due && self.role() != Role::Leader && !self.may_campaign() {

@@ -24,21 +24,29 @@ fn leadership(net: &mut Net) -> Option<(u64, u64)> {
 }
 
 #[test]
-fn a_lost_leader_is_replaced_in_one_term_without_a_random_timeout() {
-    for is_disconnected in [true, false] {
-        for (mut net, leader, term) in groups() {
-            net.crash(leader);
-            net.run(STEPS_PER_TICK / 2);
-            if is_disconnected {
-                let replicas = net.nodes.values_mut().flat_map(|it| &mut it.replica);
-                replicas.for_each(|it| it.report_disconnected(MemberId(leader)));
-            } else {
-                net.run(net.config.election_ticks as u64 * STEPS_PER_TICK);
-            }
-            net.run(3 * STEPS_PER_TICK);
-            assert_eq!(leadership(&mut net).map(|(_, term)| term), Some(term + 1));
-        }
+fn a_disconnected_leader_is_replaced_in_one_term_without_a_random_timeout() {
+    for (mut net, leader, term) in groups() {
+        net.crash(leader);
+        net.run(STEPS_PER_TICK / 2);
+        let replicas = net.nodes.values_mut().flat_map(|it| &mut it.replica);
+        replicas.for_each(|it| it.report_disconnected(MemberId(leader)));
+        net.run(3 * STEPS_PER_TICK);
+        assert_eq!(leadership(&mut net).map(|(_, term)| term), Some(term + 1));
     }
+}
+
+#[test]
+fn a_silent_leader_is_replaced_after_a_random_timeout() {
+    let mut early = 0;
+    for (mut net, leader, term) in groups() {
+        let timeout = net.config.election_ticks as u64 * STEPS_PER_TICK;
+        net.crash(leader);
+        net.run(timeout + STEPS_PER_TICK);
+        early += usize::from(leadership(&mut net).is_some());
+        net.run_until("a new leader", |net| net.leader().is_some());
+        assert!(leadership(&mut net).unwrap().1 > term);
+    }
+    assert!(early < 30, "{early} of 40 groups had a leader just after one election timeout");
 }
 
 #[test]
