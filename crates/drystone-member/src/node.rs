@@ -33,7 +33,6 @@ use drystone_types::{ConfState, Entry, LogIndex, MemberId};
 use hand_over::HandOver;
 use peers::{Connected, Report};
 use priority::Preference;
-use quarantine::QuarantineTicks;
 use renewals::PendingEffects;
 use snapshots::Transfer;
 use stall::Stall;
@@ -112,8 +111,8 @@ pub struct Node<R> {
     watchdog: Watchdog,
     /// Work for the apply side that waits for a durable commit index.
     held: HeldWork,
-    /// `None` while this member is not quarantined.
-    quarantine: Option<QuarantineTicks>,
+    /// While this member is quarantined, the ticks since it has last led or had a message from a leader.
+    quarantine: Option<usize>,
     connected: Connected,
     hand_over: Option<HandOver>,
     preference: Preference,
@@ -196,14 +195,21 @@ impl<R> Node<R> {
 
     /// One tick of raft's clock has passed.
     ///
-    /// A leader whose log or apply side has work and has finished none of it for an election
-    /// timeout transfers leadership, provided that its followers are much faster and can elect one of
-    /// themselves. While either side is stalled, this member neither campaigns nor takes over leadership.
-    /// If a leader stays without making progress, its followers try to elect another one.
+    /// A leader whose log, apply side or commits make no progress for one and a half election timeouts
+    /// transfers leadership, provided that its followers are much faster and can elect one of themselves.
+    /// If it stays, they try to elect another one. While its own log or apply side is stalled, a member
+    /// neither campaigns nor takes over leadership.
     pub fn tick(&mut self) {
         self.tick_quarantine();
         self.tick_hand_over();
         self.check_for_stalls();
+        self.tick_watchdog();
+        self.hold_back();
+        let leads = self.replica.role() == Role::Leader;
+        if leads && (self.quarantine.is_some() || self.is_replaceable()) {
+            self.give_up_leadership();
+        }
+
         self.tick_priorities();
         self.replica.tick();
         self.age_snapshots();

@@ -242,13 +242,6 @@ impl Replica {
         Some(entries)
     }
 
-    /// Whether the entries after `index` can be sent to a peer without reading the disk.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_in_memory_after(&self, index: LogIndex) -> bool {
-        index.0 >= self.raw.store().released_to()
-    }
-
     /// Ticks without a message from the leader after which a follower may start an election.
     #[must_use]
     pub fn election_ticks(&self) -> usize {

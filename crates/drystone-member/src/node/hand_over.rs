@@ -6,6 +6,7 @@
 
 use super::Node;
 use super::peers::other_voters;
+use drystone_probe::mark;
 use drystone_raft::Role;
 use drystone_types::MemberId;
 use std::cmp::Reverse;
@@ -38,6 +39,18 @@ impl<R> Node<R> {
         self.go_on_with(hand_over)
     }
 
+    /// Hands over, which spares clients an election timeout. If no follower has taken over after half of one, this
+    /// member steps down and the others hold an election.
+    pub(super) fn give_up_leadership(&mut self) {
+        if self.hand_over().is_some() {
+            mark!("member.stalled_leader_handed_over");
+        }
+        if self.hand_over.as_ref().is_some_and(|it| it.ticks >= self.replica.election_ticks() / 2) {
+            mark!("member.stalled_leader_stepped_down");
+            self.replica.step_down();
+        }
+    }
+
     pub(super) fn hand_over_only_to(&mut self, to: MemberId) {
         let mut hand_over = HandOver { is_optional: true, ..HandOver::default() };
         self.try_successor(to, &mut hand_over);
@@ -45,7 +58,7 @@ impl<R> Node<R> {
     }
 
     pub(super) fn tick_hand_over(&mut self) {
-        self.connected.tick(self.replica.election_ticks(), &self.replica.status());
+        self.connected.tick(self.replica.election_ticks(), self.replica.last_index());
         let Some(mut hand_over) = self.hand_over.take() else { return };
         if self.replica.role() != Role::Leader {
             return;

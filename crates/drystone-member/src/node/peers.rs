@@ -3,7 +3,6 @@
 //! Raft's own mark of activity outlives a peer by up to an election timeout, so it is not used.
 
 use super::Node;
-use super::progress::Pace;
 use drystone_raft::{Message, MessageKind, PeerStatus, Status};
 use drystone_types::{LogIndex, MemberId};
 use std::collections::BTreeMap;
@@ -39,7 +38,7 @@ pub(super) struct Report {
     /// The number of voters to which it has no connection.
     pub(super) unreachable_voters: u64,
     /// Its applied index. etcd and Drystone 0.2 do not report it.
-    applied: Option<LogIndex>,
+    pub(super) applied: Option<LogIndex>,
 }
 
 impl Report {
@@ -55,19 +54,10 @@ impl Report {
 /// A connected follower.
 #[derive(Debug, Default)]
 pub(super) struct Follower {
-    silent_ticks: usize,
+    pub(super) silent_ticks: usize,
     /// How long it has been connected, up to [`NEWCOMER_TIMEOUTS`].
     connected_ticks: usize,
-    report: Report,
-    pub(super) log: Pace,
-    pub(super) apply: Pace,
-}
-
-impl Follower {
-    /// A follower that does not report its applied index is judged by its log.
-    pub(super) fn applied(&self, peer: &PeerStatus) -> LogIndex {
-        self.report.applied.unwrap_or(peer.matched)
-    }
+    pub(super) report: Report,
 }
 
 /// Peers that have responded within an election timeout, and to which no message was lost since.
@@ -89,21 +79,14 @@ impl Connected {
         self.followers.remove(&peer);
     }
 
-    pub(super) fn tick(&mut self, election_ticks: usize, own: &Status) {
-        self.last.tick(own.last);
+    pub(super) fn tick(&mut self, election_ticks: usize, last: LogIndex) {
+        self.last.tick(last);
         self.followers.retain(|_, follower| {
             follower.silent_ticks += 1;
             follower.connected_ticks =
                 (follower.connected_ticks + 1).min(NEWCOMER_TIMEOUTS * election_ticks);
             follower.silent_ticks <= election_ticks
         });
-
-        for peer in &own.peers {
-            let Some(follower) = self.followers.get_mut(&peer.id) else { continue };
-            let applied = follower.applied(peer);
-            follower.log.tick(own.last.0, peer.matched.0, election_ticks);
-            follower.apply.tick(own.commit.0, applied.0, election_ticks);
-        }
     }
 
     pub(super) fn get(&self, peer: MemberId) -> Option<&Follower> {
@@ -131,17 +114,19 @@ impl Connected {
         self.last.is_reached_by(leader.persisted)
     }
 
-    /// A follower that reaches fewer voters than the leader would cut some off, or depose the leader and then
-    /// lose its election.
-    pub(super) fn reaches_as_many(&self, peer: &PeerStatus, leader: &Status) -> bool {
-        let unreachable = other_voters(leader).filter(|it| self.get(it.id).is_none()).count();
-        self.get(peer.id).is_some_and(|it| it.report.unreachable_voters <= unreachable as u64)
+    /// How many more voters a follower is known to reach than its leader. `None` if it reaches fewer: it would cut
+    /// some off, or depose the leader and then lose its election.
+    pub(super) fn reaches_more(&self, peer: &PeerStatus, leader: &Status) -> Option<usize> {
+        let report = self.get(peer.id)?.report;
+        let unseen = other_voters(leader).filter(|it| self.get(it.id).is_none()).count();
+        let more = unseen.checked_sub(usize::try_from(report.unreachable_voters).ok()?)?;
+        Some(report.applied.map_or(0, |_| more))
     }
 
     pub(super) fn could_lead(&self, peer: &PeerStatus, leader: &Status) -> bool {
         self.keeps_up(peer)
             && self.get(peer.id).is_some_and(|it| !it.report.declines)
-            && self.reaches_as_many(peer, leader)
+            && self.reaches_more(peer, leader).is_some()
     }
 }
 
@@ -156,7 +141,8 @@ impl<R> Node<R> {
     pub(super) fn mark_responses(&self, messages: &mut [Message]) {
         for response in messages.iter_mut().filter(|it| it.kind == MessageKind::HeartbeatResponse) {
             response.index = self.applied;
-            response.reject = self.preference.report.declines;
+            response.reject =
+                self.would_take_over().map_or(self.preference.report.declines, |would| !would);
             response.reject_hint = LogIndex(self.preference.report.unreachable_voters);
         }
     }

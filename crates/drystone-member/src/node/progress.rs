@@ -49,7 +49,6 @@ impl Progress {
 /// How fast one side of a follower has recently been.
 #[derive(Debug, Default)]
 pub(super) struct Pace {
-    progress: Progress,
     /// The follower's longest recent wait times [`SPEEDUP_MIN`]. It decays by one per tick.
     threshold_ticks: usize,
     /// Twice the follower's longest recent wait. It decays in the same way, but has no limit.
@@ -60,26 +59,18 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) fn tick(&mut self, given: u64, done: u64, election_ticks: usize) {
-        self.progress.given(given);
-        self.progress.done(done);
-        self.progress.tick();
-
+    /// Call it after `work` has counted the tick.
+    pub(super) fn follow(&mut self, work: &Progress, election_ticks: usize) {
         let remembered =
             self.threshold_ticks.saturating_sub(1).min(MEMORY_TIMEOUTS_MAX * election_ticks);
         // The work may have arrived just before the first tick.
-        let waited = self.progress.waiting_ticks.saturating_sub(1);
+        let waited = work.waiting_ticks.saturating_sub(1);
         self.threshold_ticks = remembered.max(SPEEDUP_MIN * waited);
         self.repeat_ticks = self.repeat_ticks.saturating_sub(1).max(2 * waited);
         self.grace_ticks = match waited > election_ticks {
             true => election_ticks,
             false => self.grace_ticks.saturating_sub(1),
         };
-    }
-
-    /// [`Self::tick`] for a side of this member itself.
-    pub(super) fn follow(&mut self, work: &Progress, election_ticks: usize) {
-        self.tick(work.given, work.done, election_ticks);
     }
 
     /// Whether the follower is much faster than a leader that has been stalled for `stalled_ticks`.
@@ -100,10 +91,16 @@ mod tests {
 
     #[test]
     fn finishing_a_long_entry_first_does_not_make_a_follower_faster() {
-        let mut follower = Pace::default();
-        (0..200).for_each(|_| follower.tick(1, 0, 10));
+        let (mut follower, mut work) = (Pace::default(), Progress::default());
+        work.given(1);
+        for _ in 0..200 {
+            work.tick();
+            follower.follow(&work, 10);
+        }
+
+        work.done(1);
         let outpaced_at = (201..).find(|leader_ticks| {
-            follower.tick(1, 1, 10);
+            follower.follow(&work, 10);
             follower.applies_faster(*leader_ticks)
         });
         assert_eq!(outpaced_at, Some(300));

@@ -13,15 +13,6 @@ use drystone_raft::Role;
 /// their turn by then.
 const LEADERLESS_TIMEOUTS: usize = 3;
 
-/// The clocks of a quarantined member.
-#[derive(Debug, Default)]
-pub(super) struct QuarantineTicks {
-    /// Since it has last led, or had a message from a leader.
-    leaderless: usize,
-    /// For how long it has led in quarantine; 0 while it does not lead.
-    pub(super) leading: usize,
-}
-
 impl<R> Node<R> {
     /// A quarantined member gives up leadership and sends no snapshots. It goes on voting and storing
     /// entries, since its log is not affected. It campaigns only after three election timeouts without a
@@ -37,26 +28,22 @@ impl<R> Node<R> {
     }
 
     pub(super) fn tick_quarantine(&mut self) {
-        let Some(ticks) = &mut self.quarantine else { return };
-        *ticks = if self.replica.role() == Role::Leader {
-            QuarantineTicks { leaderless: 0, leading: ticks.leading.saturating_add(1) }
-        } else {
-            QuarantineTicks { leaderless: ticks.leaderless.saturating_add(1), leading: 0 }
-        };
+        let leads = self.replica.role() == Role::Leader;
+        self.quarantine = self.quarantine.map(|ticks| if leads { 0 } else { ticks + 1 });
     }
 
     /// There is a leader, which may be this member.
     pub(super) fn saw_leader(&mut self) {
         if let Some(ticks) = &mut self.quarantine {
-            ticks.leaderless = 0;
+            *ticks = 0;
             self.hold_back();
         }
     }
 
     /// Whether a quarantine keeps this member from campaigning. A single voter has nobody to hand over to.
     pub(super) fn is_held_back_by_quarantine(&self) -> bool {
-        let Some(ticks) = &self.quarantine else { return false };
-        let is_needed = ticks.leaderless > LEADERLESS_TIMEOUTS * self.replica.election_ticks()
+        let Some(ticks) = self.quarantine else { return false };
+        let is_needed = ticks > LEADERLESS_TIMEOUTS * self.replica.election_ticks()
             && !self.is_alone()
             && !mutant!("member.quarantined_never_leads");
         !is_needed && !mutant!("member.campaigns_in_quarantine")

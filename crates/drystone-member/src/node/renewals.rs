@@ -12,7 +12,8 @@ use drystone_raft::{Replica, Role};
 use drystone_types::{LeaseId, LogIndex};
 use std::collections::BTreeMap;
 
-/// A follower counts as in contact if it has responded within so many ticks.
+/// A follower counts as in contact if it has responded within so many ticks. etcd gets an election timeout, because
+/// its responses wait for its disk.
 const CONTACT_TICKS: usize = 2;
 
 /// What the unapplied entries of a leader's log do to leases. Each entry is looked at once.
@@ -24,8 +25,8 @@ pub(super) struct PendingEffects {
     by_lease: BTreeMap<LeaseId, LogIndex>,
     /// The newest entry that may affect any lease.
     on_any: LogIndex,
-    /// That entry, as of the last tick.
-    on_any_at_tick: LogIndex,
+    /// The entry that all renewals had to wait for at the last tick.
+    awaited_by_all: LogIndex,
 }
 
 impl PendingEffects {
@@ -96,11 +97,14 @@ impl<R> Node<R> {
 
         let effects = &mut self.lease_effects;
         let on_any = effects.newest(&self.replica, self.applied, &[]).unwrap_or_default();
-        let is_held_up = std::mem::replace(&mut effects.on_any_at_tick, on_any) > self.applied;
+        // No renewal waits for an uncommitted entry. A stream whose renewals do wait is soon not read any further.
+        let awaited = std::mem::replace(&mut effects.awaited_by_all, on_any.min(status.commit));
+        let is_held_up = awaited > self.applied;
 
-        let is_in_contact =
-            |id| self.connected.silent_ticks(id).is_some_and(|it| it <= CONTACT_TICKS);
-        let in_contact = other_voters(&status).filter(|peer| is_in_contact(peer.id)).count();
+        let connected = other_voters(&status).filter_map(|peer| self.connected.get(peer.id));
+        let in_contact = connected
+            .filter(|it| it.silent_ticks <= CONTACT_TICKS || it.report.applied.is_none())
+            .count();
         !is_held_up && in_contact >= other_voters(&status).count().div_ceil(2)
     }
 }

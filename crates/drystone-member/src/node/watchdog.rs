@@ -1,20 +1,25 @@
 //! Replaces a leader that sends heartbeats but makes no progress.
 //!
-//! A stalled leader hands over by itself only if it can see that others would do better (`stall.rs`). It cannot see
-//! the voters that are cut off from it, nor why its entries do not arrive. So it also says in its heartbeats for how
-//! long it has been stalled, and each follower decides for itself whether to challenge it with a pre-vote. A follower
-//! stays patient while it is part of the problem: its own disk is slow too, or the missing entry is still arriving.
+//! Heartbeats need no disk, so a leader with a hung one would otherwise keep its followers from electing a new one
+//! (etcd issue 15247). But a stall alone is no reason for an election: on overloaded shared storage every member
+//! stalls, and a slow leader is better than none.
+//!
+//! So the leader says in its heartbeats for how long it has been stalled, and each follower judges whether it would
+//! do better. It would not while it is part of the problem: its own disk is slow too, or the missing entry is still
+//! arriving. Once the patience is over, the leader hands over if enough followers would do better. It cannot do that if
+//! its entries do not arrive, so those followers then challenge it with a pre-vote.
 
 use super::Node;
-use super::peers::LAG_TICKS;
+use super::peers::{Follower, LAG_TICKS, other_voters};
 use super::progress::{Pace, Progress};
+use super::stall::Side;
 use drystone_probe::{mark, mutant};
-use drystone_raft::{Message, MessageKind, Role};
+use drystone_raft::{Message, MessageKind, PeerStatus, Role};
 use drystone_types::{LogIndex, Term};
 
-/// After so many election timeouts without a stall, an election counts as having helped.
+/// After so many calm election timeouts, an election counts as having helped.
 const CALM_TIMEOUTS: usize = 3;
-/// How often the wait for a challenge doubles at most.
+/// How often the patience doubles at most.
 const DOUBLINGS_MAX: u32 = 5;
 /// How long a stalled leader that was deposed stays out of elections, in election timeouts. It may have the longest
 /// log, and would win again.
@@ -55,29 +60,19 @@ pub(super) struct Watchdog {
     idle_ticks: usize,
     /// Elections in a row that did not end the stall.
     futile_elections: u32,
+    /// Ticks in a row with a leader that was not stalled for longer than an election timeout.
     calm_ticks: usize,
     deposed_ticks: usize,
-    outage: Outage,
-}
-
-/// The time without a committed write. Unlike a leader's notice, it continues through elections.
-#[derive(Debug, Default)]
-struct Outage {
-    ticks: usize,
+    /// The time without a committed write. Unlike a leader's notice, it continues through elections.
+    outage_ticks: usize,
+    /// The commit index, as of the last tick.
     commit: LogIndex,
-    /// Ticks in a row with a leader that has reported no stalled commit.
-    quiet_ticks: usize,
 }
 
 impl Watchdog {
     /// Also true while it still leads: Raft asks for pre-votes as soon as it is deposed.
     pub(super) fn stays_out_of_elections(&self) -> bool {
         self.deposed_ticks > 0
-    }
-
-    /// A little longer than the leader needs for a hand-over, which is smoother than an election.
-    fn patience_ticks(&self, election_ticks: usize) -> usize {
-        (election_ticks * 3 / 2) << self.futile_elections.saturating_sub(1).min(DOUBLINGS_MAX)
     }
 }
 
@@ -94,8 +89,7 @@ impl<R> Node<R> {
     #[doc(hidden)]
     #[must_use]
     pub fn blocked_ticks(&self) -> usize {
-        let Notice { stalled_ticks, awaited } = self.watchdog.notice;
-        let uncommitted = awaited.map_or(0, |_| stalled_ticks.max(self.watchdog.outage.ticks));
+        let uncommitted = self.watchdog.notice.awaited.map_or(0, |_| self.watchdog.outage_ticks);
         self.stall.log.waiting_ticks().max(uncommitted)
     }
 
@@ -137,24 +131,70 @@ impl<R> Node<R> {
         let watchdog = &mut self.watchdog;
         watchdog.log.follow(&self.stall.log, election_ticks);
         watchdog.apply.follow(&self.stall.apply, election_ticks);
-        let is_calm = watchdog.notice.stalled_ticks == 0;
-        watchdog.calm_ticks = if is_calm { watchdog.calm_ticks.saturating_add(1) } else { 0 };
-        if watchdog.calm_ticks > CALM_TIMEOUTS * election_ticks {
-            watchdog.futile_elections = 0;
-        }
-
         self.count_outage_tick();
         self.count_idle_tick();
-        self.set_challenging(self.has_lost_patience());
+
+        // The leader gets one tick for a hand-over, which is smoother than an election.
+        self.set_challenging(self.would_do_better(self.patience_ticks() + 1));
+    }
+
+    /// The one threshold for replacing a stalled leader.
+    fn patience_ticks(&self) -> usize {
+        let doublings = self.watchdog.futile_elections.saturating_sub(1).min(DOUBLINGS_MAX);
+        (self.replica.election_ticks() * 3 / 2) << doublings
+    }
+
+    /// Whether this follower has waited for its stalled leader for more than so many ticks, and is much faster.
+    fn would_do_better(&self, ticks: usize) -> bool {
+        let watchdog = &self.watchdog;
+        let Notice { stalled_ticks, awaited } = watchdog.notice;
+        let waited = stalled_ticks.min(watchdog.idle_ticks);
+        let is_faster = watchdog.log.beats(waited)
+            && (awaited.is_some() || watchdog.apply.applies_faster(waited));
+
+        self.replica.role() != Role::Leader
+            && waited > ticks
+            && (is_faster || mutant!("member.slow_follower_challenges"))
+    }
+
+    /// Whether this follower would take over from its leader. `None` unless that is stalled.
+    pub(super) fn would_take_over(&self) -> Option<bool> {
+        let ticks = self.replica.election_ticks();
+        let is_stalled = self.watchdog.notice.stalled_ticks > ticks;
+        is_stalled.then(|| self.would_do_better(ticks) && self.replica.could_lead())
+    }
+
+    /// Whether this leader is stalled beyond the patience, and a follower that would take over could be elected.
+    pub(super) fn is_replaceable(&self) -> bool {
+        let Notice { stalled_ticks, awaited } = self.watchdog.notice;
+        if stalled_ticks <= self.patience_ticks() {
+            return false;
+        }
+
+        let status = self.replica.status();
+        let can_vote = !self.is_stalled(Side::Log);
+        let willing = Vec::from_iter(other_voters(&status).filter_map(|peer| {
+            Some((peer, self.connected.get(peer.id).filter(|it| !it.report.declines)?))
+        }));
+        let is_successor = |(peer, follower): &(&PeerStatus, &Follower)| {
+            let Some(unseen) = self.connected.reaches_more(peer, &status) else { return false };
+            // If this leader cannot vote, voters that are cut off from it do not need its hand-over either.
+            let votes = willing.len() + if can_vote { 1 + unseen } else { 0 };
+            // etcd does not report its applied index.
+            let has_applied = follower.report.applied.unwrap_or(peer.matched) > self.applied;
+            votes > other_voters(&status).count().div_ceil(2)
+                && awaited.map_or(has_applied, |awaited| peer.matched >= awaited)
+        };
+        willing.iter().any(is_successor) || mutant!("member.slow_leader_steps_down")
     }
 
     fn follow_term(&mut self) {
-        let watchdog = &mut self.watchdog;
+        let (patience_ticks, watchdog) = (self.patience_ticks(), &mut self.watchdog);
         if std::mem::replace(&mut watchdog.term, self.replica.term()) == self.replica.term() {
             return;
         }
         // If no leader can do better, elections only interrupt the work.
-        if watchdog.notice.stalled_ticks > self.replica.election_ticks() {
+        if watchdog.notice.stalled_ticks >= patience_ticks {
             watchdog.futile_elections = watchdog.futile_elections.saturating_add(1);
         }
         watchdog.notice = Notice::default();
@@ -181,16 +221,21 @@ impl<R> Node<R> {
     }
 
     fn count_outage_tick(&mut self) {
-        let Watchdog { notice, outage, .. } = &mut self.watchdog;
-        let is_quiet = self.replica.leader().is_some() && notice.awaited.is_none();
-        outage.quiet_ticks = if is_quiet { outage.quiet_ticks.saturating_add(1) } else { 0 };
+        let (watchdog, election_ticks) = (&mut self.watchdog, self.replica.election_ticks());
+        let stalled_ticks = watchdog.notice.stalled_ticks;
+        let is_calm = self.replica.leader().is_some() && stalled_ticks <= election_ticks;
+        watchdog.calm_ticks = if is_calm { watchdog.calm_ticks.saturating_add(1) } else { 0 };
+        let has_recovered = watchdog.calm_ticks > CALM_TIMEOUTS * election_ticks;
+        if has_recovered {
+            watchdog.futile_elections = 0;
+        }
 
         // A term's first entry is empty, and passes where large packets do not.
         let commit = self.replica.commit();
-        let has_written = std::mem::replace(&mut outage.commit, commit) < commit
+        let has_written = std::mem::replace(&mut watchdog.commit, commit) < commit
             && self.replica.term_at(LogIndex(commit.0 - 1)) == self.replica.term_at(commit);
-        let is_over = has_written || outage.quiet_ticks > self.replica.election_ticks();
-        outage.ticks = if is_over { 0 } else { outage.ticks.saturating_add(1) };
+        let ticks = if has_written || has_recovered { 0 } else { watchdog.outage_ticks + 1 };
+        watchdog.outage_ticks = ticks.max(watchdog.notice.awaited.map_or(0, |_| stalled_ticks));
     }
 
     fn count_idle_tick(&mut self) {
@@ -207,18 +252,6 @@ impl<R> Node<R> {
         let is_catching_up = lacks_entry && (has_received || self.replica.has_apply_backlog());
         watchdog.idle_ticks =
             if is_catching_up { 0 } else { watchdog.idle_ticks.saturating_add(1) };
-    }
-
-    fn has_lost_patience(&self) -> bool {
-        let watchdog = &self.watchdog;
-        let Notice { stalled_ticks, awaited } = watchdog.notice;
-        let waited = stalled_ticks.min(watchdog.idle_ticks);
-        let is_faster = watchdog.log.beats(waited)
-            && (awaited.is_some() || watchdog.apply.applies_faster(waited));
-
-        self.replica.role() != Role::Leader
-            && waited > watchdog.patience_ticks(self.replica.election_ticks())
-            && (is_faster || mutant!("member.slow_follower_challenges"))
     }
 
     fn set_challenging(&mut self, is_challenging: bool) {

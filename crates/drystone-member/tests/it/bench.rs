@@ -14,6 +14,8 @@ pub(crate) const TWO: MemberId = MemberId(2);
 pub(crate) const THREE: MemberId = MemberId(3);
 /// Ticks of one election timeout, as [`Config::new`] sets them.
 pub(crate) const ELECTION: usize = 10;
+/// Ticks for which a leader may be stalled.
+pub(crate) const PATIENCE: usize = 15;
 
 /// The settings of an applier that never asks for a flush.
 pub(crate) fn applier_config(expiries_max: usize, checkpoints_max: usize) -> ApplierConfig {

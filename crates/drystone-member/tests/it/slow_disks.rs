@@ -1,6 +1,6 @@
 //! Clusters whose syncs take longer than an election timeout.
 
-use crate::bench::ELECTION;
+use crate::bench::{ELECTION, PATIENCE};
 use bytes::Bytes;
 use drystone_member::{Append, Node, NodeConfig, Work};
 use drystone_raft::{Config, Message, Recovered, Replica};
@@ -14,6 +14,9 @@ struct Member {
     node: Node<u64>,
     sync_ticks: usize,
     applies: bool,
+    committed: LogIndex,
+    /// A member whose messages it does not get.
+    deaf_to: Option<MemberId>,
     /// The batch that is being synced, and for how many ticks.
     syncing: (Vec<Append>, usize),
     queued: Vec<Append>,
@@ -27,9 +30,12 @@ impl Member {
         sent.extend(effects.send);
         self.queued.extend(effects.append);
         for work in effects.apply {
-            if let (Work::Entries(entries), true) = (work, self.applies) {
-                self.node.applied(entries.last().unwrap().index);
+            if let Work::Entries(entries) = work {
+                self.committed = entries.last().unwrap().index;
             }
+        }
+        if self.applies {
+            self.node.applied(self.committed);
         }
 
         if self.syncing.0.is_empty() {
@@ -62,6 +68,8 @@ impl Cluster {
                 node,
                 sync_ticks: 0,
                 applies: true,
+                committed: LogIndex(0),
+                deaf_to: None,
                 syncing: Default::default(),
                 queued: Vec::new(),
             }
@@ -80,6 +88,13 @@ impl Cluster {
     fn leader(&self) -> Option<(usize, Term)> {
         let all = self.0.iter().map(|member| member.node.leadership()).enumerate();
         all.filter(|(_, it)| it.is_leader).map(|(n, it)| (n, it.term)).max_by_key(|(_, term)| *term)
+    }
+
+    fn cut(&mut self, one: usize, other: usize) {
+        for (member, peer) in [(one, other), (other, one)] {
+            self.0[member].deaf_to = Some(MemberId(peer as u64 + 1));
+            self.0[member].node.set_unreachable_voters(1);
+        }
     }
 
     fn committed(&self) -> u64 {
@@ -113,7 +128,9 @@ impl Cluster {
                 return;
             }
             for message in sent {
-                if let Some(to) = self.0.iter_mut().find(|it| it.node.status().id == message.to) {
+                if let Some(to) = self.0.iter_mut().find(|it| it.node.status().id == message.to)
+                    && to.deaf_to != Some(message.from)
+                {
                     to.node.receive(message).unwrap();
                 }
             }
@@ -154,13 +171,13 @@ fn a_leader_stays_while_every_member_applies_a_long_entry() {
 }
 
 #[test]
-fn fast_followers_replace_a_hung_leader_after_one_election_timeout() {
+fn fast_followers_replace_a_hung_leader_after_the_patience() {
     for (syncs, applies) in
         [(&[HUNG, 0, 0][..], true), (&[HUNG, 0, 0, 0, HUNG], true), (&[0, 0, 0], false)]
     {
         let mut cluster = Cluster::slowed(0, syncs);
         cluster.0[0].applies = applies;
-        cluster.write_for(ELECTION + 1);
+        cluster.write_for(PATIENCE + 1);
         assert!(matches!(cluster.leader(), Some((1..=3, Term(2)))), "{syncs:?}");
     }
 }
@@ -187,4 +204,49 @@ fn slow_followers_replace_a_leader_that_hangs_or_dies() {
             assert_eq!(cluster.leader(), Some(leader), "{syncs:?}, seed {seed}");
         }
     }
+}
+
+#[test]
+fn recurring_stalls_within_the_patience_cause_no_election() {
+    for (ticks, is_apply) in (ELECTION - 2..=PATIENCE).flat_map(|it| [(it, false), (it, true)]) {
+        let mut cluster = Cluster::slowed(0, &[0, 0, 0]);
+        for member in [0, 1, 2].repeat(3) {
+            let stalled = &mut cluster.0[member];
+            (stalled.sync_ticks, stalled.applies) =
+                if is_apply { (0, false) } else { (HUNG, true) };
+            cluster.write_for(ticks);
+            (cluster.0[member].sync_ticks, cluster.0[member].applies) = (0, true);
+            cluster.write_for(8 * ELECTION);
+        }
+        assert_eq!(cluster.leader(), Some((0, Term(1))), "{ticks} {is_apply}");
+    }
+}
+
+#[test]
+fn a_leader_that_does_not_apply_hands_over_if_the_only_follower_needs_its_vote() {
+    for sync_ticks in [0, 4] {
+        let mut cluster = Cluster::slowed(0, &[sync_ticks; 3]);
+        cluster.0.pop();
+        cluster.0[1].node.set_unreachable_voters(1);
+        cluster.0[0].applies = false;
+        cluster.write_for(5 * ELECTION);
+        assert_eq!(cluster.leader(), Some((1, Term(2))), "{sync_ticks}");
+    }
+}
+
+#[test]
+fn a_leader_of_hung_followers_hands_over_to_one_that_reaches_a_working_majority() {
+    let mut cluster = Cluster::slowed(0, &[0, HUNG, HUNG, 0, 0]);
+    cluster.cut(0, 3);
+    cluster.write_for(3 * ELECTION);
+    assert_eq!(cluster.leader(), Some((4, Term(2))));
+    assert!(cluster.write_for(100) >= 100);
+}
+
+#[test]
+fn a_leader_that_cannot_vote_stays_if_its_followers_cannot_reach_each_other() {
+    let mut cluster = Cluster::slowed(0, &[HUNG, 0, 0]);
+    cluster.cut(1, 2);
+    cluster.write_for(10 * ELECTION);
+    assert_eq!(cluster.leader(), Some((0, Term(1))));
 }

@@ -1,6 +1,6 @@
 //! A member with a stalled log or apply side does not lead, and does not campaign.
 
-use crate::bench::{Bench, ELECTION, ME, THREE, TWO, Works};
+use crate::bench::{Bench, ELECTION, ME, PATIENCE, THREE, TWO, Works};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{Entry, LogIndex, Term};
 
@@ -16,12 +16,12 @@ fn stalled_follower(works: Works) -> Bench {
 }
 
 #[test]
-fn a_leader_with_a_stalled_log_or_apply_side_hands_over_after_an_election_timeout() {
+fn a_leader_with_a_stalled_log_or_apply_side_hands_over_after_the_patience() {
     for works in [Works::NoLog, Works::NoApply] {
         let mut bench = Bench::leader(&[ME, TWO, THREE]);
         bench.works = works;
         bench.put();
-        assert_eq!(bench.ticks_until_deposed(2 * ELECTION), Some(ELECTION + 1), "{works:?}");
+        assert_eq!(bench.ticks_until_deposed(2 * ELECTION), Some(PATIENCE + 1), "{works:?}");
         assert_eq!(bench.sent(MessageKind::TimeoutNow), 1, "{works:?}");
     }
 }
@@ -36,16 +36,16 @@ fn a_stalled_leader_stays_while_no_follower_acknowledges_its_entries() {
 }
 
 #[test]
-fn a_stalled_leader_without_a_successor_steps_down_within_two_election_timeouts() {
+fn a_stalled_leader_without_a_successor_steps_down_half_an_election_timeout_later() {
     for works in [Works::NoLog, Works::NoApply] {
         let mut bench = Bench::leader(&[ME, TWO, THREE]);
         bench.works = works;
         bench.put();
-        let led = (0..2 * ELECTION).take_while(|_| {
+        let led = (0..3 * ELECTION).take_while(|_| {
             bench.tick();
             bench.leads()
         });
-        assert!(led.count() < 2 * ELECTION, "{works:?}");
+        assert_eq!(led.count(), PATIENCE + ELECTION / 2, "{works:?}");
         let asked = bench.sent.iter().filter(|it| it.kind == MessageKind::TimeoutNow);
         let asked = Vec::from_iter(asked.map(|message| message.to));
         assert_eq!(asked, [THREE, TWO], "{works:?}");
@@ -100,7 +100,7 @@ fn a_leader_that_works_through_a_long_batch_goes_on_leading() {
         bench.node.set_apply_progress((tick / 5) as u64);
         assert_eq!(bench.ticks_until_deposed(1), None, "at tick {tick}");
     }
-    assert_eq!(bench.ticks_until_deposed(2 * ELECTION), Some(ELECTION));
+    assert_eq!(bench.ticks_until_deposed(2 * ELECTION), Some(PATIENCE));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Followers replace a leader that sends heartbeats but makes no progress.
 
-use crate::bench::{Bench, ELECTION, ME, THREE, TWO, Works};
+use crate::bench::{Bench, ELECTION, ME, PATIENCE, THREE, TWO, Works};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{Entry, LogIndex, Term};
 
@@ -61,7 +61,7 @@ fn an_election_does_not_restart_the_time_without_writes() {
 #[test]
 fn a_healthy_follower_replaces_a_leader_that_commits_nothing() {
     let mut bench = Bench::follower();
-    assert_eq!(ticks_until_challenge(&mut bench, 1, |_, _| {}), Some(ELECTION * 3 / 2 + 1));
+    assert_eq!(ticks_until_challenge(&mut bench, 1, |_, _| {}), Some(PATIENCE + 2));
     assert!(bench.leads());
 }
 
@@ -70,7 +70,7 @@ fn a_follower_waits_for_as_long_as_the_missing_entry_is_arriving() {
     let arrive =
         |bench: &mut Bench, ticks: usize| bench.node.set_bytes_arrived(ticks.min(100) as u64);
     let ticks = ticks_until_challenge(&mut Bench::follower(), 1, arrive);
-    assert_eq!(ticks, Some(100 + ELECTION * 3 / 2 + 1));
+    assert_eq!(ticks, Some(100 + PATIENCE + 2));
 }
 
 #[test]
@@ -104,5 +104,23 @@ fn elections_that_do_not_end_a_stall_become_rarer() {
         ticks
     });
     // After each election, its log has grown, which restarts the count one tick later.
-    assert_eq!(waits, [16, 17, 32, 62]);
+    assert_eq!(waits, [17, 18, 33, 63]);
+}
+
+#[test]
+fn elections_that_end_their_stall_do_not_lengthen_the_patience_on_slow_disks() {
+    let mut bench = Bench::follower();
+    for _ in 0..5 {
+        let ticks = ticks_until_challenge(&mut bench, 100, |_, _| {}).unwrap();
+        assert!(ticks <= PATIENCE + 3, "{ticks}");
+
+        // Each commit of the next leader takes seven ticks.
+        let term = Term(bench.node.leadership().term.0 + 1);
+        for tick in 0..4 * ELECTION as u64 {
+            let heartbeat = Message::new(MessageKind::Heartbeat, TWO, ME, term);
+            let (index, reject_hint) = (LogIndex(100), LogIndex(tick % 8));
+            bench.node.receive(Message { index, reject_hint, ..heartbeat }).unwrap();
+            bench.tick();
+        }
+    }
 }

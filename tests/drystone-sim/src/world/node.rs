@@ -109,6 +109,7 @@ impl ConsensusDriver<ByNumber> for Driver<'_> {
 impl World {
     pub(super) fn run_node(&mut self, m: usize) {
         let clock = self.hosts[m].clock.duration(self.now);
+        let unreachable_voters = self.unreachable_voters(m);
         let Some(process) = &mut self.hosts[m].process else { return };
         while !process.consensus.is_full() {
             let Some(input) = process.inbox.pop(clock) else { break };
@@ -163,6 +164,7 @@ impl World {
         if clock >= process.consensus.next_tick() {
             process.consensus.erase_log(&process.log_erasure);
             process.consensus.set_bytes_arrived(self.network.bytes_arrived(m, self.now));
+            process.consensus.set_unreachable_voters(unreachable_voters);
             if process.serving {
                 process.consensus.serves_clients();
             }
@@ -223,6 +225,18 @@ impl World {
             }
         }
         self.await_inputs(m);
+    }
+
+    /// The voters to which a member's transport would have no connection.
+    fn unreachable_voters(&self, m: usize) -> usize {
+        let Some(process) = &self.hosts[m].process else { return 0 };
+        let is_reachable = |other: &usize| {
+            self.hosts[*other].process.is_some()
+                && !self.network.is_cut(m, *other, self.now)
+                && !self.network.is_cut(*other, m, self.now)
+        };
+        let voters = process.apply.machine().membership().conf_state().voters;
+        voters.iter().filter(|id| !self.numbers.get(id).is_some_and(is_reachable)).count()
     }
 
     /// The connections of a leader that lives may close too.
