@@ -7,7 +7,7 @@ use http::HeaderMap;
 pub(crate) const MISMATCH: &str = "the message does not match its checksum";
 
 /// The checksum in its form in headers.
-pub(crate) fn of(bytes: &[u8]) -> String {
+fn of(bytes: &[u8]) -> String {
     format!("{:08x}", crc32c::crc32c(bytes))
 }
 

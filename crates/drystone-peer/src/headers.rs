@@ -18,10 +18,8 @@ pub(crate) const NATIVE_SNAPSHOT_1: HeaderValue = HeaderValue::from_static("1");
 pub(crate) const SNAPSHOT_BYTES: HeaderName = HeaderName::from_static("x-drystone-snapshot-bytes");
 /// The CRC-32C of a body, or of the raft message in front of a snapshot.
 pub(crate) const CHECKSUM: HeaderName = HeaderName::from_static("x-drystone-checksum");
-/// Asks for a stream with checksums, and names it.
-pub(crate) const STREAM_ID: HeaderName = HeaderName::from_static("x-drystone-stream");
-/// How far the reader has read its previous stream.
-pub(crate) const STREAM_END: HeaderName = HeaderName::from_static("x-drystone-stream-end");
+/// Asks for a stream with checksums. Drystone 0.4 requires a hexadecimal number as its value.
+pub(crate) const CHECKED_STREAM: HeaderName = HeaderName::from_static("x-drystone-stream");
 /// A hash of the cluster's initial token.
 pub(crate) const TOKEN_HASH: HeaderName = HeaderName::from_static("x-drystone-token-hash");
 /// The highest feature level that a member supports.

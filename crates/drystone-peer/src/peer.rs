@@ -5,7 +5,6 @@ pub(crate) mod deliver;
 mod merge;
 mod pipeline;
 pub(crate) mod prober;
-pub(crate) mod resend;
 mod stream_in;
 
 use crate::call::{Connection, Limits};
@@ -163,9 +162,6 @@ pub(crate) struct Peer {
     streams: [Outbox<Message>; 2],
     lanes: [Outbox<Message>; 2],
     is_posting: [AtomicBool; 2],
-    pub(crate) sent_proposals: Mutex<resend::SentProposals>,
-    /// Where this member has left its last incoming message stream.
-    stream_end: Mutex<Option<resend::StreamPosition>>,
     damage: damage::Damage,
 }
 
@@ -202,8 +198,6 @@ impl Peer {
             streams: [Outbox::new(stream), Outbox::new(stream)],
             lanes: [Outbox::new(lane), Outbox::new(lane)],
             is_posting: Default::default(),
-            sent_proposals: Mutex::default(),
-            stream_end: Mutex::default(),
             damage: damage::Damage::default(),
         });
         for lane in 0..peer.lanes.len() {

@@ -1,11 +1,11 @@
 //! Outgoing messages on a stream that the peer has opened: the body of the response.
 
 use crate::codec::{MsgAppEncoder, StreamEncoder};
+use crate::headers::CHECKED_STREAM;
 use crate::outbox::Ticket;
-use crate::peer::resend::StreamPosition;
 use crate::peer::{Peer, StreamKind};
 use bytes::{Bytes, BytesMut};
-use drystone_raft::{Message, MessageKind};
+use drystone_raft::Message;
 use http::HeaderMap;
 use http_body::{Body, Frame};
 use std::error::Error;
@@ -24,8 +24,6 @@ pub(crate) struct StreamBody {
     kind: StreamKind,
     ticket: Ticket,
     encoder: StreamEncoder,
-    /// `None` for a stream without checksums.
-    position: Option<StreamPosition>,
     idle: Pin<Box<Sleep>>,
     batch: Vec<Message>,
     piece: BytesMut,
@@ -39,42 +37,25 @@ impl StreamBody {
         }
         peer.health.activate();
 
-        if let Some(end) = StreamPosition::last(request) {
-            let sent = std::mem::take(&mut *peer.sent_proposals.lock());
-            sent.missed(end).for_each(|proposal| peer.send(proposal));
-        }
-
-        let position = StreamPosition::requested(request);
         let appends = (kind == StreamKind::MsgApp).then(MsgAppEncoder::new);
-        let encoder = StreamEncoder::new(appends, position.is_some());
+        let encoder = StreamEncoder::new(appends, request.contains_key(CHECKED_STREAM));
         let idle = Box::pin(sleep(peer.shared.config.heartbeat_pause));
         let batch = Vec::new();
         let piece = BytesMut::new();
-        Self { peer, kind, ticket, encoder, position, idle, batch, piece }
+        Self { peer, kind, ticket, encoder, idle, batch, piece }
     }
 
     /// Encodes the batch, or a heartbeat if it is empty.
     fn encode(&mut self) -> Bytes {
-        let now = Instant::now();
-        self.idle.as_mut().reset(now + self.peer.shared.config.heartbeat_pause);
-        if self.kind == StreamKind::Message {
-            self.peer.sent_proposals.lock().expire(now);
-        }
+        self.idle.as_mut().reset(Instant::now() + self.peer.shared.config.heartbeat_pause);
 
         if self.batch.is_empty() {
             self.encoder.encode(None, &mut self.piece);
-            self.position.iter_mut().for_each(|position| position.items += 1);
             return self.piece.split().freeze();
         }
 
         for message in self.batch.drain(..) {
             self.encoder.encode(Some(&message), &mut self.piece);
-            if let Some(position) = &mut self.position {
-                if message.kind == MessageKind::Propose {
-                    self.peer.sent_proposals.lock().keep(*position, now, message);
-                }
-                position.items += 1;
-            }
         }
         self.peer.health.counters.sent_bytes.add(self.piece.len() as u64);
         self.piece.split().freeze()

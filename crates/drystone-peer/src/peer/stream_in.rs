@@ -1,7 +1,6 @@
 //! Incoming messages: this member opens the stream, and the peer sends messages on it.
 
 use super::deliver::NotDelivered;
-use super::resend::StreamPosition;
 use super::{Peer, StreamKind};
 use crate::call::{Connection, empty, refusal};
 use crate::codec::{Item, MsgAppDecoder, StreamDecoder};
@@ -35,7 +34,7 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         let body = open(peer, &url, kind, &mut connection).await?;
         Ok((connection, body))
     };
-    let (connection, (body, mut position)) = match opened.await {
+    let (connection, body) = match opened.await {
         Ok(opened) => opened,
         Err(error) => {
             peer.failed("dial stream", Some(&url), &error);
@@ -56,10 +55,7 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         "established TCP streaming connection with remote peer"
     );
     *peer.streams_in.lock().get_or_insert(0) += 1;
-    let outcome = receive(peer, kind, body, &mut position).await;
-    if kind == StreamKind::Message {
-        *peer.stream_end.lock() = Some(position);
-    }
+    let outcome = receive(peer, kind, body).await;
     peer.streams_in.lock().iter_mut().for_each(|open| *open -= 1);
     drop(connection);
     if let Err(error) = &outcome {
@@ -87,13 +83,12 @@ async fn open(
     url: &PeerUrl,
     kind: StreamKind,
     connection: &mut Connection,
-) -> Result<(Incoming, StreamPosition), CallError> {
+) -> Result<Incoming, CallError> {
     let config = &peer.shared.config;
     let path = format!("/raft/stream/{}/{}", kind.name(), config.member);
     let mut request = peer.shared.request_headers();
     request.insert(headers::RAFT_TO, headers::value(&peer.id));
-    let last = if kind == StreamKind::Message { *peer.stream_end.lock() } else { None };
-    let start = StreamPosition::request(&mut request, last);
+    request.insert(headers::CHECKED_STREAM, headers::value(&1));
     let answer = connection.send(Method::GET, &path, request, empty(), 0).await?;
     // A peer that cannot dial this member, or has removed it, names its history only here.
     if headers::text(answer.headers(), &headers::CLUSTER_ID) == config.cluster.to_string()
@@ -121,7 +116,7 @@ async fn open(
     {
         return Err(CallError::RefusedEtcd(reason));
     }
-    Ok((answer.into_body(), start))
+    Ok(answer.into_body())
 }
 
 /// With another URL to try, one overdue heartbeat is reason enough to move: the full timeout is as long as
@@ -133,12 +128,7 @@ fn silence_max(peer: &Peer) -> Duration {
 }
 
 /// Reads until the peer closes the stream, or is found to have another history.
-async fn receive(
-    peer: &Peer,
-    kind: StreamKind,
-    mut body: Incoming,
-    position: &mut StreamPosition,
-) -> Result<(), CallError> {
+async fn receive(peer: &Peer, kind: StreamKind, mut body: Incoming) -> Result<(), CallError> {
     let config = &peer.shared.config;
     let after = silence_max(peer);
     let appends = MsgAppDecoder::new(peer.id, config.member, config.frame_bytes_max);
@@ -162,11 +152,11 @@ async fn receive(
         let Ok(data) = frame.map_err(CallError::http)?.into_data() else { continue };
         peer.health.received(data.len());
         buf.extend_from_slice(&data);
-        let items_before = position.items;
+        let mut has_item = false;
         while let Some(item) =
             decoder.decode(&mut buf).inspect_err(|_| peer.report_damage("a stream"))?
         {
-            position.items += 1;
+            has_item = true;
             if let Item::Message(message) = item
                 && peer.accepts_entries(&message, decoder.is_checked())
                 && let Err(NotDelivered::OtherHistory) = deliver(peer, message)
@@ -175,7 +165,7 @@ async fn receive(
                 return Ok(());
             }
         }
-        if position.items == items_before {
+        if !has_item {
             peer.shared.large_message_bytes.add(data.len() as u64);
         }
     }

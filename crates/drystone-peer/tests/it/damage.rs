@@ -5,8 +5,8 @@ use crate::snapshots::snapshot_at;
 use bytes::BytesMut;
 use drystone_peer::codec::{Item, MsgAppDecoder, MsgAppEncoder, StreamDecoder, StreamEncoder};
 use drystone_peer::{PeerUrl, SnapshotFile};
-use drystone_raft::{Message, MessageKind};
-use drystone_types::{Entry, LogIndex, Term};
+use drystone_raft::Message;
+use drystone_types::LogIndex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -15,11 +15,6 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// The relay flips a bit of the first occurrence of this text.
 const TARGET: &str = "flip here";
-
-fn proposal(data: &'static str) -> Message {
-    let entries = vec![Entry { data: data.into(), ..Entry::default() }];
-    Message { entries, ..Message::new(MessageKind::Propose, A, B, Term(0)) }
-}
 
 /// The URL of a relay in front of `node`.
 async fn relay(node: &Node) -> PeerUrl {
@@ -91,19 +86,22 @@ fn every_flipped_bit_of_a_stream_is_found_in_its_own_item() {
 }
 
 #[tokio::test]
-async fn proposals_at_and_behind_a_flipped_bit_on_a_stream_arrive_once() {
+async fn a_flipped_bit_ends_the_stream_and_its_proposals() {
     let a = Node::start(A).await;
     let b = Node::start(B).await;
     a.knows(&b);
     b.transport.add_peer(A, vec![relay(&a).await]);
     eventually("streams", || a.streams_to(B) && b.streams_to(A)).await;
 
-    let sent = vec![proposal("before"), proposal(TARGET), proposal("behind")];
-    a.transport.send(sent.clone());
-    eventually("the proposals", || b.messages().len() >= sent.len()).await;
-    a.transport.send(vec![heartbeat(A, B, 1)]);
-    eventually("a later message", || b.messages().len() > sent.len()).await;
-    assert_eq!(b.messages(), [sent, vec![heartbeat(A, B, 1)]].concat());
+    a.transport.send(vec![proposal("before"), proposal(TARGET), proposal("behind")]);
+    eventually("a message on the next stream", || {
+        a.transport.send(vec![heartbeat(A, B, 1)]);
+        b.messages().contains(&heartbeat(A, B, 1))
+    })
+    .await;
+    let mut received = b.messages();
+    received.retain(|message| *message != heartbeat(A, B, 1));
+    assert_eq!(received, [proposal("before")]);
     assert_eq!(b.status(A).received_failures, 1);
     a.stop().await;
     b.stop().await;

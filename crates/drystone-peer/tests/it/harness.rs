@@ -371,6 +371,11 @@ pub(crate) fn heartbeat(from: MemberId, to: MemberId, commit: u64) -> Message {
     message
 }
 
+pub(crate) fn proposal(data: &'static str) -> Message {
+    let entries = vec![Entry { data: data.into(), ..Entry::default() }];
+    Message { entries, ..Message::new(MessageKind::Propose, A, B, Term(0)) }
+}
+
 /// The correct raft headers of an unknown member.
 pub(crate) fn raft_headers(from: MemberId) -> Vec<(String, String)> {
     [

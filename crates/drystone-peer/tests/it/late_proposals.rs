@@ -1,0 +1,77 @@
+//! A forwarded proposal must not arrive long after its caller has given up.
+
+use crate::harness::*;
+use drystone_peer::PeerUrl;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+
+const PATIENCE: Duration = Duration::from_secs(20);
+
+fn contains(bytes: &[u8], text: &str) -> bool {
+    bytes.windows(text.len()).any(|window| window == text.as_bytes())
+}
+
+fn url_of(listener: &TcpListener) -> PeerUrl {
+    format!("http://{}", listener.local_addr().unwrap()).parse().unwrap()
+}
+
+async fn read_until(stream: &mut TcpStream, text: &str) -> Vec<u8> {
+    let mut received = Vec::new();
+    while !received.ends_with(text.as_bytes()) {
+        received.push(timeout(PATIENCE, stream.read_u8()).await.unwrap().unwrap());
+    }
+    received
+}
+
+/// Opens the message stream from `a` in the name of B.
+async fn open_stream(a: &Node, extra: &[(&str, &str)]) -> TcpStream {
+    let headers = with(raft_headers(B), "X-Raft-To", "a");
+    let headers = extra.iter().fold(headers, |headers, (name, value)| with(headers, name, value));
+    let mut stream = send_raw(&a.address, "GET", "/raft/stream/message/b", &headers, 0, b"").await;
+    read_until(&mut stream, "\r\n\r\n").await;
+    stream
+}
+
+/// Drystone 0.4 reports how many items it has read from its previous stream.
+#[tokio::test]
+async fn a_proposal_is_not_resent_to_a_reader_that_reports_it_missing() {
+    let a = Node::start(A).await;
+    let unused = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    a.transport.add_peer(B, vec![url_of(&unused)]);
+    let mut broken = open_stream(&a, &[("X-Drystone-Stream", "00000000000000aa")]).await;
+    a.transport.send(vec![proposal("failed")]);
+    read_until(&mut broken, "failed").await;
+
+    let end = "00000000000000aa-0000000000000000";
+    let end = format!("{end}-{:08x}", crc32c::crc32c(end.as_bytes()));
+    let headers = [("X-Drystone-Stream", "00000000000000bb"), ("X-Drystone-Stream-End", &*end)];
+    let mut stream = open_stream(&a, &headers).await;
+    a.transport.send(vec![proposal("newer")]);
+    read_until(&mut stream, "\r\n").await;
+    assert_eq!(stream.read_u8().await.unwrap(), 0xff, "the first chunk has checksums");
+    assert!(!contains(&read_until(&mut stream, "newer").await, "failed"));
+    a.stop().await;
+}
+
+/// Drystone 0.4 adds checksums for a hexadecimal ID, and resends only if it is told where a stream has ended.
+#[tokio::test]
+async fn a_reader_asks_for_checksums_and_never_for_a_resend() {
+    let a = Node::start(A).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    a.transport.add_peer(B, vec![url_of(&listener)]);
+    let mut streams = 0;
+    while streams < 2 {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let head = read_until(&mut stream, "\r\n\r\n").await;
+        if contains(&head, "/raft/stream/message/") {
+            assert!(contains(&head, "x-drystone-stream: 1\r\n"));
+            assert!(!contains(&head, "x-drystone-stream-end"));
+            let empty = b"HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.0\r\nContent-Length: 0\r\n\r\n";
+            stream.write_all(empty).await.unwrap();
+            streams += 1;
+        }
+    }
+    a.stop().await;
+}
