@@ -105,5 +105,8 @@ pub async fn connect(url: &PeerUrl) -> io::Result<Box<dyn Stream>> {
     let address = Address::parse(&authority).map_err(io::Error::other)?;
     // A lease can be shorter than the wait for a dead name server.
     let found = drystone_net::look_up_or_recall(address.host(), address.port()).await?;
-    Ok(Box::new(drystone_net::connect_any(found).await?))
+    let stream = drystone_net::connect_any(found).await?;
+    // Otherwise the kernel keeps retransmitting a request that has timed out, and delivers it after a partition.
+    let _ = stream.set_zero_linger();
+    Ok(Box::new(stream))
 }

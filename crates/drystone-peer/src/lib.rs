@@ -52,7 +52,8 @@
 //! * Messages on a channel arrive in the order in which they were sent, or not at all. A message
 //!   that is queued for a POST may be merged into an earlier message of the same kind.
 //! * A message that fails its checksum is not delivered. A POST is then repeated once.
-//! * A forwarded proposal ends with its stream.
+//! * A forwarded proposal ends with its connection. It is also dropped if it has been queued for longer
+//!   than [`Config::dial_timeout`] plus [`Config::read_timeout`].
 //! * Every queue has a message limit and a byte limit. [`Transport::send`] never blocks.
 //! * Network input never causes a panic. Memory usage is proportional to the bytes received, not to
 //!   an announced length.

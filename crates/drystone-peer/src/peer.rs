@@ -159,15 +159,21 @@ pub(crate) struct Peer {
     /// The number of open incoming streams; `None` before the first, and once their loss is reported.
     streams_in: Mutex<Option<usize>>,
     urls: Mutex<Urls>,
-    streams: [Outbox<Message>; 2],
-    lanes: [Outbox<Message>; 2],
+    streams: [Outbox<Queued>; 2],
+    lanes: [Outbox<Queued>; 2],
     is_posting: [AtomicBool; 2],
     damage: damage::Damage,
 }
 
-impl Weigh for Message {
+/// A message that waits for a stream or a POST.
+pub(crate) struct Queued {
+    message: Message,
+    since: Instant,
+}
+
+impl Weigh for Queued {
     fn weight(&self) -> usize {
-        message_bytes(self)
+        message_bytes(&self.message)
     }
 }
 
@@ -236,7 +242,7 @@ impl Peer {
         let is_append = message.kind == MessageKind::Append;
         let first = if is_append { StreamKind::MsgApp } else { StreamKind::Message };
         let lane = usize::from(!is_append);
-        let mut outcome = self.stream(first).push(message);
+        let mut outcome = self.stream(first).push(Queued { message, since: Instant::now() });
         if is_append && let Err(Refused::Detached(message)) = outcome {
             outcome = self.stream(StreamKind::Message).push(message);
         }
@@ -251,17 +257,30 @@ impl Peer {
 
     /// Queues a message for a POST; false if there is no room. While the lane waits for a response, the
     /// message is merged with a queued one if that is possible.
-    fn post(&self, lane: usize, message: Message) -> bool {
+    fn post(&self, lane: usize, next: Queued) -> bool {
         let outbox = &self.lanes[lane];
-        let kind = message.kind;
+        let kind = next.message.kind;
         if !self.is_posting[lane].load(Ordering::Relaxed) {
-            return outbox.push(message).is_ok();
+            return outbox.push(next).is_ok();
         }
-        let is_alike = |queued: &Message| queued.kind == kind;
-        match outbox.merge(message, merge::MERGED_BYTES_MAX, is_alike, merge::merge) {
-            Some(message) => outbox.push(message).is_ok(),
-            None => true,
+        let is_alike = |queued: &Queued| queued.message.kind == kind;
+        let join = |queued: &mut Queued, Queued { message, since }: Queued| {
+            merge::merge(&mut queued.message, message).map(|message| Queued { message, since })
+        };
+        let rest = outbox.merge(next, merge::MERGED_BYTES_MAX, is_alike, join);
+        rest.is_none_or(|rest| outbox.push(rest).is_ok())
+    }
+
+    /// The message to send now, unless it is a proposal that has waited for too long. Raft ignores other late
+    /// messages, but would apply a write that has failed. By default, the limit equals the request timeout.
+    pub(crate) fn unless_overdue(&self, Queued { message, since }: Queued) -> Option<Message> {
+        let wait_max =
+            self.shared.config.dial_timeout.saturating_add(self.shared.config.read_timeout);
+        if message.kind == MessageKind::Propose && since.elapsed() > wait_max {
+            self.lost(1);
+            return None;
         }
+        Some(message)
     }
 
     /// Reports messages that were lost between the member and the network.
@@ -270,7 +289,7 @@ impl Peer {
         self.shared.handler.inbox.report_unreachable(self.id);
     }
 
-    pub(crate) fn stream(&self, kind: StreamKind) -> &Outbox<Message> {
+    pub(crate) fn stream(&self, kind: StreamKind) -> &Outbox<Queued> {
         &self.streams[usize::from(kind == StreamKind::Message)]
     }
 
@@ -289,7 +308,7 @@ impl Peer {
         self.health.is_active() || self.shared.dialer.has_offer_from(self.id) || has_dialed()
     }
 
-    pub(crate) fn lane(&self, lane: usize) -> &Outbox<Message> {
+    pub(crate) fn lane(&self, lane: usize) -> &Outbox<Queued> {
         &self.lanes[lane]
     }
 

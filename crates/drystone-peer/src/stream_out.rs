@@ -3,9 +3,8 @@
 use crate::codec::{MsgAppEncoder, StreamEncoder};
 use crate::headers::CHECKED_STREAM;
 use crate::outbox::Ticket;
-use crate::peer::{Peer, StreamKind};
+use crate::peer::{Peer, Queued, StreamKind};
 use bytes::{Bytes, BytesMut};
-use drystone_raft::Message;
 use http::HeaderMap;
 use http_body::{Body, Frame};
 use std::error::Error;
@@ -25,7 +24,7 @@ pub(crate) struct StreamBody {
     ticket: Ticket,
     encoder: StreamEncoder,
     idle: Pin<Box<Sleep>>,
-    batch: Vec<Message>,
+    batch: Vec<Queued>,
     piece: BytesMut,
 }
 
@@ -45,19 +44,17 @@ impl StreamBody {
         Self { peer, kind, ticket, encoder, idle, batch, piece }
     }
 
-    /// Encodes the batch, or a heartbeat if it is empty.
+    /// Encodes the batch, or a heartbeat if it has nothing to send.
     fn encode(&mut self) -> Bytes {
         self.idle.as_mut().reset(Instant::now() + self.peer.shared.config.heartbeat_pause);
 
-        if self.batch.is_empty() {
-            self.encoder.encode(None, &mut self.piece);
-            return self.piece.split().freeze();
-        }
-
-        for message in self.batch.drain(..) {
+        for message in self.batch.drain(..).filter_map(|queued| self.peer.unless_overdue(queued)) {
             self.encoder.encode(Some(&message), &mut self.piece);
         }
         self.peer.health.counters.sent_bytes.add(self.piece.len() as u64);
+        if self.piece.is_empty() {
+            self.encoder.encode(None, &mut self.piece);
+        }
         self.piece.split().freeze()
     }
 }

@@ -25,7 +25,7 @@ pub(crate) async fn run(peer: Arc<Peer>, lane: usize, ticket: Ticket) {
         if !poll_fn(|cx| outbox.poll_take(cx, ticket, 1, &mut batch)).await {
             return;
         }
-        for message in batch.drain(..) {
+        for message in batch.drain(..).filter_map(|queued| peer.unless_overdue(queued)) {
             peer.is_posting[lane].store(true, Ordering::Relaxed);
             let mut posted = post(&peer, &mut open, &message).await;
             if matches!(&posted, Err(CallError::Status { text, .. }) if text == checksum::MISMATCH)

@@ -1,13 +1,24 @@
 //! A forwarded proposal must not arrive long after its caller has given up.
 
 use crate::harness::*;
-use drystone_peer::PeerUrl;
+use drystone_peer::{Config, PeerUrl};
+use drystone_raft::Message;
+use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 const PATIENCE: Duration = Duration::from_secs(20);
+/// The dial timeout and the read timeout of [`impatient`].
+const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A member that drops a proposal after twice the [`TIMEOUT`].
+async fn impatient() -> Node {
+    let config =
+        Config { dial_timeout: TIMEOUT, read_timeout: TIMEOUT, write_timeout: PATIENCE, ..fast(A) };
+    Node::with(config).await
+}
 
 fn contains(bytes: &[u8], text: &str) -> bool {
     bytes.windows(text.len()).any(|window| window == text.as_bytes())
@@ -73,5 +84,46 @@ async fn a_reader_asks_for_checksums_and_never_for_a_resend() {
             streams += 1;
         }
     }
+    a.stop().await;
+}
+
+#[tokio::test]
+async fn a_proposal_does_not_outwait_a_blocked_stream() {
+    let a = impatient().await;
+    let unused = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    a.transport.add_peer(B, vec![url_of(&unused)]);
+    let mut stream = open_stream(&a, &[]).await;
+    let large = Message { context: vec![1; 16 << 20].into(), ..heartbeat(A, B, 1) };
+    a.transport.send(vec![large, proposal("failed")]);
+    sleep(3 * TIMEOUT).await;
+
+    let reader = tokio::spawn(async move {
+        let mut received = Vec::new();
+        let _ = stream.read_to_end(&mut received).await;
+        received
+    });
+    eventually("the drop", || a.status(B).dropped_messages == 1).await;
+    assert!(a.status(B).message_stream);
+    a.stop().await;
+    assert!(!contains(&reader.await.unwrap(), "failed"));
+}
+
+#[tokio::test]
+async fn a_proposal_does_not_outwait_failing_posts_in_the_queue_or_in_the_kernel() {
+    let a = impatient().await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    a.transport.add_remote(B, vec![url_of(&silent)]);
+    a.transport.send(vec![heartbeat(A, B, 1); 3]);
+    let last = Message { context: "the last one".into(), ..heartbeat(A, B, 2) };
+    a.transport.send(vec![proposal("failed"), last]);
+
+    let mut received = Vec::new();
+    while !contains(&received, "the last one") {
+        let (mut stream, _) = timeout(PATIENCE, silent.accept()).await.unwrap().unwrap();
+        // A reset shows that the sender's kernel has discarded whatever it had not delivered.
+        let end = stream.read_to_end(&mut received).await.unwrap_err();
+        assert_eq!(end.kind(), ErrorKind::ConnectionReset);
+    }
+    assert!(!contains(&received, "failed"));
     a.stop().await;
 }
