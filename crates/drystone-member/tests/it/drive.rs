@@ -226,6 +226,34 @@ fn a_proposal_waits_for_a_leader_as_long_as_its_caller_does() {
 }
 
 #[test]
+fn a_forwarded_proposal_waits_for_an_election_but_not_for_the_end_of_a_partition() {
+    for (leaderless_ticks, expected) in [(5, 1), (300, 0)] {
+        let mut consensus = consensus(&["a", "b", "c"]);
+        let [me, leader, sender] =
+            ["a", "b", "c"].map(|name| founding(&["a", "b", "c"]).id_of(name).unwrap());
+        // etcd does not bind its proposals to a term.
+        let entries = vec![Entry { data: put(1).data, ..Entry::default() }];
+        let proposal =
+            Message { entries, ..Message::new(MessageKind::Propose, sender, me, Term(0)) };
+        consensus.take(Input::Peer(proposal)).unwrap();
+
+        let mut forwarded = 0;
+        for tick in 0..leaderless_ticks + 3 {
+            if tick == leaderless_ticks {
+                let heartbeat = Message::new(MessageKind::Heartbeat, leader, me, Term(2));
+                consensus.take(Input::Peer(heartbeat)).unwrap();
+            }
+            let now = consensus.next_tick();
+            let effects = consensus.finish_round(now, Progress::default(), |_| true).effects;
+            let after_sync = effects.append.into_iter().flat_map(|append| append.then_send);
+            let sent = effects.send.into_iter().chain(after_sync);
+            forwarded += sent.filter(|message| message.kind == MessageKind::Propose).count();
+        }
+        assert_eq!(forwarded, expected, "after {leaderless_ticks} ticks");
+    }
+}
+
+#[test]
 fn a_forwarded_change_waits_for_the_previous_one_unless_it_changes_the_voters() {
     use drystone_raft::ConfChangeKind::{AddLearnerNode, AddNode, RemoveNode};
 

@@ -9,6 +9,9 @@ use drystone_probe::{mark, mutant};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{Applied, MemberId, Term};
 
+/// How many election timeouts a proposal without a local caller may wait for a leader.
+const FORWARDED_ELECTIONS_MAX: usize = 5;
+
 #[derive(Debug)]
 pub(super) struct Failover<C: Replies> {
     is_on: bool,
@@ -20,6 +23,7 @@ pub(super) struct Failover<C: Replies> {
     /// Proposals of other members that came during a leadership transfer, or before the previous membership change
     /// was applied.
     forwarded: Vec<Message>,
+    leaderless_ticks: usize,
 }
 
 impl<C: Replies> Default for Failover<C> {
@@ -31,6 +35,7 @@ impl<C: Replies> Default for Failover<C> {
             reads: Vec::new(),
             read_ticks: 0,
             forwarded: Vec::new(),
+            leaderless_ticks: 0,
         }
     }
 }
@@ -120,6 +125,15 @@ impl<C: Replies> ConsensusLoop<C> {
         if self.failover.read_ticks > patience {
             let refuse = |read| ConsensusAnswer::ReadRefused(read, EtcdError::LeaderChanged);
             self.answers.extend(self.failover.reads.drain(..).map(refuse));
+        }
+        // Only the member that forwarded a proposal knows when its caller gives up. So it waits for an election,
+        // but not for the end of a partition.
+        let has_leader = self.node.replica().leader().is_some();
+        self.failover.leaderless_ticks =
+            if has_leader { 0 } else { self.failover.leaderless_ticks + 1 };
+        if self.failover.leaderless_ticks > FORWARDED_ELECTIONS_MAX * patience {
+            self.parked.retain(|(id, _)| *id != 0);
+            self.failover.forwarded.clear();
         }
         for message in std::mem::take(&mut self.failover.forwarded) {
             // No proposal ends the member.
