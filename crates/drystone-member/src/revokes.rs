@@ -1,4 +1,4 @@
-//! Revokes of leases that are in the log and not applied yet.
+//! Revokes and renewals of leases that are in the log and not applied yet.
 
 use crate::lead::{Decision, LeaderCommand};
 use drystone_machine::command::{Command, Proposal};
@@ -16,6 +16,8 @@ pub(crate) struct PendingRevokes {
     forgotten: LogIndex,
     /// The newest revoke of each lease.
     revoked: BTreeMap<LeaseId, LogIndex>,
+    /// The newest checkpoint of zero of each lease.
+    renewed: BTreeMap<LeaseId, LogIndex>,
 }
 
 impl PendingRevokes {
@@ -26,7 +28,7 @@ impl PendingRevokes {
     /// a new lease by then. A second revoke would end the new lease at once, with its keys. A
     /// checkpoint of the old lease would make the next leader end the new one early, since a new
     /// leader starts from checkpoints. A checkpoint of zero, which a renewal logs, does no harm: it
-    /// stands for the whole granted time.
+    /// stands for the whole granted time. But a remaining time that was decided earlier must not follow it.
     pub(crate) fn uphold(&mut self, replica: &Replica, command: LeaderCommand) -> Option<Decision> {
         let LeaderCommand { decision, decided_at, .. } = command;
         let entries = replica.entries_after(self.seen.max(decided_at))?;
@@ -39,7 +41,9 @@ impl PendingRevokes {
             }
             Decision::Revoke(id) => Some(Decision::Revoke(id)),
             Decision::Checkpoint(mut due) => {
-                due.retain(|(id, _)| !self.revoked.contains_key(id));
+                due.retain(|(id, _)| {
+                    !self.revoked.contains_key(id) && !self.renewed.contains_key(id)
+                });
                 (!due.is_empty()).then_some(Decision::Checkpoint(due))
             }
         }
@@ -50,17 +54,25 @@ impl PendingRevokes {
         for entry in entries {
             self.seen = entry.index;
             // What cannot be decoded ends the member when it is applied, not here.
-            if let Ok(Command::LeaseRevoke(revoke)) = Proposal::decode(entry).map(|it| it.command) {
-                self.revoked.insert(LeaseId(revoke.id), entry.index);
+            match Proposal::decode(entry).map(|it| it.command) {
+                Ok(Command::LeaseRevoke(revoke)) => {
+                    self.revoked.insert(LeaseId(revoke.id), entry.index);
+                }
+                Ok(Command::LeaseCheckpoint(request)) => {
+                    let zeros = request.checkpoints.iter().filter(|it| it.remaining_ttl == 0);
+                    self.renewed.extend(zeros.map(|it| (LeaseId(it.id), entry.index)));
+                }
+                _ => {}
             }
         }
     }
 
-    /// Forgets revokes up to `applied`: later decisions were made after they were applied.
+    /// Forgets entries up to `applied`: later decisions were made after they were applied.
     fn forget(&mut self, applied: LogIndex) {
         if applied > self.forgotten {
             self.forgotten = applied;
             self.revoked.retain(|_, at| *at > applied);
+            self.renewed.retain(|_, at| *at > applied);
         }
     }
 }

@@ -145,6 +145,25 @@ fn ends_of_leases_wait_for_room_in_front_of_what_clients_propose() {
 }
 
 #[test]
+fn a_remaining_time_does_not_follow_the_checkpoint_of_a_later_renewal() {
+    let mut bench = Bench::leader(&[ME, TWO, THREE]);
+    bench.works = Works::NoApply;
+    let checkpoint = |bench: &Bench, id, seconds| LeaderCommand {
+        decision: Decision::Checkpoint(vec![(LeaseId(id), seconds)]),
+        ..end(bench, id)
+    };
+    let [zero, overtaken, other] =
+        [(7, 0), (7, 700), (8, 700)].map(|(id, seconds)| checkpoint(&bench, id, seconds));
+    bench.node.propose_as_leader(zero).unwrap();
+    bench.settle();
+    assert_eq!(bench.node.propose_as_leader(overtaken.clone()), Err(ProposeError::Dropped));
+    bench.node.propose_as_leader(other).unwrap();
+
+    let decided_at = bench.appended.last().unwrap().index;
+    bench.node.propose_as_leader(LeaderCommand { decided_at, ..overtaken }).unwrap();
+}
+
+#[test]
 fn crowds_of_reads_do_not_keep_leases_from_ending() {
     let mut bench = Bench::leader(&[ME, TWO, THREE]);
     let mut read = 0;
