@@ -190,15 +190,10 @@ impl Consensus {
     /// The time for the apply loop and for reading the lease clock. It is the runtime's, so that tests can pause and
     /// advance it, and otherwise equals [`Self::now`].
     pub(crate) fn runtime_now(&self) -> Duration {
-        const SKEW_MAX: Duration = Duration::from_millis(500);
-
-        // The process may have been paused between two readings, but not twice in a row.
-        let now = self.cluster.now();
-        let differs = |runtime: Duration| runtime.abs_diff(self.now()) > SKEW_MAX;
-        if differs(now) && differs(self.cluster.now()) {
+        if is_time_simulated() {
             self.lease_clock.never_stop();
         }
-        now
+        self.cluster.now()
     }
 
     /// Queues an input unless so many wait. This thread runs the round, at the end of its batch of
@@ -363,5 +358,31 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
 
     fn release(&mut self, reads: Vec<ReadToken>) {
         release(reads);
+    }
+}
+
+/// Whether a test has paused or advanced the runtime's clock. That clock is read between two readings of the real
+/// one, so no pause of the process can make it appear early or late.
+fn is_time_simulated() -> bool {
+    const SKEW_MAX: Duration = Duration::from_millis(500);
+    let before = Instant::now();
+    let runtime = tokio::time::Instant::now().into_std();
+    before.duration_since(runtime).max(runtime.duration_since(Instant::now())) > SKEW_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_runtimes_clock_makes_time_simulated_and_no_pause_of_the_process() {
+        let pause = || std::thread::sleep(Duration::from_millis(600));
+        pause();
+        assert!(!is_time_simulated());
+        tokio::time::pause();
+        pause();
+        assert!(is_time_simulated());
+        tokio::time::advance(Duration::from_secs(3_600)).await;
+        assert!(is_time_simulated());
     }
 }
