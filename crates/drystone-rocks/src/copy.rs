@@ -23,6 +23,8 @@ pub(crate) fn copy_store(from: &Path, to: &Path) -> io::Result<()> {
     unfinished.push(".tmp");
     let unfinished = Path::new(&unfinished);
 
+    // Where directory entries have no type, RocksDB fails to remove its own attempt.
+    let _ = fs::remove_dir_all(unfinished);
     fs::create_dir(unfinished)?;
     copy_files(from, unfinished).and_then(|()| fs::rename(unfinished, to)).inspect_err(|_| {
         let _ = fs::remove_dir_all(unfinished);

@@ -640,8 +640,13 @@ mod tests {
         store.flush().unwrap();
         fs::write(dir.path().join("store/999999.sst"), "unfinished").unwrap();
 
+        // What RocksDB leaves on exFAT.
+        fs::create_dir(dir.path().join("copy.tmp")).unwrap();
+        fs::write(dir.path().join("copy.tmp/999999.sst"), "left over").unwrap();
+
         let copy = dir.path().join("copy");
         store.copy_files(&copy).unwrap().read_all().unwrap();
+        assert!(!dir.path().join("copy.tmp").exists());
         assert!(!copy.join("999999.sst").exists());
         let copy = RawStore::open(&copy, Config::default(), ()).unwrap();
         assert_eq!(copy.get(Table::Key, b"a").unwrap(), Some("1".into()));
