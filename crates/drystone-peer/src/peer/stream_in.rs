@@ -68,13 +68,17 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
 
 /// A peer of another cluster or lineage may never dial this member, so only this side can log it here.
 fn log_refusal(peer: &Peer, url: &PeerUrl, error: &CallError) {
-    let reason = match error {
-        CallError::ClusterMismatch => "cluster ID mismatch",
-        CallError::Status { status: 412, text } => text,
-        _ => return,
-    };
-    if peer.shared.refused_pace.is_due() {
-        tracing::warn!(peer = %peer.id, %url, reason, "request sent was ignored by remote peer");
+    let pace = &peer.shared.refused_pace;
+    match error {
+        // Hydra recognizes this line of etcd by its text and its level.
+        CallError::ClusterMismatch if pace.is_due() => {
+            tracing::error!(peer = %peer.id, %url, "request sent was ignored due to cluster ID mismatch");
+        }
+        CallError::Status { status: 412, text } if pace.is_due() => {
+            let reason = text.as_str();
+            tracing::warn!(peer = %peer.id, %url, reason, "request sent was ignored by remote peer");
+        }
+        _ => {}
     }
 }
 

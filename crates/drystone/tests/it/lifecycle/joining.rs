@@ -80,7 +80,7 @@ fn a_second_cluster_that_began_while_the_first_was_down_is_reported() {
     [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
     site.ask(1, "put other v");
     site.start(0, &[0], &[]);
-    site.wait_for_log(1, "cluster ID mismatch");
+    site.wait_for_log(1, "request sent was ignored due to cluster ID mismatch");
     assert!(site.health_warnings(&[0, 1]).contains("different cluster IDs"));
     assert_eq!(site.health_warnings(&[1, 2, 1]), "");
 }
