@@ -38,7 +38,14 @@ pub(crate) fn use_huge_pages_when_large() {
 
 #[cfg(target_os = "linux")]
 fn may_use_huge_pages() -> bool {
-    drystone_config::scaled(1) == 1 && std::env::var_os("MIMALLOC_ALLOW_THP").is_none()
+    // SAFETY: this is the C library's signature, and the function has no preconditions.
+    unsafe extern "C" {
+        safe fn getpagesize() -> std::ffi::c_int;
+    }
+    // With larger base pages, a huge page has 32 or 512 MiB instead of 2.
+    getpagesize() == 4096
+        && drystone_config::scaled(1) == 1
+        && std::env::var_os("MIMALLOC_ALLOW_THP").is_none()
 }
 
 /// Returns free memory to the system, which the allocators otherwise do only while they are in use.
