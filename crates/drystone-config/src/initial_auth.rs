@@ -46,6 +46,15 @@ impl InitialAuth {
         })
     }
 
+    /// Likely mistakes that do not make the file invalid.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        const WARNING: &str =
+            "the password begins or ends with whitespace, which clients must send too";
+        let passwords =
+            self.users.iter().chain(&self.tenants).filter_map(|(_, it)| it.password.as_ref());
+        passwords.filter(|it| it.text.trim() != it.text).map(|it| it.error(WARNING))
+    }
+
     pub fn parse(
         text: &str,
         load: &dyn Fn(&str) -> Result<String, String>,
@@ -165,6 +174,14 @@ mod tests {
                 .map(|(name, it)| (&*name.text, it.password.as_ref().map(|it| &*it.text))),
         );
         assert_eq!(found, [("root", Some("0123")), ("no", Some("from file ")), ("app", None)]);
+    }
+
+    #[test]
+    fn whitespace_around_a_password_is_reported() {
+        let text = "users:\n  a: {password: x y}\n  b: {password-file: x}\n\
+                    tenants:\n  c: {quota: 1MiB, password: ' x'}";
+        let warnings = Vec::from_iter(parse(text).unwrap().warnings().map(|it| it[..7].to_owned()));
+        assert_eq!(warnings, ["line 3:", "line 5:"]);
     }
 
     #[test]

@@ -114,6 +114,9 @@ fn config(mut args: Vec<OsString>) -> ExitCode {
                 let auth = auth_file
                     .map(|path| drystone_server::load_initial_auth(&path, config))
                     .transpose();
+                if let Ok(Some(file)) = &auth {
+                    file.warnings().for_each(|it| eprintln!("warning: --initial-auth-file: {it}"));
+                }
                 auth.and(drystone_server::check_files(config)).map_err(|error| format!("{error:#}"))
             })
         });
