@@ -34,8 +34,7 @@ impl Archive {
         key: Option<Key>,
         env: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, Error> {
-        let (store, root) = object_store(url, Env::new(env), false)?;
-        Ok(Self { store, root, key })
+        archive(url, key, Env::new(env), directory::check)
     }
 
     /// [`Archive::open`], but a directory that does not exist is created.
@@ -47,8 +46,14 @@ impl Archive {
         key: Option<Key>,
         env: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, Error> {
-        let (store, root) = object_store(url, Env::new(env), true)?;
-        Ok(Self { store, root, key })
+        archive(url, key, Env::new(env), directory::create)
+    }
+
+    /// [`Archive::open`] with the variables of this process, but a directory is not accessed until it is used, like a
+    /// bucket. The first write creates it.
+    #[doc(hidden)]
+    pub fn open_lazily(url: &str, key: Option<Key>) -> Result<Self, Error> {
+        archive(url, key, Env::new(Self::environment()), |_| Ok(()))
     }
 
     /// The variables of this process. Unlike [`std::env::vars`], it does not panic if one is not UTF-8.
@@ -58,8 +63,10 @@ impl Archive {
     }
 }
 
-/// The store, and the archive's place in it.
-fn object_store(url: &str, env: Env, creates: bool) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
+/// What is done with a directory before it is used.
+type Prepare = fn(&std::path::Path) -> std::io::Result<()>;
+
+fn archive(url: &str, key: Option<Key>, env: Env, prepare: Prepare) -> Result<Archive, Error> {
     let refuse = |reason: String| Error::Url { url: without_passwords(url), reason };
     let parsed = Url::parse(url).map_err(|error| refuse(error.to_string()))?;
     if parsed.query().is_some() || parsed.fragment().is_some() {
@@ -67,8 +74,9 @@ fn object_store(url: &str, env: Env, creates: bool) -> Result<(Arc<dyn ObjectSto
     }
     if parsed.scheme() == "file" {
         let dir = parsed.to_file_path().map_err(|()| refuse("the path must be absolute".into()))?;
-        let store = Directory::open(&dir, creates).map_err(|error| refuse(error.to_string()))?;
-        return Ok((Arc::new(store), Path::default()));
+        let store = prepare(&dir).and_then(|()| Directory::new(&dir));
+        let store = store.map_err(|error| refuse(error.to_string()))?;
+        return Ok(Archive::in_store(Arc::new(store), key));
     }
     if !matches!(parsed.scheme(), "s3" | "gs" | "az") {
         return Err(refuse(format!("the scheme {} is not supported", parsed.scheme())));
@@ -79,7 +87,7 @@ fn object_store(url: &str, env: Env, creates: bool) -> Result<(Arc<dyn ObjectSto
         "gs" => Arc::new(gcs::open(bucket, &env)?),
         _ => Arc::new(azure::open(bucket, env)?),
     };
-    Ok((store, root))
+    Ok(Archive { store, root, key })
 }
 
 /// The name of the bucket and the prefix.

@@ -11,6 +11,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryFutureExt};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
+use object_store::prefix::PrefixStore;
 use object_store::{
     CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
     ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
@@ -27,31 +28,37 @@ use std::{fmt, fs, io};
 const SWEEP_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Like a bucket, it lists no folder without objects. An object is on disk when its write returns.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Directory {
-    reader: LocalFileSystem,
+    reader: PrefixStore<LocalFileSystem>,
     root: Arc<std::path::Path>,
     /// When each folder in the root was swept.
-    swept: Arc<Mutex<BTreeMap<String, Instant>>>,
+    swept: Mutex<BTreeMap<String, Instant>>,
+}
+
+/// Fails unless `root` is a directory. Blocks.
+pub(super) fn check(root: &std::path::Path) -> io::Result<()> {
+    if fs::metadata(root)?.is_dir() { Ok(()) } else { Err(io::ErrorKind::NotADirectory.into()) }
+}
+
+/// [`check`], after creating what is missing. Blocks.
+pub(super) fn create(root: &std::path::Path) -> io::Result<()> {
+    files::create_folders(root).and_then(|()| check(root))
 }
 
 impl Directory {
-    pub(super) fn open(root: &std::path::Path, creates: bool) -> io::Result<Self> {
-        if creates {
-            files::create_folders(root)?;
-        }
-        let root = fs::canonicalize(root)?;
-        if !root.is_dir() {
-            return Err(io::ErrorKind::NotADirectory.into());
-        }
-        let reader = LocalFileSystem::new_with_prefix(&root).map_err(io::Error::other)?;
-        Ok(Self { reader, root: root.into(), swept: Arc::default() })
+    /// Does no I/O, unlike [`LocalFileSystem::new_with_prefix`], because `root` may be on a share that is down.
+    /// A missing `root` looks empty, and the first write creates it.
+    pub(super) fn new(root: &std::path::Path) -> io::Result<Self> {
+        let prefix = Path::from_absolute_path(root).map_err(io::Error::other)?;
+        let reader = PrefixStore::new(LocalFileSystem::new(), prefix);
+        Ok(Self { reader, root: root.into(), swept: Mutex::default() })
     }
 
     /// Begins a file, after a sweep unless there was one within `sweep_interval`.
     async fn stage(&self, location: &Path, sweep_interval: Duration) -> Result<Staged> {
         let root = self.root.clone();
-        let path = self.reader.path_to_filesystem(location)?;
+        let path = root.join(location.as_ref());
         // Only the folder that is written to: the root may have those of other programs.
         let folder = location.as_ref().split_once('/').map(|(folder, _)| folder).filter(|folder| {
             let mut swept = self.swept.lock();
@@ -122,12 +129,12 @@ impl ObjectStore for Directory {
         &self,
         locations: BoxStream<'static, Result<Path>>,
     ) -> BoxStream<'static, Result<Path>> {
-        let directory = self.clone();
+        let root = self.root.clone();
         let delete = move |location: Result<Path>| {
-            let Self { reader, root, .. } = directory.clone();
+            let root = root.clone();
             async move {
                 let location = location?;
-                let path = reader.path_to_filesystem(&location)?;
+                let path = root.join(location.as_ref());
                 blocking(path.clone(), move || files::remove(&root, &path)).await?;
                 Ok(location)
             }

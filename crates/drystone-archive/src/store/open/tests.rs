@@ -7,8 +7,8 @@ mod mock;
 mod network;
 mod variables;
 
-use super::{Env, object_store};
-use crate::Error;
+use super::Env;
+use crate::{Archive, Error};
 use mock::{Answer, Mock, Request};
 use object_store::{ObjectStore, ObjectStoreExt};
 use std::collections::BTreeMap;
@@ -73,7 +73,7 @@ impl Fixture {
 
     /// Sends no request.
     fn open(&self, url: &str) -> Result<Arc<dyn ObjectStore>, Error> {
-        Ok(object_store(url, Env::new(self.variables.clone()), false)?.0)
+        Ok(Archive::open(url, None, self.variables.clone())?.store)
     }
 
     fn refusal(&self, url: &str) -> String {

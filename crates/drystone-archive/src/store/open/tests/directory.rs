@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::Path;
 
 fn create(root: &Path) -> Arc<dyn ObjectStore> {
-    object_store(&format!("file://{}", root.display()), Env::new([]), true).unwrap().0
+    Archive::create(&format!("file://{}", root.display()), None, []).unwrap().store
 }
 
 /// Paths below `root` with their modes, and without the numbers of unfinished files.
@@ -46,6 +46,26 @@ async fn only_the_owner_can_read_what_is_written() {
     upload.complete().await.unwrap();
     assert_eq!(tree(folder.path()), expected("a/b/c/image"));
     assert_eq!(store.get(&"c/image".into()).await.unwrap().bytes().await.unwrap(), "onetwo");
+}
+
+#[tokio::test]
+async fn a_directory_that_is_opened_lazily_may_appear_later_under_any_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let share = folder.path().join("share");
+    fs::write(&share, "").unwrap();
+    let url = format!("file://{}//a%20%2541%231/", share.display());
+    let archive = Archive::open_lazily(&url, None).unwrap();
+    archive.clusters().await.unwrap_err();
+
+    fs::remove_file(&share).unwrap();
+    std::os::unix::fs::symlink(folder.path(), &share).unwrap();
+    assert!(archive.clusters().await.unwrap().is_empty());
+
+    let name = "000000000000000c/log".into();
+    archive.store.put(&name, "log".into()).await.unwrap();
+    assert!(folder.path().join("a %41#1/000000000000000c/log").is_file());
+    assert_eq!(archive.clusters().await.unwrap(), [drystone_types::ClusterId(12)]);
+    assert_eq!(archive.store.get(&name).await.unwrap().bytes().await.unwrap(), "log");
 }
 
 #[tokio::test]
