@@ -25,6 +25,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 /// For how long a leader that stops waits for the archive.
 const FLUSH_MAX: Duration = Duration::from_secs(5);
+/// For how long a member without data waits for the archive.
+pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The SHA-256 at the end of a snapshot.
 const TRAILER_BYTES: u64 = 32;
 
@@ -40,11 +42,21 @@ pub(crate) struct Backup {
     flushes: Mutex<Option<mpsc::Sender<oneshot::Sender<()>>>>,
 }
 
-/// The archive of `--backup-url`, if there is one.
-pub(crate) fn open_archive(config: &drystone_config::Config) -> anyhow::Result<Option<Archive>> {
+/// The archive of `--backup-url`, if there is one. This does not access it.
+fn open_archive(config: &drystone_config::Config) -> anyhow::Result<Option<Archive>> {
     let Some(backup) = &config.backup else { return Ok(None) };
     let key = backup.key_file.as_deref().map(Key::read).transpose()?;
-    Ok(Some(Archive::create(&backup.url, key, Archive::environment())?))
+    Ok(Some(Archive::open_lazily(&backup.url, key)?))
+}
+
+/// For a member's first start: fails if the backup's settings are invalid, or its directory cannot be created. A
+/// directory that does not respond in time passes.
+pub(crate) async fn check_archive(backup: Option<drystone_config::Backup>) -> anyhow::Result<()> {
+    let Some(backup) = backup else { return Ok(()) };
+    let key = backup.key_file.as_deref().map(Key::read).transpose()?;
+    let create = move || Archive::create(&backup.url, key, Archive::environment()).map(drop);
+    let created = tokio::time::timeout(CHECK_TIMEOUT, tokio::task::spawn_blocking(create)).await;
+    Ok(created.unwrap_or(Ok(Ok(())))??)
 }
 
 /// Where the timelines of `cluster` that have a base image end, oldest first. Empty without `--backup-url`.

@@ -1,16 +1,14 @@
 //! Keeps members that lost their disks from bootstrapping an empty cluster next to their own backup.
 
+use crate::backup::{CHECK_TIMEOUT, archived_ends};
 use anyhow::bail;
 use drystone_archive::Listing;
 use drystone_config::Config;
 use drystone_types::ClusterId;
-use std::time::Duration;
-
-const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Fails if `--backup-url` has writes of the cluster that this member is about to bootstrap.
 pub(super) async fn refuse_if_archived(config: &Config, cluster: ClusterId) -> anyhow::Result<()> {
-    let ends = match crate::backup::archived_ends(config, cluster, LIST_TIMEOUT).await {
+    let ends = match archived_ends(config, cluster, CHECK_TIMEOUT).await {
         Ok(ends) => ends,
         Err(error) => {
             // An outage of the backup store must not block a new cluster, which overwrites no timeline.

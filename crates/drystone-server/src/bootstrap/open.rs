@@ -2,6 +2,7 @@
 //! one, or is refused.
 
 use crate::bootstrap::create::create;
+use crate::bootstrap::enroll::enroll;
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::founding::{StartMode, start_mode};
 use crate::bootstrap::lost::advise_on_damage;
@@ -87,10 +88,17 @@ pub(crate) async fn open(
             }
             return Ok(Opened { parts: *parts, initialized, others: Vec::new() });
         }
-        Found::Nothing => match &process.join {
-            Some(join) => StartMode::Joiner(super::enroll::enroll(config, join, layout).await?),
-            None => start_mode(config, layout, peers).await?,
-        },
+        Found::Nothing => {
+            let check = crate::backup::check_archive(config.backup.clone());
+            let mode = async {
+                match &process.join {
+                    Some(join) => enroll(config, join, layout).await.map(StartMode::Joiner),
+                    None => start_mode(config, layout, peers).await,
+                }
+            };
+            // Concurrently, because a founder also lists the archive, and the two timeouts must not add up.
+            futures::future::try_join(check, mode).await?.1
+        }
         Found::Lost(lost) => {
             let mut joining = None;
             if lost.may_rejoin(config.auto_join && !config.force_new_cluster) {

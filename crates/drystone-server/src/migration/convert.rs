@@ -124,7 +124,7 @@ fn import(
 ) -> anyhow::Result<DataDir> {
     // A start that fails on its flags must leave the directory to etcd.
     Tokens::open(&config.auth_token, config.auth_token_ttl)?;
-    crate::backup::open_archive(config)?;
+    Handle::current().block_on(crate::backup::check_archive(config.backup.clone()))?;
     Observers::open(config, metrics.calls.clone())?.close();
     let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
     let found = DataDir::open(&config.data_dir, config.wal_dir.as_deref())?;
