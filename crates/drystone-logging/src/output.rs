@@ -4,7 +4,9 @@ use super::line::Line;
 use super::rotation::LogFile;
 use drystone_config::{LogOutput, LogRotation};
 use drystone_types::text::io_error;
+use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::FileTypeExt as _;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 
@@ -42,6 +44,8 @@ pub enum OpenError {
 pub(crate) enum Output {
     Stream(Box<dyn Write + Send>),
     File(LogFile),
+    /// A named pipe before its first write. Opening it waits for a reader, which only the log's thread may do.
+    Fifo(PathBuf),
     Journal(Journal),
 }
 
@@ -63,6 +67,7 @@ impl Output {
             LogOutput::Stderr => Ok(Self::stderr()),
             LogOutput::Stdout => Ok(Self::Stream(Box::new(io::stdout()))),
             LogOutput::Journal => Journal::open(Path::new(JOURNAL)).map(Self::Journal),
+            LogOutput::File(path) if is_writable_fifo(path) => Ok(Self::Fifo(path.clone())),
             LogOutput::File(path) => {
                 let file = LogFile::open(path, rotation.cloned(), mode);
                 let fail = |error| OpenError::File { path: path.clone(), error };
@@ -79,9 +84,18 @@ impl Output {
                 stream.flush()
             }
             Self::File(file) => file.write(&joined(lines)),
+            Self::Fifo(path) => {
+                *self = Self::Stream(Box::new(File::options().append(true).open(path)?));
+                self.write(lines)
+            }
             Self::Journal(journal) => lines.iter().try_for_each(|line| journal.write(line)),
         }
     }
+}
+
+fn is_writable_fifo(path: &Path) -> bool {
+    path.metadata().is_ok_and(|found| found.file_type().is_fifo())
+        && rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_ok()
 }
 
 fn joined(lines: &[Line]) -> Vec<u8> {
