@@ -11,6 +11,7 @@ mod histories;
 mod joining;
 mod migrating;
 mod obstacles;
+mod outages;
 mod restarts;
 mod site;
 mod stale_addresses;

@@ -37,7 +37,7 @@ pub(crate) fn has_namespaces() -> bool {
 }
 
 /// Drystone, in the process of a shell that has run `setup`.
-fn after(setup: &str) -> Command {
+pub(crate) fn after(setup: &str) -> Command {
     let mut shell = Command::new("sh");
     shell.env_clear().args(["-ec", &format!(r#"{setup}; exec "$0" "$@""#), DRYSTONE]);
     shell
