@@ -100,7 +100,8 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("rustls", &["drystone-tls"]),
     ("tokio-rustls", &["drystone-tls"]),
     ("rcgen", &["drystone-init", "drystone-tls"]),
-    ("hickory-resolver", &["drystone-client", "drystone-net"]),
+    ("hickory-proto", &["drystone-client", "drystone-net"]),
+    ("hickory-resolver", &["drystone-net"]),
     (
         "tokio",
         &[

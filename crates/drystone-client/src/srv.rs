@@ -1,6 +1,6 @@
 //! DNS SRV records: the servers of a domain for a service.
 
-use drystone_net::dns::{NameServers, Service};
+use drystone_net::dns::services;
 pub use drystone_types::Resolver;
 
 /// Go's text, and so etcd's, for a name without records.
@@ -68,15 +68,15 @@ pub async fn lookup_srv(
 ) -> Result<Vec<SrvTarget>, SrvError> {
     let name = format!("_{service}._tcp.{domain}");
     let failed = |message: String| SrvError::Lookup { name: name.clone(), message };
-    let servers = match resolver {
-        Resolver::System => NameServers::of_system(),
-        Resolver::At(server) => NameServers::at(server),
+    let server = match resolver {
+        Resolver::System => None,
+        Resolver::At(server) => Some(server),
     };
-    let found = servers.services(&name).await.map_err(|error| failed(error.to_string()))?;
+    let found = services(&name, server).await.map_err(|error| failed(error.to_string()))?;
 
     // A single dot means that the service is deliberately unavailable (RFC 2782).
-    let available = found.into_iter().filter(|service| !service.host.is_empty());
-    let target = |Service { priority, host, port }| SrvTarget { priority, host, port };
+    let available = found.into_iter().filter(|(_, host, _)| !host.is_empty());
+    let target = |(priority, host, port)| SrvTarget { priority, host, port };
     let mut targets = Vec::from_iter(available.map(target));
     targets.sort();
     targets.dedup();

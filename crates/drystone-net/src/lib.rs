@@ -4,7 +4,7 @@
 //! This crate knows no URLs, proxies or TLS. It is internal, and all of its items may change.
 //!
 //! # Invariants
-//! * A name server is asked only after all earlier ones have failed or stayed silent.
+//! * Where there is glibc, it sends every DNS query, and nothing else reads `resolv.conf`.
 //! * A silent address delays the next one by 300 ms at most.
 //! * The time that a lookup takes is not charged to any `timeout` around it.
 
@@ -13,6 +13,7 @@
 mod deadline;
 #[cfg(feature = "dns")]
 pub mod dns;
+mod lookups;
 mod names;
 mod progress;
 mod race;
@@ -21,6 +22,7 @@ mod timeout;
 mod writes;
 
 pub use deadline::WriteDeadline;
+pub use lookups::Lookups;
 pub use names::{look_up, look_up_blocking, look_up_or_recall};
 pub use progress::{Progress, ProgressTimer, Tracked};
 pub use race::race;

@@ -34,7 +34,7 @@ pub struct Acceptor {
 
 struct Shared {
     materials: Arc<TlsFiles>,
-    names: Arc<Matcher>,
+    names: Matcher,
     /// Held while files are checked, so that many concurrent handshakes occupy only one thread.
     built: Mutex<Option<(LoadedFiles, Configs)>>,
 }

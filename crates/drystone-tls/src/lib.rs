@@ -60,7 +60,6 @@ mod pem_file;
 mod policies;
 mod protocol;
 mod refusal;
-mod reverse;
 mod revocable;
 mod revoked;
 mod san;

@@ -2,21 +2,15 @@
 
 use crate::Rejected;
 use crate::names::AltNames;
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use drystone_net::Lookups;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tokio::task::{JoinError, spawn_blocking};
-use tokio::time::timeout;
+use std::time::Duration;
 
-/// How long a handshake waits for DNS if the same address has matched the same names before.
-const RECALL_DELAY: Duration = Duration::from_millis(250);
-/// How long such a match is remembered, and how many are.
+/// How long a match is remembered.
 const MATCH_AGE_MAX: Duration = Duration::from_secs(300);
-const MATCHES_MAX: usize = 256;
 
 /// A resolver. Both methods block.
 pub trait Resolver: fmt::Debug + Send + Sync + 'static {
@@ -39,7 +33,8 @@ pub struct SystemResolver;
 
 impl Resolver for SystemResolver {
     fn names_of(&self, address: IpAddr) -> io::Result<Vec<String>> {
-        crate::reverse::names_of(address)
+        let names = drystone_net::dns::names_of(address)?;
+        if names.is_empty() { Err(io::Error::other("no such host")) } else { Ok(names) }
     }
 
     fn addresses_of(&self, name: &str) -> io::Result<Vec<IpAddr>> {
@@ -50,75 +45,37 @@ impl Resolver for SystemResolver {
 /// Compares addresses with names, and remembers recent matches.
 ///
 /// While the first name server is down, a comparison takes longer than a peer waits for its response.
-/// Its result then admits the peer's next attempt. A prompt answer always takes precedence.
+/// Its result then admits the peer's next attempt. Any failure rejects the peer and erases the match.
 #[derive(Debug)]
 pub(crate) struct Matcher {
     resolver: Arc<dyn Resolver>,
-    matched_at: Mutex<BTreeMap<(IpAddr, Vec<String>), Instant>>,
+    lookups: Arc<Lookups<(IpAddr, Vec<String>), ()>>,
 }
 
 impl Matcher {
-    pub(crate) fn new(resolver: Arc<dyn Resolver>) -> Arc<Self> {
-        Arc::new(Self { resolver, matched_at: Mutex::default() })
+    pub(crate) fn new(resolver: Arc<dyn Resolver>) -> Self {
+        Self { resolver, lookups: Lookups::new(MATCH_AGE_MAX, |_| false) }
     }
 
-    async fn compare(
-        self: Arc<Self>,
-        remote: IpAddr,
-        dns_names: Vec<String>,
-    ) -> Result<Result<(), Vec<String>>, JoinError> {
-        let key = (remote, dns_names);
-        let is_recent = |at: &Instant| at.elapsed() < MATCH_AGE_MAX;
-        let has_matched = self.matched_at.lock().get(&key).is_some_and(is_recent);
-
-        let asking = spawn_blocking(move || {
-            let outcome = is_known(remote, &key.1, &*self.resolver);
-            let mut matched_at = self.matched_at.lock();
-            matched_at.retain(|other, at| *other != key && is_recent(at));
-            if outcome.is_ok() && matched_at.len() < MATCHES_MAX {
-                matched_at.insert(key, Instant::now());
-            }
-            outcome
-        });
-        match has_matched {
-            true => timeout(RECALL_DELAY, asking).await.unwrap_or(Ok(Ok(()))),
-            false => asking.await,
-        }
+    async fn compare(&self, remote: IpAddr, dns_names: Vec<String>) -> io::Result<()> {
+        let resolver = self.resolver.clone();
+        let ask = move |key: &(IpAddr, Vec<String>)| is_known(key.0, &key.1, &*resolver);
+        self.lookups.run_or_recall((remote, dns_names), ask).await
     }
 }
 
 /// Accepts a certificate without addresses and names, one with this address, and one with a name
 /// that resolves to this address or is a name of it.
-pub(crate) async fn check(
-    own: &AltNames,
-    remote: IpAddr,
-    names: &Arc<Matcher>,
-) -> Result<(), Rejected> {
+pub(crate) async fn check(own: &AltNames, remote: IpAddr, names: &Matcher) -> Result<(), Rejected> {
     let remote = remote.to_canonical();
     if own.has_address(remote) || (own.addresses.is_empty() && own.dns.is_empty()) {
         return Ok(());
     }
     let reason = if own.dns.is_empty() {
-        format!(
-            "tls: {:?} does not match any of IPAddresses {:?}",
-            remote.to_string(),
-            own.addresses
-        )
+        format!("tls: \"{remote}\" does not match any of IPAddresses {:?}", own.addresses)
     } else {
-        match names.clone().compare(remote, own.dns.clone()).await {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(errors)) => {
-                let shown = remote.to_string();
-                let errors = if errors.is_empty() {
-                    String::new()
-                } else {
-                    format!(" (lookup errors {errors:?})")
-                };
-                let dns_names = &own.dns;
-                format!("tls: {shown:?} does not match any of DNSNames {dns_names:?}{errors}")
-            }
-            Err(error) => error.to_string(),
-        }
+        let Err(error) = names.compare(remote, own.dns.clone()).await else { return Ok(()) };
+        error.to_string()
     };
     Err(Rejected::Address {
         reason,
@@ -128,7 +85,7 @@ pub(crate) async fn check(
 }
 
 /// Looks up the address's names, then the addresses of the names without a wildcard.
-fn is_known(remote: IpAddr, dns_names: &[String], names: &dyn Resolver) -> Result<(), Vec<String>> {
+fn is_known(remote: IpAddr, dns_names: &[String], names: &dyn Resolver) -> io::Result<()> {
     let mut errors = Vec::new();
     let of_remote = names.names_of(remote).unwrap_or_else(|error| {
         errors.push(error.to_string());
@@ -151,12 +108,18 @@ fn is_known(remote: IpAddr, dns_names: &[String], names: &dyn Resolver) -> Resul
             Err(error) => errors.push(error.to_string()),
         }
     }
-    Err(errors)
+    let mut reason = format!("tls: \"{remote}\" does not match any of DNSNames {dns_names:?}");
+    if !errors.is_empty() {
+        reason += &format!(" (lookup errors {errors:?})");
+    }
+    Err(io::Error::other(reason))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use parking_lot::Mutex;
+    use std::sync::mpsc;
 
     #[derive(Debug)]
     struct Fixed;
@@ -177,13 +140,14 @@ mod tests {
         }
     }
 
-    /// Blocks until the test supplies the name of the address.
+    /// Blocks until the test supplies the name of the address, or an error.
     #[derive(Debug)]
-    struct Slow(Mutex<std::sync::mpsc::Receiver<&'static str>>);
+    struct Slow(Mutex<mpsc::Receiver<io::Result<&'static str>>>);
 
     impl Resolver for Slow {
         fn names_of(&self, _: IpAddr) -> io::Result<Vec<String>> {
-            Ok(vec![self.0.lock().recv().unwrap().to_owned()])
+            let name = self.0.lock().recv().map_err(io::Error::other)??;
+            Ok(vec![name.to_owned()])
         }
 
         fn addresses_of(&self, _: &str) -> io::Result<Vec<IpAddr>> {
@@ -192,32 +156,44 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_match_outlasts_a_slow_name_server_but_not_a_denial() {
-        let (answer, answers) = std::sync::mpsc::channel();
-        let matcher = Matcher::new(Arc::new(Slow(Mutex::new(answers))));
-        let compare = || matcher.clone().compare([10, 0, 0, 1].into(), vec!["m1".to_owned()]);
-        answer.send("m1").unwrap();
-        assert_eq!(compare().await.unwrap(), Ok(()));
-        assert_eq!(compare().await.unwrap(), Ok(()), "without an answer");
+    async fn a_match_outlasts_a_slow_name_server_but_no_denial_or_failure() {
+        let outcomes: [fn() -> io::Result<&'static str>; 3] = [
+            || Ok("m2"),
+            || Err(io::ErrorKind::TimedOut.into()),
+            || Err(io::Error::other("Temporary failure in name resolution")),
+        ];
+        for outcome in outcomes {
+            let (answer, answers) = mpsc::channel();
+            let matcher = Matcher::new(Arc::new(Slow(Mutex::new(answers))));
+            let compare = || matcher.compare([10, 0, 0, 1].into(), vec!["m1".to_owned()]);
+            answer.send(Ok("m1")).unwrap();
+            compare().await.unwrap();
+            compare().await.expect("the lookup is still running");
 
-        answer.send("m2").unwrap();
-        while !matcher.matched_at.lock().is_empty() {
-            tokio::task::yield_now().await;
+            answer.send(outcome()).unwrap();
+            // From now on, every lookup fails at once.
+            drop(answer);
+            let rejected = async { while compare().await.is_ok() {} };
+            tokio::time::timeout(Duration::from_secs(30), rejected).await.unwrap();
+            let reason = compare().await.unwrap_err().to_string();
+            assert!(reason.starts_with(r#"tls: "10.0.0.1" does not match any of DNSNames ["m1"]"#));
         }
-        answer.send("m2").unwrap();
-        assert_eq!(compare().await.unwrap(), Err(Vec::new()));
     }
 
     #[test]
     fn an_address_is_known_by_its_name_or_by_the_names_address() {
         let known = |remote: &str, names: &[&str]| {
             let names: Vec<String> = names.iter().map(|&name| name.to_owned()).collect();
-            is_known(remote.parse().unwrap(), &names, &Fixed)
+            is_known(remote.parse().unwrap(), &names, &Fixed).map_err(|error| error.to_string())
         };
         assert_eq!(known("10.0.0.1", &["m1.example"]), Ok(()));
         assert_eq!(known("10.0.0.1", &["*.example"]), Ok(()));
         assert_eq!(known("10.0.0.2", &["*.example", "m2.example"]), Ok(()));
-        assert_eq!(known("10.0.0.1", &["m2.example"]), Err(vec![]));
-        assert_eq!(known("10.0.0.3", &["*.example"]), Err(vec!["no such name".into()]));
+        assert_eq!(
+            known("10.0.0.1", &["m2.example"]).unwrap_err(),
+            r#"tls: "10.0.0.1" does not match any of DNSNames ["m2.example"]"#
+        );
+        let failed = known("10.0.0.3", &["*.example", "m3.example"]).unwrap_err();
+        assert!(failed.ends_with(r#" (lookup errors ["no such name", "no m3.example"])"#));
     }
 }
