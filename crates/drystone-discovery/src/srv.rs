@@ -130,9 +130,6 @@ async fn find<'a, 'b>(own: &'b mut [OwnUrl<'a>], target: &SrvTarget) -> Option<&
 
 /// The addresses of a host. If it cannot be resolved, a warning is logged and the list is empty.
 async fn addresses(host: &str) -> Vec<IpAddr> {
-    if let Ok(address) = host.parse() {
-        return vec![address];
-    }
     match look_up(host, 0).await {
         Ok(found) => found.iter().map(|address| address.ip()).collect(),
         Err(error) => {
