@@ -53,8 +53,8 @@ pub(super) struct Pace {
     threshold_ticks: usize,
     /// Twice the follower's longest recent wait. It decays in the same way, but has no limit.
     repeat_ticks: usize,
-    /// Counts down one election timeout after the follower's own stall. A leader on an equally slow disk needs that
-    /// time to finish too, if the stall was longer than it is remembered.
+    /// Counts down one election timeout after a stall that was too long to be remembered. A leader on an equally slow
+    /// disk needs that time to finish too.
     grace_ticks: usize,
 }
 
@@ -67,7 +67,7 @@ impl Pace {
         let waited = work.waiting_ticks.saturating_sub(1);
         self.threshold_ticks = remembered.max(SPEEDUP_MIN * waited);
         self.repeat_ticks = self.repeat_ticks.saturating_sub(1).max(2 * waited);
-        self.grace_ticks = match waited > election_ticks {
+        self.grace_ticks = match waited > MEMORY_TIMEOUTS_MAX / 2 * election_ticks {
             true => election_ticks,
             false => self.grace_ticks.saturating_sub(1),
         };

@@ -161,10 +161,12 @@ impl<R> Node<R> {
     pub(super) fn would_take_over(&self) -> Option<bool> {
         let ticks = self.replica.election_ticks();
         let is_stalled = self.watchdog.notice.stalled_ticks > ticks;
-        is_stalled.then(|| self.would_do_better(ticks) && self.replica.could_lead())
+        let is_sound = self.quarantine.is_none() && !self.has_lost_entries();
+        is_stalled.then(|| is_sound && self.would_do_better(ticks))
     }
 
     /// Whether this leader is stalled beyond the patience, and a follower that would take over could be elected.
+    /// A hand-over that has begun continues for as long as the stall does.
     pub(super) fn is_replaceable(&self) -> bool {
         let Notice { stalled_ticks, awaited } = self.watchdog.notice;
         if stalled_ticks <= self.patience_ticks() {
@@ -185,7 +187,9 @@ impl<R> Node<R> {
             votes > other_voters(&status).count().div_ceil(2)
                 && awaited.map_or(has_applied, |awaited| peer.matched >= awaited)
         };
-        willing.iter().any(is_successor) || mutant!("member.slow_leader_steps_down")
+        self.hand_over.is_some()
+            || willing.iter().any(is_successor)
+            || mutant!("member.slow_leader_steps_down")
     }
 
     fn follow_term(&mut self) {
@@ -225,8 +229,7 @@ impl<R> Node<R> {
         let stalled_ticks = watchdog.notice.stalled_ticks;
         let is_calm = self.replica.leader().is_some() && stalled_ticks <= election_ticks;
         watchdog.calm_ticks = if is_calm { watchdog.calm_ticks.saturating_add(1) } else { 0 };
-        let has_recovered = watchdog.calm_ticks > CALM_TIMEOUTS * election_ticks;
-        if has_recovered {
+        if watchdog.calm_ticks > CALM_TIMEOUTS * election_ticks {
             watchdog.futile_elections = 0;
         }
 
@@ -234,7 +237,8 @@ impl<R> Node<R> {
         let commit = self.replica.commit();
         let has_written = std::mem::replace(&mut watchdog.commit, commit) < commit
             && self.replica.term_at(LogIndex(commit.0 - 1)) == self.replica.term_at(commit);
-        let ticks = if has_written || has_recovered { 0 } else { watchdog.outage_ticks + 1 };
+        let is_idle = watchdog.calm_ticks > election_ticks && watchdog.notice.awaited.is_none();
+        let ticks = if has_written || is_idle { 0 } else { watchdog.outage_ticks + 1 };
         watchdog.outage_ticks = ticks.max(watchdog.notice.awaited.map_or(0, |_| stalled_ticks));
     }
 

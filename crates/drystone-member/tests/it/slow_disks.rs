@@ -187,6 +187,7 @@ fn slow_followers_replace_a_leader_that_hangs_or_dies() {
     for syncs in [
         &[HUNG, 13, 13][..],
         &[HUNG, 30, 30],
+        &[HUNG, 17, 29],
         &[HUNG, 0, 30],
         &[HUNG, 0, 0, 30, 30],
         &[HUNG, 20, 20, 20, 20],
