@@ -34,6 +34,10 @@ const VALUES_FROM: u32 = 3_500_000_000;
 pub enum GrayFailure {
     /// A random majority works. The other voters get hung disks and bad links, in any combination.
     FaultyMinority,
+    /// One follower reaches a working majority that includes the leader, but the leader does not reach all of it.
+    HungFollowers,
+    /// The disk or the apply side of one member after another hangs, each time for less than the patience.
+    RecurringStalls,
     /// Entries take several election timeouts to arrive, but they do arrive.
     SlowLinks,
     /// Every member takes longer than a TTL to apply a write.
@@ -46,16 +50,22 @@ pub enum GrayFailure {
 
 impl GrayFailure {
     /// Each with its weight.
-    pub(crate) const CHOICES: [Self; 8] = [
+    pub(crate) const CHOICES: [Self; 10] = [
         Self::FaultyMinority,
         Self::FaultyMinority,
         Self::FaultyMinority,
         Self::FaultyMinority,
+        Self::HungFollowers,
+        Self::RecurringStalls,
         Self::SlowLinks,
         Self::BusyApply,
         Self::LaggingLeader,
         Self::PauseAll,
     ];
+
+    fn needs_writes(self) -> bool {
+        matches!(self, Self::FaultyMinority | Self::HungFollowers | Self::RecurringStalls)
+    }
 }
 
 /// A drill in progress.
@@ -67,6 +77,7 @@ pub(super) struct GrayDrill {
     granted_at: Micros,
     stage: Stage,
     term: Option<Term>,
+    stalled_until: Micros,
     writes: Vec<LiveCall>,
     renewals: Vec<LiveCall>,
 }
@@ -86,6 +97,7 @@ impl World {
             granted_at: self.now + REST_TIMEOUTS * self.election(),
             stage: Stage::Resting,
             term: None,
+            stalled_until: 0,
             writes: Vec::new(),
             renewals: Vec::new(),
         }
@@ -114,6 +126,9 @@ impl World {
             Stage::Failing { since }
                 if self.now < since + self.failure_span() + self.election() =>
             {
+                if drill.failure == GrayFailure::RecurringStalls {
+                    self.stall_briefly(drill);
+                }
                 self.use_cluster(drill);
             }
             Stage::Failing { since } => {
@@ -151,6 +166,18 @@ impl World {
                 self.counts.fault("drill: faulty minority");
                 self.break_minority(drill.voters.clone(), leader, until);
             }
+            GrayFailure::HungFollowers => {
+                self.counts.fault("drill: hung followers");
+                let mut followers = Vec::from_iter(drill.voters.iter().filter(|m| **m != leader));
+                followers.shuffle(&mut self.timing);
+                let (hung, working) = followers.split_at(followers.len() / 2);
+                hung.iter().for_each(|m| self.hosts[**m].hung_disk = self.now..until);
+                for m in &working[1..] {
+                    self.network.cut(leader, **m, until);
+                    self.network.cut(**m, leader, until);
+                }
+            }
+            GrayFailure::RecurringStalls => self.counts.fault("drill: recurring stalls"),
             GrayFailure::SlowLinks => {
                 self.counts.fault("drill: slow links");
                 let slow = LargeMessages::Delayed(3 * self.election());
@@ -214,6 +241,27 @@ impl World {
         }
     }
 
+    /// Begins the next stall, unless the last one has only just ended.
+    fn stall_briefly(&mut self, drill: &mut GrayDrill) {
+        if self.now < drill.stalled_until + self.election() / 2 {
+            return;
+        }
+
+        // A stall can begin just before a tick, and clocks drift.
+        let ticks = self.knobs.election_ticks as u64;
+        let span_max = self.election() * (ticks * 3 / 2 - 1) / ticks * 94 / 100;
+        let until = self.now + self.timing.random_range(self.election() / 2..=span_max);
+        drill.stalled_until = until;
+
+        let any = self.timing.pick(&drill.voters);
+        let m = self.leader().filter(|_| self.timing.percent(70)).unwrap_or(any);
+        let host = &mut self.hosts[m];
+        match self.timing.percent(50) {
+            true => host.hung_disk = self.now..until,
+            false => host.process.iter_mut().for_each(|it| it.apply_busy_until = until),
+        }
+    }
+
     fn use_cluster(&mut self, drill: &mut GrayDrill) {
         for &m in &drill.voters {
             if self.now < self.hosts[m].paused_until {
@@ -224,7 +272,7 @@ impl World {
                 .push(self.call(m, Request::LeaseKeepAlive(LeaseKeepAliveRequest { id: LEASE })));
 
             // A few are enough where they only queue up.
-            if drill.failure == GrayFailure::FaultyMinority || drill.writes.len() < 3 {
+            if drill.failure.needs_writes() || drill.writes.len() < 3 {
                 let value =
                     VALUES_FROM + u32::try_from(drill.writes.len()).expect("a drill is short");
                 let put =
@@ -271,7 +319,7 @@ impl World {
             if drill.failure == GrayFailure::PauseAll { end - self.election() } else { since };
         let [start, end] = [start, end].map(Duration::from_micros);
         let is_busy = matches!(drill.failure, GrayFailure::SlowLinks | GrayFailure::BusyApply);
-        let term = drill.term.filter(|_| is_busy);
+        let term = drill.term.filter(|_| is_busy || drill.failure == GrayFailure::RecurringStalls);
         let mut record = self.liveness_record(start..end, is_busy, term);
 
         let is_alive = |it: &Response| matches!(it, Response::LeaseKeepAlive(it) if it.ttl > 0);
