@@ -117,6 +117,11 @@ impl World {
     fn step(&mut self, call: &mut Call) -> bool {
         let id = call.id;
         if call.ticket.is_some_and(|(ticket, ..)| !self.ledger.is_served(ticket, Waker::noop())) {
+            // Events arrive whatever their stream is waiting for.
+            if self.ledger.entries[id].usage.pinned > 0 {
+                let bytes = self.size();
+                pin(&mut self.ledger, id, bytes);
+            }
             return true;
         }
         call.ticket = None;
@@ -613,6 +618,20 @@ fn a_huge_revision_gets_the_overdraft_from_whoever_took_it_while_it_was_encoded(
         assert_eq!(pin(ledger, fast, 2 * LIMIT), Some(2 * LIMIT));
         assert!(is_served(ledger, ticket));
     }
+}
+
+#[test]
+fn a_stream_that_waits_in_line_does_not_get_the_overdraft() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let [events, stream] = ["events", "tenant"].map(|it| ledger.open_connection(it.into()));
+    ledger.add(events, Kind::Call, 2 * LIMIT);
+    let (list, _) = ask(ledger, "lister", MIB);
+    let ticket = ledger.add_or_wait(stream, Kind::Response, 200_000).unwrap();
+    assert_eq!(pin(ledger, stream, 2 * LIMIT), None);
+
+    ledger.close(list);
+    assert!(is_served(ledger, ticket));
+    assert_eq!(pin(ledger, stream, 2 * LIMIT), Some(2 * LIMIT));
 }
 
 #[test]
