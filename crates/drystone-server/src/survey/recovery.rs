@@ -85,7 +85,13 @@ impl Surveyor {
         let key_file = key_file.unwrap_or_default().display().to_string();
 
         let ends = crate::backup::archived_ends(&cluster.config, cluster.id, LIST_TIMEOUT).await;
-        let error = ends.as_ref().err().map(|error| format!("{error:#}")).unwrap_or_default();
+        let error = match &ends {
+            Ok(ends) if ends.is_empty() => {
+                "no backup of this cluster is there; is a share not mounted?".into()
+            }
+            Ok(_) => String::new(),
+            Err(error) => format!("{error:#}"),
+        };
         let history = cluster.membership().history();
 
         // The head of a new cluster's timeline names no history until it is next written.

@@ -111,6 +111,7 @@ fn a_recovery_points_to_a_backup_that_has_only_changed_a_user() {
     (2..=3).for_each(|n| site.kill(n));
     site.start(1, BACKUP);
     site.eventually("drystone utl recover --data-dir d1 --dry-run");
+    site.ok("mv backup unmounted; drystone utl recover --data-dir d1 --dry-run 2>&1 | grep 'cannot check'; mv unmounted backup");
     let printed = site.ok("drystone utl recover --data-dir d1 -y");
     assert!(printed.contains("No key differs, but users or leases may"), "{printed}");
     site.ok(&format!("first; {} -y; ! ctl user get fired", printed.lines().last().unwrap()));
