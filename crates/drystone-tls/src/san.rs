@@ -34,7 +34,13 @@ pub struct SystemResolver;
 impl Resolver for SystemResolver {
     fn names_of(&self, address: IpAddr) -> io::Result<Vec<String>> {
         let names = drystone_net::dns::names_of(address)?;
-        if names.is_empty() { Err(io::Error::other("no such host")) } else { Ok(names) }
+        if !names.is_empty() {
+            return Ok(names);
+        }
+
+        // A dynamically linked build may have other sources in nsswitch.conf.
+        let name = dns_lookup::lookup_addr(&address).or(Err(io::Error::other("no such host")))?;
+        Ok(vec![name])
     }
 
     fn addresses_of(&self, name: &str) -> io::Result<Vec<IpAddr>> {

@@ -1,4 +1,4 @@
-//! Queries through glibc's resolver. Requires glibc 2.34.
+//! Queries through glibc's resolver.
 #![expect(unsafe_code, reason = "the standard library asks glibc only for addresses")]
 
 use super::Server;
@@ -32,19 +32,46 @@ struct State {
 unsafe extern "C" {
     fn __res_ninit(state: &mut State) -> c_int;
     fn __res_nclose(state: &mut State);
-    fn res_nsearch(
-        state: &mut State,
-        name: *const c_char,
-        class: c_int,
-        kind: c_int,
-        response: *mut u8,
-        response_bytes: c_int,
-    ) -> c_int;
 }
+
+/// `res_nsearch`: the state, name, class, type, buffer and the buffer's size.
+type Search =
+    unsafe extern "C" fn(&mut State, *const c_char, c_int, c_int, *mut u8, c_int) -> c_int;
+
+#[cfg(target_feature = "crt-static")]
+static SEARCH: Option<Search> = {
+    unsafe extern "C" {
+        fn res_nsearch(
+            _: &mut State,
+            _: *const c_char,
+            _: c_int,
+            _: c_int,
+            _: *mut u8,
+            _: c_int,
+        ) -> c_int;
+    }
+    Some(res_nsearch)
+};
+
+/// glibc 2.34 renamed the function and moved it out of libresolv, so no name links against all versions.
+#[cfg(not(target_feature = "crt-static"))]
+static SEARCH: std::sync::LazyLock<Option<Search>> = std::sync::LazyLock::new(|| {
+    const RTLD_LAZY: c_int = 1;
+    unsafe extern "C" {
+        fn dlopen(file: *const c_char, flags: c_int) -> *mut c_void;
+        fn dlsym(library: *mut c_void, name: *const c_char) -> Option<Search>;
+    }
+    // SAFETY: both names have this signature. Without the library, `dlsym` searches the whole program.
+    unsafe {
+        let library = dlopen(c"libresolv.so.2".as_ptr(), RTLD_LAZY);
+        [c"res_nsearch", c"__res_nsearch"].iter().find_map(|name| dlsym(library, name.as_ptr()))
+    }
+});
 
 /// The data of all records in the answer. Empty if the name has none of this kind. Blocks.
 pub(super) fn search(name: &str, kind: RecordType, server: Server) -> io::Result<Vec<RData>> {
     let (name, kind) = (CString::new(name)?, u16::from(kind).into());
+    let res_nsearch = SEARCH.ok_or_else(|| io::Error::other("glibc's libresolv is missing"))?;
     let server = server.map(SockAddr::from);
     let mut response = vec![0; u16::MAX.into()];
     let (buffer, size) = (response.as_mut_ptr(), u16::MAX.into());
