@@ -134,8 +134,11 @@ impl<R> Node<R> {
         self.count_outage_tick();
         self.count_idle_tick();
 
-        // The leader gets one tick for a hand-over, which is smoother than an election.
-        self.set_challenging(self.would_do_better(self.patience_ticks() + 1));
+        // The leader gets one tick for a hand-over, which is smoother than an election. A follower that has the awaited
+        // entry would win with its longer log, although it may share the leader's fault. So the others go first.
+        let has_entry = self.lacks_awaited_entry() == Some(false);
+        let delay_ticks = if has_entry { election_ticks / 2 } else { 1 };
+        self.set_challenging(self.would_do_better(self.patience_ticks() + delay_ticks));
     }
 
     /// The one threshold for replacing a stalled leader.
@@ -174,22 +177,36 @@ impl<R> Node<R> {
         }
 
         let status = self.replica.status();
+        let connected = Vec::from_iter(
+            other_voters(&status).filter_map(|peer| Some((peer, self.connected.get(peer.id)?))),
+        );
+        let willing = Vec::from_iter(connected.iter().filter(|(_, it)| !it.report.declines));
+        let is_majority = |votes: usize| votes > other_voters(&status).count().div_ceil(2);
         let can_vote = !self.is_stalled(Side::Log);
-        let willing = Vec::from_iter(other_voters(&status).filter_map(|peer| {
-            Some((peer, self.connected.get(peer.id).filter(|it| !it.report.declines)?))
-        }));
-        let is_successor = |(peer, follower): &(&PeerStatus, &Follower)| {
+        // While commits continue, the followers' logs evidently work.
+        let followers = if awaited.is_none() { connected.len() } else { willing.len() };
+
+        let is_successor = |(peer, follower): &&(&PeerStatus, &Follower)| {
             let Some(unseen) = self.connected.reaches_more(peer, &status) else { return false };
             // If this leader cannot vote, voters that are cut off from it do not need its hand-over either.
-            let votes = willing.len() + if can_vote { 1 + unseen } else { 0 };
+            let votes = followers + if can_vote { 1 + unseen } else { 0 };
             // etcd does not report its applied index.
             let has_applied = follower.report.applied.unwrap_or(peer.matched) > self.applied;
-            votes > other_voters(&status).count().div_ceil(2)
-                && awaited.map_or(has_applied, |awaited| peer.matched >= awaited)
+            is_majority(votes) && awaited.map_or(has_applied, |awaited| peer.matched >= awaited)
         };
+
+        // A follower that this leader's entries do reach may share its fault. So a challenge is better, if it can win.
+        let is_challenged = awaited.is_some() && can_vote && is_majority(willing.len());
         self.hand_over.is_some()
-            || willing.iter().any(is_successor)
+            || !is_challenged && willing.iter().any(is_successor)
             || mutant!("member.slow_leader_steps_down")
+    }
+
+    /// Whether this follower lacks the entry that its leader cannot commit. `None` if commits are not stalled.
+    fn lacks_awaited_entry(&self) -> Option<bool> {
+        // Its log may end with entries of an earlier leader, so only its own leader's entries count.
+        let has_term = self.replica.last_term() == self.replica.term();
+        self.watchdog.notice.awaited.map(|awaited| self.replica.last_index() < awaited || !has_term)
     }
 
     fn follow_term(&mut self) {
@@ -243,16 +260,12 @@ impl<R> Node<R> {
     }
 
     fn count_idle_tick(&mut self) {
+        let lacks_entry = self.lacks_awaited_entry() == Some(true);
         let watchdog = &mut self.watchdog;
-        let last = self.replica.last_index();
-        let received = (watchdog.bytes_arrived, last);
+        let received = (watchdog.bytes_arrived, self.replica.last_index());
         let has_received = std::mem::replace(&mut watchdog.received, received) != received
             && !mutant!("member.slow_link_deposes_leader");
 
-        // Its log may end with entries of an earlier leader, so only its own leader's entries count.
-        let lacks_entry = watchdog.notice.awaited.is_some_and(|awaited| {
-            last < awaited || self.replica.last_term() != self.replica.term()
-        });
         let is_catching_up = lacks_entry && (has_received || self.replica.has_apply_backlog());
         watchdog.idle_ticks =
             if is_catching_up { 0 } else { watchdog.idle_ticks.saturating_add(1) };

@@ -17,6 +17,8 @@ struct Member {
     committed: LogIndex,
     /// A member whose messages it does not get.
     deaf_to: Option<MemberId>,
+    /// Entries with data pass only between members of one zone.
+    zone: usize,
     /// The batch that is being synced, and for how many ticks.
     syncing: (Vec<Append>, usize),
     queued: Vec<Append>,
@@ -70,6 +72,7 @@ impl Cluster {
                 applies: true,
                 committed: LogIndex(0),
                 deaf_to: None,
+                zone: 0,
                 syncing: Default::default(),
                 queued: Vec::new(),
             }
@@ -128,6 +131,12 @@ impl Cluster {
                 return;
             }
             for message in sent {
+                let zone_of =
+                    |id| self.0.iter().find(|it| it.node.status().id == id).map(|it| it.zone);
+                let is_large = message.entries.iter().any(|entry| !entry.data.is_empty());
+                if is_large && zone_of(message.from) != zone_of(message.to) {
+                    continue;
+                }
                 if let Some(to) = self.0.iter_mut().find(|it| it.node.status().id == message.to)
                     && to.deaf_to != Some(message.from)
                 {
@@ -250,4 +259,25 @@ fn a_leader_that_cannot_vote_stays_if_its_followers_cannot_reach_each_other() {
     cluster.cut(1, 2);
     cluster.write_for(10 * ELECTION);
     assert_eq!(cluster.leader(), Some((0, Term(1))));
+}
+
+#[test]
+fn a_leader_with_a_hung_log_hands_over_although_one_follower_does_not_apply() {
+    let mut cluster = Cluster::slowed(0, &[HUNG, 0, 0]);
+    cluster.0[2].applies = false;
+    cluster.write_for(2 * ELECTION);
+    assert_eq!(cluster.leader(), Some((1, Term(2))));
+}
+
+#[test]
+fn leadership_leaves_a_minority_zone_whose_large_packets_are_dropped() {
+    for (seed, members) in (0..20).flat_map(|seed| [(seed, 5), (seed, 7)]) {
+        let mut cluster = Cluster::slowed(seed, &vec![0; members]);
+        cluster.0[..members / 2].iter_mut().for_each(|member| member.zone = 1);
+        cluster.write_for(3 * ELECTION);
+
+        let (leader, term) = cluster.leader().unwrap();
+        assert_eq!((cluster.0[leader].zone, term), (0, Term(2)), "seed {seed}");
+        assert!(cluster.write_for(10) >= 10, "seed {seed}");
+    }
 }
