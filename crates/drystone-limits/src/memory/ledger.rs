@@ -291,10 +291,9 @@ impl Ledger {
 
     /// Gives a stream the large overdraft for events without room. Nothing else could deliver a huge revision.
     fn oversize(&mut self, id: Id, bytes: usize) -> bool {
-        // Others wait until the events are sent, so the stream must neither have a long backlog nor be waiting itself.
-        let Entry { usage: Usage { pinned, oversized, .. }, waiting, .. } = self.entries[id];
-        if oversized > 0 || pinned > bytes || waiting > 0 || !self.is_large(id, Kind::Pinned, bytes)
-        {
+        // Others wait until the events are sent, so no long backlog may be ahead of them.
+        let Usage { pinned, oversized, .. } = self.entries[id].usage;
+        if oversized > 0 || pinned > bytes || !self.is_large(id, Kind::Pinned, bytes) {
             return false;
         }
 
@@ -308,6 +307,7 @@ impl Ledger {
         let is_granted = is_next && self.overdraw(id, Kind::Oversized, bytes, 1);
         if is_granted {
             self.lend(id, OVERSIZED, bytes.min(excess));
+            self.serve_out_of_turn(id);
             self.serve_lines();
         }
         is_granted

@@ -78,6 +78,17 @@ impl Ledger {
         }
     }
 
+    /// For a stream that got the large overdraft while it was waiting. The head of its line may wait for that overdraft.
+    pub(super) fn serve_out_of_turn(&mut self, id: Id) {
+        while self.entries[id].waiting > 0
+            && let Some((&ticket, _)) = self.waiters.iter().find(|(_, it)| it.entry == id)
+            && let Some(Waiter { kind, bytes, waker, .. }) = self.end_wait(ticket)
+        {
+            self.add(id, kind, bytes);
+            self.woken.extend(waker);
+        }
+    }
+
     fn end_wait(&mut self, ticket: Ticket) -> Option<Waiter> {
         let waiter = self.waiters.remove(&ticket)?;
         self.update(waiter.entry, |entry| entry.waiting -= waiter.bytes);

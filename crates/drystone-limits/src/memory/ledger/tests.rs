@@ -621,17 +621,16 @@ fn a_huge_revision_gets_the_overdraft_from_whoever_took_it_while_it_was_encoded(
 }
 
 #[test]
-fn a_stream_that_waits_in_line_does_not_get_the_overdraft() {
+fn a_stream_that_gets_the_overdraft_while_it_waits_in_line_is_served_at_once() {
     let ledger = &mut Ledger::new(LIMIT);
     let [events, stream] = ["events", "tenant"].map(|it| ledger.open_connection(it.into()));
     ledger.add(events, Kind::Call, 2 * LIMIT);
-    let (list, _) = ask(ledger, "lister", MIB);
-    let ticket = ledger.add_or_wait(stream, Kind::Response, 200_000).unwrap();
-    assert_eq!(pin(ledger, stream, 2 * LIMIT), None);
+    let [_, (_, head)] = ["first", "second"].map(|user| ask(ledger, user, 5 * MIB));
+    let ticket = ledger.add_or_wait(stream, Kind::Response, 6 * MIB).unwrap();
+    assert!(!is_served(ledger, ticket));
 
-    ledger.close(list);
-    assert!(is_served(ledger, ticket));
     assert_eq!(pin(ledger, stream, 2 * LIMIT), Some(2 * LIMIT));
+    assert!(is_served(ledger, ticket) && !is_served(ledger, head));
 }
 
 #[test]
