@@ -117,7 +117,8 @@ impl Stall {
             );
         }
         let later = effects.append.iter().flat_map(|append| &append.then_send);
-        let is_stalled = ticks_without_progress > self.election_ticks;
+        // A round takes its inputs before its tick, and an input may have started the election.
+        let is_stalled = ticks_without_progress > self.election_ticks + usize::from(ticked);
         let asks = |message: &Message| match message.kind {
             MessageKind::PreVote => is_stalled,
             // The answers to a pre-vote from before the stall may come after it.
