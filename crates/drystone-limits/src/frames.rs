@@ -177,16 +177,13 @@ impl Allowance {
         if self.left >= 0 {
             return Verdict::Go;
         }
-        let flooding = match self.flooding {
-            Some(flooding) if now - flooding.last < QUIET => Flooding { last: now, ..flooding },
-            _ => Flooding { since: now, last: now },
-        };
-        if now - flooding.since >= FLOOD_MAX {
+        let since = self.flooding.filter(|it| now - it.last < QUIET).map_or(now, |it| it.since);
+        if now - since >= FLOOD_MAX {
             return Verdict::End;
         }
         let millis = (AHEAD - self.left).saturating_mul(1_000) / PER_SECOND;
         let until = now + Duration::from_millis(millis.unsigned_abs());
-        self.flooding = Some(Flooding { last: until, ..flooding });
+        self.flooding = Some(Flooding { since, last: until });
         Verdict::Wait(until)
     }
 }
