@@ -25,8 +25,8 @@ pub(super) struct PendingEffects {
     by_lease: BTreeMap<LeaseId, LogIndex>,
     /// The newest entry that may affect any lease.
     on_any: LogIndex,
-    /// An entry that all renewals have to wait for, and for how many ticks that has been so.
-    awaited_by_all: (LogIndex, usize),
+    /// The entry that all renewals had to wait for at the last tick.
+    awaited_by_all: LogIndex,
 }
 
 impl PendingEffects {
@@ -88,7 +88,7 @@ impl<R> Node<R> {
     }
 
     /// Whether this member can confirm renewals: it leads, a quorum is responding, and no entry has been holding up
-    /// all renewals for an election timeout. Call it at each tick.
+    /// all renewals since the last tick. Call it at each tick.
     pub(crate) fn can_confirm_renewals(&mut self) -> bool {
         let status = self.replica.status();
         if status.role != Role::Leader {
@@ -97,12 +97,9 @@ impl<R> Node<R> {
 
         let effects = &mut self.lease_effects;
         let on_any = effects.newest(&self.replica, self.applied, &[]).unwrap_or_default();
-        // A renewal that waits keeps its lease alive. But in a long wait, its stream is not read any further.
-        effects.awaited_by_all = match effects.awaited_by_all {
-            (entry, ticks) if entry > self.applied => (entry, ticks + 1),
-            _ => (on_any.min(status.commit), 0),
-        };
-        let is_held_up = effects.awaited_by_all.1 > self.replica.election_ticks();
+        // No renewal waits for an uncommitted entry. A stream whose renewals do wait is soon not read any further.
+        let awaited = std::mem::replace(&mut effects.awaited_by_all, on_any.min(status.commit));
+        let is_held_up = awaited > self.applied;
 
         let connected = other_voters(&status).filter_map(|peer| self.connected.get(peer.id));
         let in_contact = connected
