@@ -342,7 +342,7 @@ impl Charge {
         }
     }
 
-    /// Grows a pin that was refused, if the overdraft is free. The stream then has that until `last_event` is dropped.
+    /// Grows a refused pin on the large overdraft, if the stream can get it. That ends when `last_event` is dropped.
     pub fn oversize(&mut self, bytes: usize, last_event: &mut Bytes) -> Result<(), EtcdError> {
         let mut oversized = self.call.charge(Kind::Oversized);
         oversized.resize(bytes - self.bytes)?;

@@ -97,7 +97,7 @@ impl<R> Node<R> {
 
         let effects = &mut self.lease_effects;
         let on_any = effects.newest(&self.replica, self.applied, &[]).unwrap_or_default();
-        // No renewal waits for an uncommitted entry. A stream whose renewals do wait is soon not read any further.
+        // No renewal waits for an uncommitted entry. Behind a committed one, queued renewals keep no lease alive.
         let awaited = std::mem::replace(&mut effects.awaited_by_all, on_any.min(status.commit));
         let is_held_up = awaited > self.applied;
 
