@@ -10,6 +10,7 @@ use drystone_api::adminpb::restore_step::Action as RestoreAction;
 use drystone_api::drystonepb::tenancy_change::Change as TenancyChange;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
+use drystone_api::transferpb::step::Action;
 use drystone_auth::{Auth, Identity};
 use drystone_lease::Renewed;
 use drystone_types::{Entry, EntryKind, LeaseId};
@@ -128,8 +129,15 @@ impl LeaseEffect {
         let affects_any = match proposal.command {
             Command::LeaseGrant(grant, _) => return Self::One(LeaseId(grant.id)),
             Command::LeaseRevoke(revoke) => return Self::One(LeaseId(revoke.id)),
-            Command::Transfer(_) => true,
-            Command::Tenancy(change) => !matches!(change, TenancyChange::CompactTenant(_)),
+            // The batches of an import or a purge can follow each other for minutes, and end no lease. Those that an
+            // import grants are paused, and count as granted only when its last step brings the tenant online.
+            Command::Transfer(step) => !matches!(step.action, Some(Action::Write(_))),
+            Command::Tenancy(change) => !matches!(
+                change,
+                TenancyChange::CompactTenant(_)
+                    | TenancyChange::ClearTenant(_)
+                    | TenancyChange::ImportKeys(_)
+            ),
             Command::Restore(step) => matches!(step.action, Some(RestoreAction::Switch(_))),
             Command::Publish(_, changes) => {
                 changes.iter().any(|change| !matches!(change, ClusterChange::SetPriority(_)))

@@ -4,11 +4,14 @@
 use crate::bench::{Bench, ME, THREE, TWO, Works, applier_config};
 use crate::cluster::Cluster;
 use bytes::Bytes;
+use drystone_api::drystonepb::tenancy_change::Change;
 use drystone_api::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RequestHeader,
 };
+use drystone_api::transferpb::{Step, Write, step::Action};
 use drystone_backend::MemBackend;
 use drystone_machine::MachineConfig;
+use drystone_machine::command::Command;
 use drystone_member::{Applier, Decision, LeaderCommand, Leadership};
 use drystone_raft::{Config, MessageKind, ProposeError};
 use drystone_types::{Entry, LeaseId, LogIndex, Term};
@@ -79,6 +82,28 @@ fn a_renewal_waits_only_for_the_entries_that_concern_its_lease() {
         bench.node.effects().reads[0].0.0
     });
     assert_eq!(awaited, [2, 3, 0, 3]);
+}
+
+#[test]
+fn only_the_last_step_of_an_import_stops_the_lease_clock() {
+    let mut bench = Bench::leader(&[ME, TWO, THREE]);
+    bench.works = Works::NoApply;
+    let mut runs_behind = |command: Command| {
+        let mut request = InternalRaftRequest::default();
+        let extension = command.put_into(&mut request);
+        bench.node.propose([request.encode_to_vec(), extension].concat().into()).unwrap();
+        bench.settle();
+        [(); 2].map(|()| bench.node.can_confirm_renewals())
+    };
+    let step = |action| Command::Transfer(Step { action: Some(action), ..Step::default() }.into());
+
+    let batches = [
+        step(Action::Write(Write { leases: [(7, 60)].into(), pairs: Vec::new() })),
+        Command::Tenancy(Change::ClearTenant(Default::default())),
+        Command::Tenancy(Change::ImportKeys(Default::default())),
+    ];
+    assert_eq!(batches.map(&mut runs_behind), [[true, true]; 3]);
+    assert_eq!(runs_behind(step(Action::Finish(0))), [true, false]);
 }
 
 #[test]
