@@ -405,7 +405,8 @@ impl Ledger {
 
         // Lasting memory counts against a holder only if that alone has reached the limit.
         let holder = &self.holders[self.entries[id].holder];
-        let is_cause = kind == Kind::State && self.usage.lasting > self.limit;
+        let is_open_ended = matches!(kind, Kind::State | Kind::Renewal);
+        let is_cause = is_open_ended && self.usage.lasting > self.limit;
         let lasting = if is_cause { holder.usage.lasting } else { 0 };
         if is_large {
             let has_room = fits(holder.usage.busy[1], excess, LARGE_PARTS);
@@ -415,12 +416,14 @@ impl Ledger {
             }
             return has_room;
         }
-        let goes_first = matches!(kind, Kind::State | Kind::Connection | Kind::Applied);
+        let goes_first = is_open_ended || matches!(kind, Kind::Connection | Kind::Applied);
         if goes_first && fits(lasting, excess, LASTING_PARTS) {
             return true;
         }
 
         let Some(reserve) = kind.reserve() else { return false };
+        // Too many watchers and locks must not cost a holder its leases.
+        let lasting = if kind == Kind::State { lasting } else { 0 };
         let held = holder.usage.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
         // Slow receivers collect responses and events. They leave half of those reserves to holders that have hardly any.
         let is_busy = matches!(kind, Kind::Response | Kind::Pinned)

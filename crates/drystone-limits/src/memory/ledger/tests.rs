@@ -333,6 +333,17 @@ fn a_flood_of_any_kind_leaves_room_for_everything_that_a_small_holder_does() {
 }
 
 #[test]
+fn renewals_have_as_much_room_above_the_limit_as_the_locks_that_depend_on_them() {
+    let [locks, renewals] = [Kind::State, Kind::Renewal].map(|kind| {
+        let ledger = &mut Ledger::new(LIMIT);
+        (0..).take_while(|user| is_granted(ledger, &user.to_string(), kind, 20_000)).count()
+    });
+    let [lock_reserve, renewal_reserve] =
+        [3, 4].map(|it| LIMIT / PARTS * RESERVE_PARTS[it] / 20_000);
+    assert!((locks - lock_reserve).abs_diff(renewals - renewal_reserve) <= 1, "{locks} {renewals}");
+}
+
+#[test]
 fn connections_are_refused_after_large_requests_and_before_small_ones() {
     let ledger = &mut Ledger::new(LIMIT);
     (0..100).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::Call, 100_000));
