@@ -87,7 +87,7 @@ impl Surveyor {
         let ends = crate::backup::archived_ends(&cluster.config, cluster.id, LIST_TIMEOUT).await;
         let error = match &ends {
             Ok(ends) if ends.is_empty() => {
-                "no backup of this cluster is there; is a share not mounted?".into()
+                "it has no backup of this cluster; if it is on a share, check that the share is mounted".into()
             }
             Ok(_) => String::new(),
             Err(error) => format!("{error:#}"),
