@@ -7,6 +7,7 @@ use std::time::Duration;
 const EARLY: &str = "lease-early";
 const KEPT: &str = "lease-kept";
 const PUNCTUAL: &str = "lease-punctual";
+const BOUNDED: &str = "lease-bounded";
 const PROMPT: &str = "renewal-prompt";
 
 pub(super) fn check(record: &Record, findings: &mut Findings) {
@@ -16,10 +17,15 @@ pub(super) fn check(record: &Record, findings: &mut Findings) {
         span.end < end && record.is_faultless(span) && !elections.iter().any(|it| overlap(it, span))
     };
 
+    let renewals = record.leases.iter().flat_map(|lease| &lease.renewals);
+    let mut renewed = Vec::from_iter(renewals.filter_map(|it| it.answer?.then_some(it.span.end)));
+    renewed.sort();
+
     for lease in &record.leases {
         lifetime(record, lease, findings);
         if lease.renewals.is_empty() {
             punctual(record, lease, is_calm, findings);
+            bounded(record, lease, &elections, &renewed, findings);
         }
     }
     prompt(record, is_calm, findings);
@@ -94,6 +100,49 @@ fn punctual(
     } else if ended_at(lease).is_some_and(is_healthy) {
         findings.count(PUNCTUAL);
     }
+}
+
+/// Under any faults, a dead client's lease lasts no longer than its TTL and the outages. An election starts it again.
+fn bounded(
+    record: &Record,
+    lease: &Lease,
+    elections: &[Span],
+    renewed: &[Duration],
+    findings: &mut Findings,
+) {
+    let Lease { id, ttl, granted, .. } = lease;
+    let mut is_checked = false;
+    for lookup in lease.lookups.iter().filter(|it| it.answer == Some(true)) {
+        let earlier = elections.iter().filter(|it| it.start < lookup.span.end);
+        let start = earlier.map(|it| it.end).fold(granted.end, Duration::max);
+        let life = start..lookup.span.start;
+        if record.affecting(&life).any(|it| it.is_busy) {
+            continue;
+        }
+
+        // The revocation needs a write too. A stalled leader may delay it until it is replaced.
+        let written = record.writes.iter().filter(|it| it.answer.is_some());
+        let last_write = written.filter(|it| it.span.end < life.end).map(|it| it.span.start).max();
+        let served = served(record, renewed, &(start..last_write.unwrap_or(start)));
+        let delay_max = record.affecting(&life).map(|it| record.recovery_max(it)).max();
+        is_checked |= !served.is_zero() && !record.is_faultless(&life);
+        if served > *ttl + delay_max.unwrap_or_default() {
+            let text = format!("lease {id:x} of {ttl:?} still lived at {:.1?}", life.end);
+            findings.add(BOUNDED, format_args!("{text}, after {served:.1?} without an outage"));
+            break;
+        }
+    }
+    if is_checked {
+        findings.count(BOUNDED);
+    }
+}
+
+/// The part of `span` in which renewals kept succeeding. `renewed` has the times at which they did, in order.
+fn served(record: &Record, renewed: &[Duration], span: &Span) -> Duration {
+    let [start, end] = [span.start, span.end].map(|at| renewed.partition_point(|it| *it < at));
+    let pauses =
+        renewed[start..end.max(start)].windows(2).map(|it| record.elapsed(&(it[0]..it[1])));
+    pauses.map(|pause| pause.min(record.election_timeout / 2)).sum()
 }
 
 /// Renewals do not wait for a busy apply thread.

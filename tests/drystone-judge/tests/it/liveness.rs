@@ -220,3 +220,18 @@ fn a_dead_clients_lease_must_expire_on_time_in_a_healthy_cluster() {
     assert_eq!(broken(&expiring_at(12, [FAST; 3])), ["lease-early"]);
     assert_kept(&expiring_at(17, [Voter::Absent, FAST, FAST]));
 }
+
+#[test]
+fn under_faults_only_outages_and_elections_prolong_a_dead_clients_lease() {
+    let mut record = record([Voter::Absent, FAST, FAST], &[]);
+    record.leases.push(Lease { granted: span(10, 10), ..lease(Vec::new(), calls(&[1], true)) });
+    set(&mut record.leases[1].lookups, &[1], &span(24, END), Some(false));
+    assert_eq!(broken(&record), ["lease-bounded"]);
+
+    let mut elected = record.clone();
+    set(&mut elected.terms, &[0, 1, 2], &span(17, END), Some(3));
+    assert_kept(&elected);
+
+    set(&mut record.leases[0].renewals, &[0, 1, 2], &span(11, 16), None);
+    assert_kept(&record);
+}
