@@ -4,6 +4,7 @@
 //! Groce et al., ISSTA 2012): sizes of every buffer, counts, rates of every fault, also whether a
 //! kind of fault happens at all.
 
+use crate::network::HOSTS_MAX;
 use crate::random::{Draw, Purpose, stream};
 use crate::world::gray::GrayFailure;
 use rand::Rng;
@@ -249,6 +250,17 @@ impl Knobs {
         let round_us = 4 * self.link_us.1 + 8 * self.thread_us.1 + 2 * self.sync_us.1;
         let ticks = round_us / (self.tick_ms * 1_000) + 2;
         self.read_retry_ticks = self.read_retry_ticks.max(usize::try_from(ticks).unwrap_or(10));
+
+        // The two limits of the promise that renewals do not wait: a full queue of reads refuses them, and the first
+        // one after a checkpoint needs a write.
+        if self.gray_failure.is_some_and(GrayFailure::is_busy) {
+            self.reads_max = self.reads_max.max(HOSTS_MAX);
+            self.checkpoint_interval_ms = self.checkpoint_interval_ms.max(3 * self.election_ms());
+        }
+        // A new leader must not take the drill's two leases for a mass expiration.
+        if self.gray_failure.is_some_and(GrayFailure::needs_writes) {
+            self.spread_leases_min = 1_000;
+        }
         self
     }
 

@@ -77,6 +77,14 @@ impl Network {
         (self.loss, self.duplicate, self.delay) = ((0, 0), (0, 0), (0, 0));
     }
 
+    /// When the last fault that loses or delays messages ends.
+    pub(crate) fn faulty_until(&self) -> Micros {
+        let loss = if self.base_loss > 0 { Micros::MAX } else { self.loss.1 };
+        let limits = self.limits.values().map(|(_, until)| until);
+        let links = self.cut_until.iter().chain(&self.held_until).chain(limits);
+        links.copied().fold(loss.max(self.delay.1), Micros::max)
+    }
+
     pub(crate) fn set_link(&mut self, link_us: (u64, u64)) {
         self.link_us = link_us;
     }

@@ -2,6 +2,7 @@
 
 mod apply;
 mod birth;
+mod calm;
 mod client;
 mod drill;
 mod fault;
@@ -174,6 +175,7 @@ pub(crate) struct World {
     pub(crate) counts: Counts,
     settle: settle::Settle,
     best_leader: priority::BestLeader,
+    calm: calm::Calm,
     proposals: script::Proposals,
     segments: Vec<segments::Segment>,
     /// What members have to tell their archivers, and when.
@@ -227,6 +229,7 @@ impl World {
             counts: Counts::default(),
             settle: settle::Settle::default(),
             best_leader: priority::BestLeader::default(),
+            calm: calm::Calm::default(),
             proposals: script::Proposals::default(),
             segments: Vec::new(),
             notices: Vec::new(),

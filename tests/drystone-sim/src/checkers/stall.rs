@@ -47,6 +47,13 @@ impl Sides {
     }
 }
 
+/// What a round did before its tick.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tick {
+    Alone,
+    AfterInputs,
+}
+
 /// The checker.
 #[derive(Debug)]
 pub(crate) struct Stall {
@@ -82,21 +89,21 @@ impl Stall {
         self.members[m] = Sides::default();
     }
 
-    /// A member's node finished a round; `ticked` when raft's clock ticked in it.
+    /// A member's node finished a round, in which Raft's clock may have ticked.
     pub(crate) fn round<R>(
         &mut self,
         now: Micros,
         m: usize,
         process: &Process,
         effects: &Effects<R>,
-        ticked: bool,
+        tick: Option<Tick>,
     ) {
         let reported = process.consensus.reported();
         let sides = &mut self.members[m];
         // What was reported to the node: the other loops may be further.
         sides.log.done(reported.persisted);
         sides.apply.done(reported.applied.0);
-        if ticked {
+        if tick.is_some() {
             sides.log.tick();
             sides.apply.tick();
         }
@@ -117,8 +124,9 @@ impl Stall {
             );
         }
         let later = effects.append.iter().flat_map(|append| &append.then_send);
-        // A round takes its inputs before its tick, and an input may have started the election.
-        let is_stalled = ticks_without_progress > self.election_ticks + usize::from(ticked);
+        // An input may have started the election before the tick.
+        let is_stalled = ticks_without_progress
+            > self.election_ticks + usize::from(tick == Some(Tick::AfterInputs));
         let asks = |message: &Message| match message.kind {
             MessageKind::PreVote => is_stalled,
             // The answers to a pre-vote from before the stall may come after it.

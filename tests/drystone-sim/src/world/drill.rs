@@ -7,6 +7,7 @@ use super::World;
 use crate::clock::{MILLISECOND, Micros};
 use crate::plan::Crash;
 use crate::random::Draw;
+use drystone_judge::liveness::{Call, Span};
 use drystone_types::Term;
 use rand::Rng;
 use rand::seq::SliceRandom;
@@ -121,7 +122,9 @@ impl World {
 
     fn expect_term(&mut self, term: Term) {
         // For this rule, equally slow disks are as good as fast ones.
-        let record = self.liveness_record(Duration::ZERO..self.duration(), false, Some(term));
+        let mut record = self.liveness_record(Duration::ZERO..self.duration(), false);
+        let before = Call { member: 0, span: Span::default(), answer: Some(term.0) };
+        record.terms = vec![before, self.term_call()];
         self.checkers.liveness(&record, |rule| rule == "leader-stays");
     }
 

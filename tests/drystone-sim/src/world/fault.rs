@@ -64,6 +64,7 @@ impl World {
     }
 
     pub(crate) fn strike(&mut self, fault: Fault) {
+        self.calm.since = self.now;
         match fault {
             Fault::Crash { member, crash, moment, ms } => {
                 self.schedule_crash(self.member(member), ScheduledCrash { crash, moment, ms });
@@ -323,6 +324,7 @@ impl World {
 
     /// Ends all faults, repairs the disks and starts the members that are down.
     pub(crate) fn heal(&mut self) {
+        self.calm.since = self.now;
         self.network.heal();
         for m in 0..self.hosts.len() {
             let host = &mut self.hosts[m];

@@ -1,7 +1,8 @@
 //! Drills with gray failures, in which every member keeps sending heartbeats.
 //!
 //! A client holds a short lease throughout. It renews the lease and writes at every voter, as a client with
-//! several endpoints would, and the judge checks how long the answers take.
+//! several endpoints would, and the judge checks how long the answers take. Another client has died, and its lease
+//! must expire.
 
 use super::World;
 use super::live::LiveCall;
@@ -10,10 +11,11 @@ use crate::network::LargeMessages;
 use crate::plan::{Op, Put};
 use crate::random::Draw;
 use crate::requests::{self, Seen};
-use drystone_api::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest};
+use drystone_api::etcdserverpb::{
+    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
+};
 use drystone_judge::liveness::{Call, Conditions, Lease, Phase, Record, Slack, Span};
 use drystone_judge::{Outcome, Request, Response};
-use drystone_types::Term;
 use rand::Rng;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
@@ -24,8 +26,9 @@ const SLACK: Slack = Slack { catch_up: Duration::ZERO, late_timeouts: 0.5 };
 /// Twice the election timeouts that a recovery may take.
 const FAILURE_TIMEOUTS: u64 = 10;
 /// Members remember a slow sync for up to so many election timeouts, and earlier faults must not count.
-const REST_TIMEOUTS: u64 = 12;
+pub(super) const REST_TIMEOUTS: u64 = 12;
 const LEASE: i64 = 1 << 50;
+const DEAD_LEASE: i64 = LEASE + 1;
 /// Far from the values of the plan, and from those of the last writes.
 const VALUES_FROM: u32 = 3_500_000_000;
 
@@ -63,7 +66,12 @@ impl GrayFailure {
         Self::PauseAll,
     ];
 
-    fn needs_writes(self) -> bool {
+    /// Whether writes queue up, while renewals must not.
+    pub(crate) fn is_busy(self) -> bool {
+        matches!(self, Self::SlowLinks | Self::BusyApply)
+    }
+
+    pub(crate) fn needs_writes(self) -> bool {
         matches!(self, Self::FaultyMinority | Self::HungFollowers | Self::RecurringStalls)
     }
 }
@@ -75,11 +83,14 @@ pub(super) struct GrayDrill {
     voters: Vec<usize>,
     /// When the lease is granted. The failure begins one election timeout later.
     granted_at: Micros,
+    /// As granted. A member may have a higher minimum.
+    ttl: Duration,
     stage: Stage,
-    term: Option<Term>,
+    terms: Vec<Call<u64>>,
     stalled_until: Micros,
     writes: Vec<LiveCall>,
     renewals: Vec<LiveCall>,
+    lookups: Vec<LiveCall>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -95,11 +106,13 @@ impl World {
             failure,
             voters,
             granted_at: self.now + REST_TIMEOUTS * self.election(),
+            ttl: Duration::ZERO,
             stage: Stage::Resting,
-            term: None,
+            terms: Vec::new(),
             stalled_until: 0,
             writes: Vec::new(),
             renewals: Vec::new(),
+            lookups: Vec::new(),
         }
     }
 
@@ -108,18 +121,22 @@ impl World {
         match drill.stage {
             Stage::Resting if self.now < drill.granted_at => {}
             Stage::Resting => {
-                let grant = LeaseGrantRequest { id: LEASE, ttl: self.drill_ttl_seconds() };
-                let grant = self.call(drill.voters[0], Request::LeaseGrant(grant));
+                let ttl = self.drill_ttl_seconds();
+                let [_, grant] = [DEAD_LEASE, LEASE].map(|id| {
+                    self.call(drill.voters[0], Request::LeaseGrant(LeaseGrantRequest { id, ttl }))
+                });
+                drill.granted_at = self.now;
                 drill.stage = Stage::Holding { grant };
             }
             Stage::Holding { .. } if self.now < drill.granted_at + self.election() => {}
             Stage::Holding { grant } => {
                 // An alarm or a quarantine may be left from the plan.
-                let is_granted = matches!(self.outcome(grant), Some(Outcome::Answered(_)));
-                if !is_granted || self.leader().is_none() {
+                let (Some(Outcome::Answered(Response::LeaseGrant(granted))), Some(_)) =
+                    (self.outcome(grant), self.leader())
+                else {
                     return false;
-                }
-                drill.term = self.leader_term();
+                };
+                drill.ttl = Duration::from_secs(granted.ttl.cast_unsigned());
                 drill.stage = Stage::Failing { since: self.now };
                 self.begin_gray_failure(drill);
             }
@@ -263,6 +280,7 @@ impl World {
     }
 
     fn use_cluster(&mut self, drill: &mut GrayDrill) {
+        drill.terms.push(self.term_call());
         for &m in &drill.voters {
             if self.now < self.hosts[m].paused_until {
                 continue;
@@ -270,6 +288,11 @@ impl World {
             drill
                 .renewals
                 .push(self.call(m, Request::LeaseKeepAlive(LeaseKeepAliveRequest { id: LEASE })));
+
+            if drill.failure.needs_writes() {
+                let lookup = LeaseTimeToLiveRequest { id: DEAD_LEASE, keys: false };
+                drill.lookups.push(self.call(m, Request::LeaseTimeToLive(lookup)));
+            }
 
             // A few are enough where they only queue up.
             if drill.failure.needs_writes() || drill.writes.len() < 3 {
@@ -282,19 +305,21 @@ impl World {
         }
     }
 
-    /// Begins a record of this `span` for the judge. With a `term`, it also shows whether the leader has changed.
+    /// The newest term of any member.
+    pub(super) fn term_call(&self) -> Call<u64> {
+        let terms = self.hosts.iter().filter_map(|it| Some(it.process.as_ref()?.leadership.term.0));
+        Call { member: 0, span: self.duration()..self.duration(), answer: terms.max() }
+    }
+
+    /// Begins a record of this `span` for the judge.
     ///
     /// The client asks all voters at once, and needs one response. So the record has a single member, which must serve.
-    pub(super) fn liveness_record(&self, span: Span, is_busy: bool, term: Option<Term>) -> Record {
-        let now = self.leader_term().map_or(u64::MAX, |term| term.0);
-        let call = |at, term| Call { member: 0, span: at..at, answer: Some(term) };
-        let terms = term.map(|term| vec![call(span.start, term.0), call(span.end, now)]);
+    pub(super) fn liveness_record(&self, span: Span, is_busy: bool) -> Record {
         let conditions = Conditions { is_busy, ..Conditions::healthy(1) };
         Record {
             election_timeout: Duration::from_micros(self.election()),
             slack: SLACK,
             phases: vec![Phase { span, conditions }],
-            terms: terms.unwrap_or_default(),
             ..Record::default()
         }
     }
@@ -318,30 +343,30 @@ impl World {
         let start =
             if drill.failure == GrayFailure::PauseAll { end - self.election() } else { since };
         let [start, end] = [start, end].map(Duration::from_micros);
-        let is_busy = matches!(drill.failure, GrayFailure::SlowLinks | GrayFailure::BusyApply);
-        let term = drill.term.filter(|_| is_busy || drill.failure == GrayFailure::RecurringStalls);
-        let mut record = self.liveness_record(start..end, is_busy, term);
+        let mut record = self.liveness_record(start..end, drill.failure.is_busy());
+        record.terms = Vec::from_iter(drill.terms.iter().cloned().chain([self.term_call()]));
 
-        let is_alive = |it: &Response| matches!(it, Response::LeaseKeepAlive(it) if it.ttl > 0);
+        let is_alive = |it: &Response| match it {
+            Response::LeaseKeepAlive(it) => it.ttl > 0,
+            other => matches!(other, Response::LeaseTimeToLive(it) if it.granted_ttl > 0),
+        };
+        let [renewals, lookups] =
+            [&drill.renewals, &drill.lookups].map(|it| self.rounds(it, is_alive));
+        let (ttl, granted) = (drill.ttl, Duration::from_micros(drill.granted_at)..start);
         record.writes = self.rounds(&drill.writes, |_| ());
-        record.leases.push(Lease {
-            id: LEASE,
-            ttl: Duration::from_secs(self.drill_ttl_seconds().cast_unsigned()),
-            granted: start..start,
-            renewals: self.rounds(&drill.renewals, is_alive),
-            lookups: Vec::new(),
-        });
+        record.leases = vec![
+            Lease { id: LEASE, ttl, granted: start..start, renewals, lookups: Vec::new() },
+            Lease { id: DEAD_LEASE, ttl, granted, renewals: Vec::new(), lookups },
+        ];
 
-        // The knobs can make the leader's queue so short that it refuses whole rounds of renewals.
-        let is_crowded = self.knobs.reads_max < drill.voters.len();
-        // They can also make a checkpoint due before the first renewal, which then has to wait for a write.
-        let may_need_write =
-            is_busy && self.knobs.checkpoint_interval_ms * MILLISECOND <= 2 * self.election();
         self.checkers.liveness(&record, |rule| match rule {
             // The lease was revoked. The witness checks that no renewal succeeded after that.
             _ if drill.failure == GrayFailure::LaggingLeader => false,
-            "renewal-prompt" => !is_crowded && !may_need_write,
-            "majority-serves" => !may_need_write,
+            "leader-stays" => {
+                drill.failure.is_busy() || drill.failure == GrayFailure::RecurringStalls
+            }
+            // It is for clusters without faults.
+            "lease-punctual" => false,
             _ => true,
         });
     }

@@ -2,6 +2,7 @@
 
 use super::World;
 use super::log::promise;
+use crate::checkers::stall::Tick;
 use crate::host::{Actor, ApplyInput, ByNumber, Input, Process, Token};
 use crate::random::Draw;
 use drystone_api::errors::EtcdError;
@@ -58,10 +59,14 @@ impl ConsensusDriver<ByNumber> for Driver<'_> {
             .record(world.now, format_args!("m{m} follows {leader} in term {term}{by_itself}"));
         world.checkers.raft.leadership(world.now, m, leadership);
         let Some(process) = &mut world.hosts[m].process else { return };
-        if leadership.is_leader && !process.leadership.is_leader {
-            world.counts.leaders += 1;
+        match (
+            std::mem::replace(&mut process.leadership, leadership).is_leader,
+            leadership.is_leader,
+        ) {
+            (false, true) => world.counts.leaders += 1,
+            (true, false) => world.check_cause(m),
+            _ => {}
         }
-        process.leadership = leadership;
     }
 
     fn committed(&mut self, index: LogIndex) {
@@ -109,13 +114,17 @@ impl ConsensusDriver<ByNumber> for Driver<'_> {
 impl World {
     pub(super) fn run_node(&mut self, m: usize) {
         let clock = self.hosts[m].clock.duration(self.now);
-        let unreachable_voters = self.unreachable_voters(m);
+        let Some(process) = &self.hosts[m].process else { return };
+        let is_tick_due = clock >= process.consensus.next_tick();
+        let unreachable_voters = is_tick_due.then(|| self.unreachable_voters(m));
         let Some(process) = &mut self.hosts[m].process else { return };
+        let mut tick = Tick::Alone;
         while !process.consensus.is_full() {
             let Some(input) = process.inbox.pop(clock) else { break };
             if self.proposals.is_abandoned(&input) {
                 continue;
             }
+            tick = Tick::AfterInputs;
             let mut heartbeat_from = None;
             match &input {
                 Input::Lead(command) => self.checkers.expiry.decided(m, command),
@@ -161,7 +170,7 @@ impl World {
         process
             .consensus
             .set_priorities(process.apply.machine().membership().priorities().current());
-        if clock >= process.consensus.next_tick() {
+        if let Some(unreachable_voters) = unreachable_voters {
             process.consensus.erase_log(&process.log_erasure);
             process.consensus.set_bytes_arrived(self.network.bytes_arrived(m, self.now));
             process.consensus.set_unreachable_voters(unreachable_voters);
@@ -193,7 +202,13 @@ impl World {
             process.leaderless_ticks += 1;
         }
         let seen = (&*process, &self.checkers.raft.memberships);
-        self.checkers.stall.round(self.now, m, process, &round.effects, round.has_ticked);
+        self.checkers.stall.round(
+            self.now,
+            m,
+            process,
+            &round.effects,
+            round.has_ticked.then_some(tick),
+        );
         self.checkers.expiry.round(self.now, m, seen, &round.effects);
         for append in &round.effects.append {
             self.checkers.raft.promised(m, promise(append));
@@ -211,6 +226,7 @@ impl World {
         round.carry_out(&mut Driver { world: self, m });
         self.round_ended(m);
         if has_ticked {
+            self.note_disturbances();
             self.contact_as_removed(m);
             self.decide_for_tenants(m);
             self.collect_deltas(m);

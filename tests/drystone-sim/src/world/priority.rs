@@ -29,6 +29,7 @@ impl World {
         let set = SetPriority { member: self.timing.pick(&ids), priority, is_flag: false };
         let mut data = self.own_attributes(m, 0).encode_to_vec();
         data.extend(drystone_machine::command::ClusterChange::SetPriority(set).encode());
+        self.calm.since = self.now;
         self.input(m, Input::Propose { id: 0, data: data.into() });
     }
 
