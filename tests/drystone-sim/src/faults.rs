@@ -421,6 +421,7 @@ pub const MUTANTS: &[Mutant] = &[
         "tenants",
         "A full cluster takes the history of tenants for a request that still does not fit.",
     ),
+    mutant("member.idle_leader_stalls", "liveness", "A leader without work counts as stalled."),
     mutant("member.install_before_log", "life", "A snapshot is installed before the log names it."),
     mutant(
         "member.last_copy_discarded",
@@ -551,6 +552,16 @@ pub const MUTANTS: &[Mutant] = &[
         "Messages that promise what is on disk leave before the sync.",
     ),
     mutant(
+        "member.short_stall_deposes_leader",
+        "liveness",
+        "A stall of half an election timeout costs a leader its role.",
+    ),
+    mutant(
+        "member.silent_follower_keeps_leases",
+        "liveness",
+        "No lease expires while any follower is silent.",
+    ),
+    mutant(
         "member.slow_follower_challenges",
         "liveness",
         "A follower challenges a slow leader although its own disk is as slow.",
@@ -579,6 +590,11 @@ pub const MUTANTS: &[Mutant] = &[
         "member.stalled_leader_stays",
         "stall",
         "A leader whose log or apply side is stalled stays leader (etcd #15247).",
+    ),
+    mutant(
+        "member.stalled_leader_waits",
+        "liveness",
+        "A stalled leader waits for a challenge, although that needs its vote.",
     ),
     mutant(
         "member.tenant_grace_skipped",

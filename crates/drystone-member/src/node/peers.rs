@@ -93,6 +93,13 @@ impl Connected {
         self.followers.get(&peer)
     }
 
+    pub(super) fn voters<'a>(
+        &'a self,
+        leader: &'a Status,
+    ) -> impl Iterator<Item = (&'a PeerStatus, &'a Follower)> {
+        other_voters(leader).filter_map(|peer| Some((peer, self.get(peer.id)?)))
+    }
+
     /// `None` if it is not connected.
     pub(super) fn silent_ticks(&self, peer: MemberId) -> Option<usize> {
         self.get(peer).map(|follower| follower.silent_ticks)
@@ -114,13 +121,12 @@ impl Connected {
         self.last.is_reached_by(leader.persisted)
     }
 
-    /// How many more voters a follower is known to reach than its leader. `None` if it reaches fewer: it would cut
-    /// some off, or depose the leader and then lose its election.
+    /// How many more voters a follower reaches than its leader. `None` if it reaches fewer: it would cut some off, or
+    /// depose the leader and then lose its election. etcd does not report this, and counts as reaching all.
     pub(super) fn reaches_more(&self, peer: &PeerStatus, leader: &Status) -> Option<usize> {
         let report = self.get(peer.id)?.report;
         let unseen = other_voters(leader).filter(|it| self.get(it.id).is_none()).count();
-        let more = unseen.checked_sub(usize::try_from(report.unreachable_voters).ok()?)?;
-        Some(report.applied.map_or(0, |_| more))
+        unseen.checked_sub(usize::try_from(report.unreachable_voters).ok()?)
     }
 
     pub(super) fn could_lead(&self, peer: &PeerStatus, leader: &Status) -> bool {
@@ -133,6 +139,10 @@ impl Connected {
 /// The voters besides a leader.
 pub(super) fn other_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
     status.peers.iter().filter(|peer| !peer.learner && peer.id != status.id)
+}
+
+pub(super) fn is_majority(votes: usize, leader: &Status) -> bool {
+    votes > other_voters(leader).count().div_ceil(2)
 }
 
 impl<R> Node<R> {

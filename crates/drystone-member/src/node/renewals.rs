@@ -5,7 +5,7 @@
 
 use super::Node;
 use super::decisions::Waiter;
-use super::peers::other_voters;
+use super::peers::{is_majority, other_voters};
 use drystone_machine::LeaseEffect;
 use drystone_probe::{mark, mutant};
 use drystone_raft::{Replica, Role};
@@ -89,7 +89,8 @@ impl<R> Node<R> {
 
     /// Whether this member can confirm renewals: it leads, a quorum is responding, and no entry has been holding up
     /// all renewals since the last tick. Call it at each tick.
-    pub(crate) fn can_confirm_renewals(&mut self) -> bool {
+    #[doc(hidden)]
+    pub fn can_confirm_renewals(&mut self) -> bool {
         let status = self.replica.status();
         if status.role != Role::Leader {
             return false;
@@ -101,10 +102,14 @@ impl<R> Node<R> {
         let awaited = std::mem::replace(&mut effects.awaited_by_all, on_any.min(status.commit));
         let is_held_up = awaited > self.applied;
 
-        let connected = other_voters(&status).filter_map(|peer| self.connected.get(peer.id));
-        let in_contact = connected
-            .filter(|it| it.silent_ticks <= CONTACT_TICKS || it.report.applied.is_none())
+        let in_contact = self
+            .connected
+            .voters(&status)
+            .filter(|(_, it)| it.silent_ticks <= CONTACT_TICKS || it.report.applied.is_none())
             .count();
-        !is_held_up && in_contact >= other_voters(&status).count().div_ceil(2)
+        if mutant!("member.silent_follower_keeps_leases") {
+            return in_contact == other_voters(&status).count();
+        }
+        !is_held_up && is_majority(1 + in_contact, &status)
     }
 }

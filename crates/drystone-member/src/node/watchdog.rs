@@ -10,7 +10,7 @@
 //! its entries do not arrive, so those followers then challenge it with a pre-vote.
 
 use super::Node;
-use super::peers::{Follower, LAG_TICKS, other_voters};
+use super::peers::{Follower, LAG_TICKS, is_majority};
 use super::progress::{Pace, Progress};
 use super::stall::Side;
 use drystone_probe::{mark, mutant};
@@ -131,20 +131,22 @@ impl<R> Node<R> {
         let watchdog = &mut self.watchdog;
         watchdog.log.follow(&self.stall.log, election_ticks);
         watchdog.apply.follow(&self.stall.apply, election_ticks);
+        self.count_calm_tick();
         self.count_outage_tick();
         self.count_idle_tick();
 
         // The leader gets one tick for a hand-over, which is smoother than an election. A follower that has the awaited
         // entry would win with its longer log, although it may share the leader's fault. So the others go first.
         let has_entry = self.lacks_awaited_entry() == Some(false);
-        let delay_ticks = if has_entry { election_ticks / 2 } else { 1 };
+        let delay_ticks = if has_entry { self.patience_ticks() } else { 1 };
         self.set_challenging(self.would_do_better(self.patience_ticks() + delay_ticks));
     }
 
     /// The one threshold for replacing a stalled leader.
     fn patience_ticks(&self) -> usize {
         let doublings = self.watchdog.futile_elections.saturating_sub(1).min(DOUBLINGS_MAX);
-        (self.replica.election_ticks() * 3 / 2) << doublings
+        let halves = if mutant!("member.short_stall_deposes_leader") { 1 } else { 3 };
+        (self.replica.election_ticks() * halves / 2) << doublings
     }
 
     /// Whether this follower has waited for its stalled leader for more than so many ticks, and is much faster.
@@ -172,19 +174,22 @@ impl<R> Node<R> {
     /// A hand-over that has begun continues for as long as the stall does.
     pub(super) fn is_replaceable(&self) -> bool {
         let Notice { stalled_ticks, awaited } = self.watchdog.notice;
-        if stalled_ticks <= self.patience_ticks() {
+        if stalled_ticks <= self.patience_ticks() || mutant!("member.stalled_leader_waits") {
             return false;
         }
 
         let status = self.replica.status();
-        let connected = Vec::from_iter(
-            other_voters(&status).filter_map(|peer| Some((peer, self.connected.get(peer.id)?))),
-        );
+        let connected = Vec::from_iter(self.connected.voters(&status));
         let willing = Vec::from_iter(connected.iter().filter(|(_, it)| !it.report.declines));
-        let is_majority = |votes: usize| votes > other_voters(&status).count().div_ceil(2);
         let can_vote = !self.is_stalled(Side::Log);
-        // While commits continue, the followers' logs evidently work.
-        let followers = if awaited.is_none() { connected.len() } else { willing.len() };
+        let followers = match awaited {
+            // While commits continue, the followers' logs evidently work.
+            None => connected.len(),
+            // The entry may be slow to arrive or dropped, and a follower that has it may share that fault. So a
+            // successor must win without the others. If they would do better, they challenge.
+            Some(entry) if can_vote => willing.iter().filter(|(it, _)| it.matched >= entry).count(),
+            Some(_) => willing.len(),
+        };
 
         let is_successor = |(peer, follower): &&(&PeerStatus, &Follower)| {
             let Some(unseen) = self.connected.reaches_more(peer, &status) else { return false };
@@ -192,13 +197,11 @@ impl<R> Node<R> {
             let votes = followers + if can_vote { 1 + unseen } else { 0 };
             // etcd does not report its applied index.
             let has_applied = follower.report.applied.unwrap_or(peer.matched) > self.applied;
-            is_majority(votes) && awaited.map_or(has_applied, |awaited| peer.matched >= awaited)
+            is_majority(votes, &status) && awaited.map_or(has_applied, |it| peer.matched >= it)
         };
 
-        // A follower that this leader's entries do reach may share its fault. So a challenge is better, if it can win.
-        let is_challenged = awaited.is_some() && can_vote && is_majority(willing.len());
         self.hand_over.is_some()
-            || !is_challenged && willing.iter().any(is_successor)
+            || willing.iter().any(is_successor)
             || mutant!("member.slow_leader_steps_down")
     }
 
@@ -225,7 +228,8 @@ impl<R> Node<R> {
 
     fn own_notice(&mut self) -> Notice {
         let commits = &mut self.watchdog.commits;
-        commits.given(self.replica.last_index().0);
+        commits
+            .given(self.replica.last_index().0 + u64::from(mutant!("member.idle_leader_stalls")));
         commits.done(self.replica.commit().0);
         commits.tick();
 
@@ -241,7 +245,7 @@ impl<R> Node<R> {
         if notice.stalled_ticks < LAG_TICKS || is_silent { Notice::default() } else { notice }
     }
 
-    fn count_outage_tick(&mut self) {
+    fn count_calm_tick(&mut self) {
         let (watchdog, election_ticks) = (&mut self.watchdog, self.replica.election_ticks());
         let stalled_ticks = watchdog.notice.stalled_ticks;
         let is_calm = self.replica.leader().is_some() && stalled_ticks <= election_ticks;
@@ -249,6 +253,11 @@ impl<R> Node<R> {
         if watchdog.calm_ticks > CALM_TIMEOUTS * election_ticks {
             watchdog.futile_elections = 0;
         }
+    }
+
+    fn count_outage_tick(&mut self) {
+        let (watchdog, election_ticks) = (&mut self.watchdog, self.replica.election_ticks());
+        let stalled_ticks = watchdog.notice.stalled_ticks;
 
         // A term's first entry is empty, and passes where large packets do not.
         let commit = self.replica.commit();

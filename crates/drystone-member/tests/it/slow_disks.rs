@@ -3,7 +3,7 @@
 use crate::bench::{ELECTION, PATIENCE};
 use bytes::Bytes;
 use drystone_member::{Append, Node, NodeConfig, Work};
-use drystone_raft::{Config, Message, Recovered, Replica};
+use drystone_raft::{Config, Message, MessageKind, Recovered, Replica};
 use drystone_types::{ConfState, LogIndex, MemberId, Term};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -19,6 +19,8 @@ struct Member {
     deaf_to: Option<MemberId>,
     /// Entries with data pass only between members of one zone.
     zone: usize,
+    /// Like etcd, it adds nothing to its responses to heartbeats.
+    is_etcd: bool,
     /// The batch that is being synced, and for how many ticks.
     syncing: (Vec<Append>, usize),
     queued: Vec<Append>,
@@ -29,7 +31,12 @@ impl Member {
     fn work(&mut self, sent: &mut Vec<Message>) -> bool {
         let effects = self.node.effects();
         let has_applied = !effects.apply.is_empty();
-        sent.extend(effects.send);
+        sent.extend(effects.send.into_iter().map(|it| match it.kind {
+            MessageKind::HeartbeatResponse if self.is_etcd => {
+                Message { reject: false, reject_hint: LogIndex(0), index: LogIndex(0), ..it }
+            }
+            _ => it,
+        }));
         self.queued.extend(effects.append);
         for work in effects.apply {
             if let Work::Entries(entries) = work {
@@ -73,6 +80,7 @@ impl Cluster {
                 committed: LogIndex(0),
                 deaf_to: None,
                 zone: 0,
+                is_etcd: false,
                 syncing: Default::default(),
                 queued: Vec::new(),
             }
@@ -246,11 +254,44 @@ fn a_leader_that_does_not_apply_hands_over_if_the_only_follower_needs_its_vote()
 
 #[test]
 fn a_leader_of_hung_followers_hands_over_to_one_that_reaches_a_working_majority() {
-    let mut cluster = Cluster::slowed(0, &[0, HUNG, HUNG, 0, 0]);
-    cluster.cut(0, 3);
-    cluster.write_for(3 * ELECTION);
-    assert_eq!(cluster.leader(), Some((4, Term(2))));
-    assert!(cluster.write_for(100) >= 100);
+    for is_etcd in [false, true] {
+        let mut cluster = Cluster::slowed(0, &[0, HUNG, HUNG, 0, 0]);
+        cluster.0[4].is_etcd = is_etcd;
+        cluster.cut(0, 3);
+        cluster.write_for(3 * ELECTION);
+        assert_eq!(cluster.leader(), Some((4, Term(2))));
+        assert!(cluster.write_for(100) >= 100);
+    }
+}
+
+#[test]
+fn a_leader_stays_while_its_entry_is_arriving_at_the_majority_even_if_one_of_them_is_etcd() {
+    let mut cluster = Cluster::slowed(0, &[0; 5]);
+    cluster.0[2..].iter_mut().for_each(|member| member.zone = 1);
+    cluster.0[2].is_etcd = true;
+    for bytes in 0..10 * ELECTION as u64 {
+        cluster.0.iter_mut().for_each(|member| member.node.set_bytes_arrived(bytes));
+        assert_eq!(cluster.write_for(1), 0);
+    }
+    assert_eq!(cluster.leader(), Some((0, Term(1))));
+}
+
+#[test]
+fn leadership_leaves_a_minority_zone_although_the_majority_has_slow_disks() {
+    for (seed, sync_ticks) in (0..10).flat_map(|seed| (1..=12).map(move |ticks| (seed, ticks))) {
+        let mut cluster = Cluster::slowed(seed, &[0, 0, 0, sync_ticks, sync_ticks]);
+        cluster.write_for(3 * ELECTION);
+        cluster.0[..2].iter_mut().for_each(|member| member.zone = 1);
+
+        let has_left = |cluster: &mut Cluster| {
+            cluster.write_for(1);
+            cluster.leader().is_some_and(|(leader, _)| leader >= 2)
+        };
+        // Slower followers join the challenge too late, until failed elections have lengthened the patience.
+        let timeouts = if sync_ticks <= 8 { 4 } else { 30 };
+        let is_in_time = (0..timeouts * ELECTION).any(|_| has_left(&mut cluster));
+        assert!(is_in_time, "seed {seed}, syncs of {sync_ticks} ticks");
+    }
 }
 
 #[test]
