@@ -54,7 +54,10 @@ impl Replica {
             mark!("raft.message_let_go");
             return Ok(());
         };
-        let is_response_to_leader = self.leads() && message.kind == MessageKind::AppendResponse;
+        // The successor in a hand-over is about to ask for votes, and must not be interrupted.
+        let is_response_to_leader = self.leads()
+            && message.kind == MessageKind::AppendResponse
+            && self.raw.raft.lead_transferee != Some(message.from.0);
         let outcome = match message.kind {
             MessageKind::ReadIndex => {
                 self.step_read(message);

@@ -1,7 +1,8 @@
 //! Elections by ranks.
 
 use crate::net::{Net, STEPS_PER_TICK};
-use drystone_types::MemberId;
+use drystone_raft::{Message, MessageKind, Role};
+use drystone_types::{MemberId, Term};
 
 /// Groups of three and of five, each with its leader and term.
 fn groups() -> impl Iterator<Item = (Net, u64, u64)> {
@@ -32,6 +33,22 @@ fn a_disconnected_leader_is_replaced_in_one_term_without_a_random_timeout() {
         replicas.for_each(|it| it.report_disconnected(MemberId(leader)));
         net.run(3 * STEPS_PER_TICK);
         assert_eq!(leadership(&mut net).map(|(_, term)| term), Some(term + 1));
+    }
+}
+
+#[test]
+fn a_leader_that_a_response_deposes_campaigns_at_once_unless_it_is_from_its_successor() {
+    for (n, (mut net, leader, term)) in groups().enumerate() {
+        let follower = MemberId(*net.nodes.keys().find(|id| **id != leader).unwrap());
+        let replica = net.replica(leader).unwrap();
+        let is_successor = n < 20;
+        if is_successor {
+            replica.transfer_leader(follower).unwrap();
+        }
+
+        let kind = MessageKind::AppendResponse;
+        replica.step(Message::new(kind, follower, MemberId(leader), Term(term + 1))).unwrap();
+        assert_eq!(replica.role(), if is_successor { Role::Follower } else { Role::PreCandidate });
     }
 }
 
