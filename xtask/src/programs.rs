@@ -14,8 +14,8 @@ pub(crate) struct Arguments {
     pub(crate) all: Vec<String>,
 }
 
-/// Subcommands of `drystone-stress` that inject faults into disks and networks.
-const NEED_ROOT: [&str; 2] = ["chaos", "frozen-leader"];
+/// Subcommands and flags of `drystone-stress` that inject faults into disks and networks.
+const NEED_ROOT: [&str; 3] = ["chaos", "frozen-leader", "--faults"];
 /// Subcommands of `drystone-stress` that measure speed or memory, so that the server and its clients must be fast.
 const MEASURING: [&str; 5] = ["audit", "list", "rejoin", "siege", "snapshot"];
 /// Options of `drystone-conformance` that leave out or change tables, or name the page to write.

@@ -75,6 +75,9 @@ enum Run {
         /// The earlier release.
         #[arg(long, value_name = "PROGRAM")]
         from: PathBuf,
+        /// Instead, upgrade once while leaders of both releases are killed, paused or hang. Needs root.
+        #[arg(long, conflicts_with = "runs")]
+        faults: bool,
         /// How often; twelve runs in a row have every variant.
         #[arg(long, default_value_t = 12)]
         runs: u64,
@@ -196,9 +199,13 @@ async fn dispatch(run: Run) -> anyhow::Result<ExitCode> {
             let frozen = Preset::FrozenLeader(Duration::from_secs(seconds));
             preset(frozen, &server.program()?, &server, 1, 1).await
         }
-        Run::Upgrade { server, from, runs, seed } => {
+        Run::Upgrade { server, from, faults, runs, seed } => {
             let from = Program::named(Some(&from))?;
             let to = server.program()?;
+            if faults {
+                return preset(Preset::UpgradeFaults(to), &from, &server, seed, 1).await;
+            }
+
             let guide = preset(Preset::UpgradeGuide(to.clone()), &from, &server, seed, 1).await?;
             let others = preset(Preset::Upgrade(to), &from, &server, seed, runs).await?;
             Ok(if guide == ExitCode::SUCCESS { others } else { guide })

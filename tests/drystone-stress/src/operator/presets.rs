@@ -17,6 +17,7 @@ pub mod siege;
 pub mod torture;
 mod turnover;
 mod upgrade;
+mod upgrade_faults;
 mod upgrade_guide;
 
 use super::clients::Load;
@@ -49,6 +50,8 @@ pub enum Preset {
     FrozenLeader(Duration),
     /// All members are upgraded to this program, while one is quarantined or repairs itself.
     Upgrade(Program),
+    /// All members are upgraded to this program, while leaders of both releases fail. Needs root.
+    UpgradeFaults(Program),
     /// A cluster with a tenant and a backup is upgraded to this program, and rolled back.
     UpgradeGuide(Program),
     /// Single bytes of the members' files are corrupted.
@@ -78,6 +81,7 @@ impl Preset {
             Preset::RoundTrip(_) => setup = Setup::new(program, 1, flags),
             // A start reads the newest values, so the damage must lie well before them.
             Preset::Upgrade(_) => setup.load.first_writes = 500,
+            Preset::UpgradeFaults(_) => setup.volume_bytes = Some(VOLUME_BYTES),
             Preset::UpgradeGuide(_) => {
                 setup.options.security = Security::Tenants;
                 setup.options.has_archive = true;
@@ -104,6 +108,7 @@ impl Preset {
                 }
                 Preset::FrozenLeader(time) => frozen_leader::run(operator, *time).await?,
                 Preset::Upgrade(to) => upgrade::run(operator, to, seed, random).await?,
+                Preset::UpgradeFaults(to) => upgrade_faults::run(operator, to).await?,
                 Preset::UpgradeGuide(to) => upgrade_guide::run(operator, to).await?,
                 Preset::Flip => flip::run(operator, random).await?,
                 Preset::RollingRestart(to) => {
