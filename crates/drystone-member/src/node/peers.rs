@@ -121,12 +121,14 @@ impl Connected {
         self.last.is_reached_by(leader.persisted)
     }
 
-    /// How many more voters a follower reaches than its leader. `None` if it reaches fewer: it would cut some off, or
-    /// depose the leader and then lose its election. etcd does not report this, and counts as reaching all.
+    /// How many more voters a follower is known to reach than its leader. `None` if it reaches fewer: it would cut
+    /// some off, or depose the leader and then lose its election.
     pub(super) fn reaches_more(&self, peer: &PeerStatus, leader: &Status) -> Option<usize> {
         let report = self.get(peer.id)?.report;
         let unseen = other_voters(leader).filter(|it| self.get(it.id).is_none()).count();
-        unseen.checked_sub(usize::try_from(report.unreachable_voters).ok()?)
+        let more = unseen.checked_sub(usize::try_from(report.unreachable_voters).ok()?)?;
+        // etcd does not report this, and the unseen voters may be down.
+        Some(report.applied.map_or(0, |_| more))
     }
 
     pub(super) fn could_lead(&self, peer: &PeerStatus, leader: &Status) -> bool {

@@ -254,26 +254,29 @@ fn a_leader_that_does_not_apply_hands_over_if_the_only_follower_needs_its_vote()
 
 #[test]
 fn a_leader_of_hung_followers_hands_over_to_one_that_reaches_a_working_majority() {
-    for is_etcd in [false, true] {
-        let mut cluster = Cluster::slowed(0, &[0, HUNG, HUNG, 0, 0]);
-        cluster.0[4].is_etcd = is_etcd;
-        cluster.cut(0, 3);
-        cluster.write_for(3 * ELECTION);
-        assert_eq!(cluster.leader(), Some((4, Term(2))));
-        assert!(cluster.write_for(100) >= 100);
-    }
+    let mut cluster = Cluster::slowed(0, &[0, HUNG, HUNG, 0, 0]);
+    cluster.cut(0, 3);
+    cluster.write_for(3 * ELECTION);
+    assert_eq!(cluster.leader(), Some((4, Term(2))));
+    assert!(cluster.write_for(100) >= 100);
 }
 
 #[test]
-fn a_leader_stays_while_its_entry_is_arriving_at_the_majority_even_if_one_of_them_is_etcd() {
-    let mut cluster = Cluster::slowed(0, &[0; 5]);
-    cluster.0[2..].iter_mut().for_each(|member| member.zone = 1);
-    cluster.0[2].is_etcd = true;
-    for bytes in 0..10 * ELECTION as u64 {
-        cluster.0.iter_mut().for_each(|member| member.node.set_bytes_arrived(bytes));
-        assert_eq!(cluster.write_for(1), 0);
+fn a_leader_stays_while_its_entry_is_arriving_at_the_majority_even_if_a_follower_is_etcd() {
+    for (etcd, is_one_unseen) in [(2, false), (1, true)] {
+        let mut cluster = Cluster::slowed(0, &[0; 5]);
+        cluster.0[2..].iter_mut().for_each(|member| member.zone = 1);
+        cluster.0[etcd].is_etcd = true;
+        if is_one_unseen {
+            cluster.cut(0, 4);
+        }
+
+        for bytes in 0..10 * ELECTION as u64 {
+            cluster.0.iter_mut().for_each(|member| member.node.set_bytes_arrived(bytes));
+            assert_eq!(cluster.write_for(1), 0);
+        }
+        assert_eq!(cluster.leader(), Some((0, Term(1))));
     }
-    assert_eq!(cluster.leader(), Some((0, Term(1))));
 }
 
 #[test]
