@@ -130,7 +130,7 @@ impl LeaseEffect {
             Command::LeaseGrant(grant, _) => return Self::One(LeaseId(grant.id)),
             Command::LeaseRevoke(revoke) => return Self::One(LeaseId(revoke.id)),
             // The batches of an import or a purge can follow each other for minutes, and end no lease. Those that an
-            // import grants are paused, and count as granted only when its last step brings the tenant online.
+            // import grants count as granted only when its last step brings the tenant online.
             Command::Transfer(step) => !matches!(step.action, Some(Action::Write(_))),
             Command::Tenancy(change) => !matches!(
                 change,

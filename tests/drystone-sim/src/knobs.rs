@@ -251,14 +251,14 @@ impl Knobs {
         let ticks = round_us / (self.tick_ms * 1_000) + 2;
         self.read_retry_ticks = self.read_retry_ticks.max(usize::try_from(ticks).unwrap_or(10));
 
-        // The two limits of the promise that renewals do not wait: a full queue of reads refuses them, and the first
-        // one after a checkpoint needs a write.
-        if self.gray_failure.is_some_and(GrayFailure::is_busy) {
-            self.reads_max = self.reads_max.max(HOSTS_MAX);
+        // Drills keep within the documented limits of leases. A full queue of reads refuses renewals.
+        let Some(failure) = self.gray_failure else { return self };
+        self.reads_max = self.reads_max.max(2 * HOSTS_MAX);
+        if failure.is_busy() {
+            // The first renewal after a checkpoint needs a write.
             self.checkpoint_interval_ms = self.checkpoint_interval_ms.max(3 * self.election_ms());
-        }
-        // A new leader must not take the drill's two leases for a mass expiration.
-        if self.gray_failure.is_some_and(GrayFailure::needs_writes) {
+        } else if failure.needs_writes() {
+            // A new leader delays the expiry of what it takes for a mass of leases.
             self.spread_leases_min = 1_000;
         }
         self
