@@ -10,7 +10,7 @@ use scopeguard::ScopeGuard;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::task::{Poll, Waker};
+use std::task::Waker;
 use std::time::Duration;
 
 /// An idle connection: its task, its TLS session and its tables.
@@ -167,11 +167,7 @@ impl Reservation {
         let waiting = scopeguard::guard(ticket, |ticket| {
             self.memory.with(|ledger| ledger.cancel(self.id, ticket, kind, bytes));
         });
-        poll_fn(|cx| match self.memory.with(|ledger| ledger.is_served(ticket, cx.waker())) {
-            true => Poll::Ready(()),
-            false => Poll::Pending,
-        })
-        .await;
+        poll_fn(|cx| self.memory.with(|ledger| ledger.poll_served(ticket, cx.waker()))).await;
         ScopeGuard::into_inner(waiting);
         Ok(())
     }
@@ -330,12 +326,14 @@ impl Charge {
     }
 
     /// [`Self::resize`], but waits while the shortage is due to requests and responses, which end. It takes no
-    /// place in their line, where it would stay forever if lasting memory grew meanwhile.
+    /// place in their line, where it would stay forever if lasting memory grew meanwhile. An anonymous call does not
+    /// wait, because its own watchers may be what fills the cap.
     pub async fn resize_when_free(&mut self, bytes: usize) -> Result<(), EtcdError> {
         loop {
             let outcome = self.resize(bytes);
             let memory = &self.call.memory;
-            if outcome != Err(EtcdError::Busy) || memory.usage().lasting + bytes > memory.limit {
+            let is_anonymous = self.call.refusal.is_some() && !self.call.is_identified();
+            if outcome.is_ok() || is_anonymous || memory.usage().lasting + bytes > memory.limit {
                 return outcome;
             }
             tokio::time::sleep(RETRY).await;

@@ -155,6 +155,15 @@ fn a_stream_without_a_valid_token_is_told_to_retry_because_its_client_would_not_
 }
 
 #[test]
+fn a_watcher_beyond_the_anonymous_cap_is_refused_without_a_wait() {
+    let memory = member();
+    let demand = Demand::of("/etcdserverpb.Watch/Watch", &HeaderMap::new());
+    let stream = memory.open("client").call(&Payer::Anonymous(EtcdError::UserEmpty), demand);
+    let refusal = stream.charge(Kind::State).resize_when_free(10 * MIB).now_or_never();
+    assert_eq!(refusal, Some(Err(EtcdError::Busy)));
+}
+
+#[test]
 fn large_reads_wait_in_order_for_unread_responses_and_small_ones_pass_them() {
     let memory = member();
     let mut unread = fill(&memory, "a");

@@ -5,7 +5,7 @@
 //! only in the large line. So calls that hold memory while they wait for more cannot deadlock.
 
 use super::{Holder, Id, Kind, Ledger, Refused};
-use std::task::Waker;
+use std::task::{Poll, Waker};
 
 /// A request lets one later request pass for each so many bytes of its size. So small ones go first, and none starves.
 const TURN_BYTES: usize = 1 << 10;
@@ -26,7 +26,7 @@ pub(super) struct Waiter {
 }
 
 impl Ledger {
-    /// Grants memory for a request or a response, or returns a ticket for [`Self::is_served`].
+    /// Grants memory for a request or a response, or returns a ticket for [`Self::poll_served`].
     pub(crate) fn add_or_wait(
         &mut self,
         id: Id,
@@ -54,9 +54,11 @@ impl Ledger {
         Ok(self.waiters.contains_key(&ticket).then_some(ticket))
     }
 
-    /// Whether the ticket's memory was granted. If not, `waker` is woken when it is.
-    pub(crate) fn is_served(&mut self, ticket: Ticket, waker: &Waker) -> bool {
-        self.waiters.get_mut(&ticket).map(|waiter| waiter.waker = Some(waker.clone())).is_none()
+    /// Ready once the ticket's memory is granted.
+    pub(crate) fn poll_served(&mut self, ticket: Ticket, waker: &Waker) -> Poll<()> {
+        let Some(waiter) = self.waiters.get_mut(&ticket) else { return Poll::Ready(()) };
+        waiter.waker = Some(waker.clone());
+        Poll::Pending
     }
 
     /// Leaves the line, or releases the memory if it was granted meanwhile.

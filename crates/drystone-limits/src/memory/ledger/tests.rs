@@ -116,7 +116,10 @@ impl World {
     /// Returns whether the call continues.
     fn step(&mut self, call: &mut Call) -> bool {
         let id = call.id;
-        if call.ticket.is_some_and(|(ticket, ..)| !self.ledger.is_served(ticket, Waker::noop())) {
+        if call
+            .ticket
+            .is_some_and(|(ticket, ..)| !self.ledger.poll_served(ticket, Waker::noop()).is_ready())
+        {
             // Events arrive whatever their stream is waiting for.
             if self.ledger.entries[id].usage.pinned > 0 {
                 let bytes = self.size();
@@ -410,7 +413,7 @@ fn ask(ledger: &mut Ledger, user: &str, bytes: usize) -> (Id, Option<Ticket>) {
 }
 
 fn is_served(ledger: &mut Ledger, ticket: Option<Ticket>) -> bool {
-    ticket.is_none_or(|ticket| ledger.is_served(ticket, Waker::noop()))
+    ticket.is_none_or(|ticket| ledger.poll_served(ticket, Waker::noop()).is_ready())
 }
 
 #[test]
