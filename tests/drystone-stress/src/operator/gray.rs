@@ -100,6 +100,8 @@ impl Operator {
             }
         };
         let backlog = self.until("an expensive transaction", measure).await?;
+        // Slower members may still be applying those transactions.
+        self.write_through_all().await?;
 
         let (observer, clients) =
             self.until("leases", async |it| Observer::start(it).await).await?;
