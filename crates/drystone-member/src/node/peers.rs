@@ -3,6 +3,7 @@
 //! Raft's own mark of activity outlives a peer by up to an election timeout, so it is not used.
 
 use super::Node;
+use super::stall::Side;
 use drystone_raft::{Message, MessageKind, PeerStatus, Status};
 use drystone_types::{LogIndex, MemberId};
 use std::collections::BTreeMap;
@@ -35,6 +36,8 @@ impl Recent {
 pub(super) struct Report {
     /// It should not lead now.
     pub(super) declines: bool,
+    /// Its own log or apply side is stalled. etcd and Drystone 0.4 do not report it.
+    pub(super) is_stalled: bool,
     /// The number of voters to which it has no connection.
     pub(super) unreachable_voters: u64,
     /// Its applied index. etcd and Drystone 0.2 do not report it.
@@ -45,6 +48,7 @@ impl Report {
     pub(super) fn of(message: &Message) -> Option<Self> {
         (message.kind == MessageKind::HeartbeatResponse).then_some(Self {
             declines: message.reject,
+            is_stalled: message.log_term.0 > 0,
             unreachable_voters: message.reject_hint.0,
             applied: (message.index.0 > 0).then_some(message.index),
         })
@@ -153,6 +157,9 @@ impl<R> Node<R> {
     pub(super) fn mark_responses(&self, messages: &mut [Message]) {
         for response in messages.iter_mut().filter(|it| it.kind == MessageKind::HeartbeatResponse) {
             response.index = self.applied;
+            if self.is_stalled(Side::Log) || self.is_stalled(Side::Apply) {
+                response.log_term = response.term;
+            }
             response.reject =
                 self.would_take_over().map_or(self.preference.report.declines, |would| !would);
             response.reject_hint = LogIndex(self.preference.report.unreachable_voters);

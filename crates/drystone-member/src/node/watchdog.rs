@@ -182,14 +182,15 @@ impl<R> Node<R> {
         let connected = Vec::from_iter(self.connected.voters(&status));
         let willing = Vec::from_iter(connected.iter().filter(|(_, it)| !it.report.declines));
         let can_vote = !self.is_stalled(Side::Log);
-        let followers = match awaited {
-            // While commits continue, the followers' logs evidently work.
-            None => connected.len(),
-            // The entry may be slow to arrive or dropped, and a follower that has it may share that fault. So a
-            // successor must win without the others. If they would do better, they challenge.
-            Some(entry) if can_vote => willing.iter().filter(|(it, _)| it.matched >= entry).count(),
-            Some(_) => willing.len(),
+        // While commits continue, the followers' logs evidently work.
+        let followers = if awaited.is_none() { connected.len() } else { willing.len() };
+
+        // If the entry is slow to arrive, a successor would begin its transfer again. If it is dropped, a follower that
+        // has it may share that fault. So those that lack it decide, with a challenge, unless they are stalled.
+        let may_get_entry = |(peer, follower): &(&PeerStatus, &Follower)| {
+            awaited.is_some_and(|it| peer.matched < it) && !follower.report.is_stalled
         };
+        let is_left_to_followers = can_vote && connected.iter().any(may_get_entry);
 
         let is_successor = |(peer, follower): &&(&PeerStatus, &Follower)| {
             let Some(unseen) = self.connected.reaches_more(peer, &status) else { return false };
@@ -201,7 +202,7 @@ impl<R> Node<R> {
         };
 
         self.hand_over.is_some()
-            || willing.iter().any(is_successor)
+            || !is_left_to_followers && willing.iter().any(is_successor)
             || mutant!("member.slow_leader_steps_down")
     }
 

@@ -33,7 +33,7 @@ impl Member {
         let has_applied = !effects.apply.is_empty();
         sent.extend(effects.send.into_iter().map(|it| match it.kind {
             MessageKind::HeartbeatResponse if self.is_etcd => {
-                Message { reject: false, reject_hint: LogIndex(0), index: LogIndex(0), ..it }
+                Message { context: it.context, ..Message::new(it.kind, it.from, it.to, it.term) }
             }
             _ => it,
         }));
@@ -262,11 +262,11 @@ fn a_leader_of_hung_followers_hands_over_to_one_that_reaches_a_working_majority(
 }
 
 #[test]
-fn a_leader_stays_while_its_entry_is_arriving_at_the_majority_even_if_a_follower_is_etcd() {
-    for (etcd, is_one_unseen) in [(2, false), (1, true)] {
+fn a_leader_stays_while_its_entry_is_arriving_at_the_majority() {
+    for (etcd, is_one_unseen) in [(Some(2), false), (Some(1), true), (None, true)] {
         let mut cluster = Cluster::slowed(0, &[0; 5]);
         cluster.0[2..].iter_mut().for_each(|member| member.zone = 1);
-        cluster.0[etcd].is_etcd = true;
+        etcd.into_iter().for_each(|n: usize| cluster.0[n].is_etcd = true);
         if is_one_unseen {
             cluster.cut(0, 4);
         }
