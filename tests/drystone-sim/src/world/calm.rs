@@ -2,7 +2,7 @@
 
 use super::World;
 use super::gray::REST_TIMEOUTS;
-use crate::clock::{MILLISECOND, Micros};
+use crate::clock::Micros;
 use crate::report::Counts;
 
 /// How many reasons for an election the run has had, and when the last one was seen.
@@ -35,8 +35,7 @@ impl World {
             [host.paused_until, host.slow_disk.1, host.slow_apply.1, host.hung_disk.end]
         });
         let calm_since = hosts.fold(self.calm.since.max(self.network.faulty_until()), Micros::max);
-        let is_recent = self.now
-            < calm_since.saturating_add(REST_TIMEOUTS * self.knobs.election_ms() * MILLISECOND);
+        let is_recent = self.now < calm_since.saturating_add(REST_TIMEOUTS * self.election());
 
         let Some(process) = &self.hosts[m].process else { return };
         let membership = process.apply.machine().membership();

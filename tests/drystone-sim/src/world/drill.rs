@@ -124,7 +124,7 @@ impl World {
         // For this rule, equally slow disks are as good as fast ones.
         let mut record = self.liveness_record(Duration::ZERO..self.duration(), false);
         let before = Call { member: 0, span: Span::default(), answer: Some(term.0) };
-        record.terms = vec![before, self.term_call()];
+        record.terms = vec![before, self.last_term_call()];
         self.checkers.liveness(&record, |rule| rule == "leader-stays");
     }
 

@@ -158,7 +158,7 @@ impl World {
         true
     }
 
-    fn election(&self) -> Micros {
+    pub(super) fn election(&self) -> Micros {
         self.knobs.election_ms() * MILLISECOND
     }
 
@@ -306,9 +306,14 @@ impl World {
     }
 
     /// The newest term of any member.
-    pub(super) fn term_call(&self) -> Call<u64> {
+    fn term_call(&self) -> Call<u64> {
         let terms = self.hosts.iter().filter_map(|it| Some(it.process.as_ref()?.leadership.term.0));
         Call { member: 0, span: self.duration()..self.duration(), answer: terms.max() }
+    }
+
+    /// The leader's term at the end of a drill. A leader that has stepped down counts as replaced.
+    pub(super) fn last_term_call(&self) -> Call<u64> {
+        Call { answer: Some(self.leader_term().map_or(u64::MAX, |it| it.0)), ..self.term_call() }
     }
 
     /// Begins a record of this `span` for the judge.
@@ -344,7 +349,7 @@ impl World {
             if drill.failure == GrayFailure::PauseAll { end - self.election() } else { since };
         let [start, end] = [start, end].map(Duration::from_micros);
         let mut record = self.liveness_record(start..end, drill.failure.is_busy());
-        record.terms = Vec::from_iter(drill.terms.iter().cloned().chain([self.term_call()]));
+        record.terms = Vec::from_iter(drill.terms.iter().cloned().chain([self.last_term_call()]));
 
         let is_alive = |it: &Response| match it {
             Response::LeaseKeepAlive(it) => it.ttl > 0,
