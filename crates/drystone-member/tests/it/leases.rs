@@ -85,7 +85,7 @@ fn a_renewal_waits_only_for_the_entries_that_concern_its_lease() {
 }
 
 #[test]
-fn only_the_last_step_of_an_import_stops_the_lease_clock() {
+fn the_batches_of_an_import_do_not_stop_the_lease_clock() {
     let mut bench = Bench::leader(&[ME, TWO, THREE]);
     bench.works = Works::NoApply;
     let mut runs_behind = |command: Command| {
