@@ -232,6 +232,11 @@ impl<R> Node<R> {
             self.hand_over();
             return Ok(());
         }
+        if self.replica.is_request_for_deciding_vote(&message) {
+            self.support_challenger(message.from);
+            return Ok(());
+        }
+
         let Message { from, kind, .. } = message;
         let report = Report::of(&message);
         let notice = (kind == Heartbeat && message.term >= self.replica.term())

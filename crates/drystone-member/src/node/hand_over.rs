@@ -23,7 +23,7 @@ pub(super) struct HandOver {
     /// Successors that have had their turn.
     tried: Vec<MemberId>,
     /// True if this member can go on leading. Then no second successor is tried.
-    is_optional: bool,
+    pub(super) is_optional: bool,
 }
 
 impl<R> Node<R> {

@@ -3,7 +3,6 @@
 //! Raft's own mark of activity outlives a peer by up to an election timeout, so it is not used.
 
 use super::Node;
-use super::stall::Side;
 use drystone_raft::{Message, MessageKind, PeerStatus, Status};
 use drystone_types::{LogIndex, MemberId};
 use std::collections::BTreeMap;
@@ -125,20 +124,17 @@ impl Connected {
         self.last.is_reached_by(leader.persisted)
     }
 
-    /// How many more voters a follower is known to reach than its leader. `None` if it reaches fewer: it would cut
-    /// some off, or depose the leader and then lose its election.
-    pub(super) fn reaches_more(&self, peer: &PeerStatus, leader: &Status) -> Option<usize> {
-        let report = self.get(peer.id)?.report;
+    /// Whether a follower reaches as many voters as its leader. Otherwise it would cut some off, or depose the leader
+    /// and then lose its election.
+    pub(super) fn reaches_as_many(&self, peer: &PeerStatus, leader: &Status) -> bool {
         let unseen = other_voters(leader).filter(|it| self.get(it.id).is_none()).count();
-        let more = unseen.checked_sub(usize::try_from(report.unreachable_voters).ok()?)?;
-        // etcd does not report this, and the unseen voters may be down.
-        Some(report.applied.map_or(0, |_| more))
+        self.get(peer.id).is_some_and(|it| it.report.unreachable_voters <= unseen as u64)
     }
 
     pub(super) fn could_lead(&self, peer: &PeerStatus, leader: &Status) -> bool {
         self.keeps_up(peer)
             && self.get(peer.id).is_some_and(|it| !it.report.declines)
-            && self.reaches_more(peer, leader).is_some()
+            && self.reaches_as_many(peer, leader)
     }
 }
 
@@ -157,7 +153,7 @@ impl<R> Node<R> {
     pub(super) fn mark_responses(&self, messages: &mut [Message]) {
         for response in messages.iter_mut().filter(|it| it.kind == MessageKind::HeartbeatResponse) {
             response.index = self.applied;
-            if self.is_stalled(Side::Log) || self.is_stalled(Side::Apply) {
+            if self.stalled_side().is_some() {
                 response.log_term = response.term;
             }
             response.reject =

@@ -64,9 +64,13 @@ impl<R> Node<R> {
         self.stall.waiting_ticks(side) > self.replica.election_ticks()
     }
 
+    pub(super) fn stalled_side(&self) -> Option<Side> {
+        [Side::Log, Side::Apply].into_iter().find(|side| self.is_stalled(*side))
+    }
+
     /// Tells Raft whether this member may campaign.
     pub(super) fn hold_back(&mut self) {
-        self.hold_back_if(self.is_stalled(Side::Log) || self.is_stalled(Side::Apply));
+        self.hold_back_if(self.stalled_side().is_some());
     }
 
     /// Lets a candidate count a vote even during another slow sync. It has just synced its own vote, so its
@@ -88,11 +92,8 @@ impl<R> Node<R> {
     pub(super) fn check_for_stalls(&mut self) {
         self.stall.log.tick();
         self.stall.apply.tick();
-        let stalled = [Side::Log, Side::Apply].into_iter().find(|side| self.is_stalled(*side));
-        self.log_stall(stalled);
-    }
 
-    fn log_stall(&mut self, stalled: Option<Side>) {
+        let stalled = self.stalled_side();
         if std::mem::replace(&mut self.stall.reported, stalled) == stalled {
             return;
         }

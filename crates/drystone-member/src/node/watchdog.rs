@@ -15,7 +15,7 @@ use super::progress::{Pace, Progress};
 use super::stall::Side;
 use drystone_probe::{mark, mutant};
 use drystone_raft::{Message, MessageKind, PeerStatus, Role};
-use drystone_types::{LogIndex, Term};
+use drystone_types::{LogIndex, MemberId, Term};
 
 /// After so many calm election timeouts, an election counts as having helped.
 const CALM_TIMEOUTS: usize = 3;
@@ -170,40 +170,55 @@ impl<R> Node<R> {
         is_stalled.then(|| is_sound && self.would_do_better(ticks))
     }
 
+    fn is_out_of_patience(&self) -> bool {
+        self.replica.role() == Role::Leader
+            && self.watchdog.notice.stalled_ticks > self.patience_ticks()
+            && !mutant!("member.stalled_leader_waits")
+    }
+
     /// Whether this leader is stalled beyond the patience, and a follower that would take over could be elected.
     /// A hand-over that has begun continues for as long as the stall does.
     pub(super) fn is_replaceable(&self) -> bool {
-        let Notice { stalled_ticks, awaited } = self.watchdog.notice;
-        if stalled_ticks <= self.patience_ticks() || mutant!("member.stalled_leader_waits") {
+        if !self.is_out_of_patience() {
             return false;
         }
 
-        let status = self.replica.status();
+        let (status, awaited) = (self.replica.status(), self.watchdog.notice.awaited);
         let connected = Vec::from_iter(self.connected.voters(&status));
         let willing = Vec::from_iter(connected.iter().filter(|(_, it)| !it.report.declines));
-        let can_vote = !self.is_stalled(Side::Log);
         // While commits continue, the followers' logs evidently work.
         let followers = if awaited.is_none() { connected.len() } else { willing.len() };
-
-        // If the entry is slow to arrive, a successor would begin its transfer again. If it is dropped, a follower that
-        // has it may share that fault. So those that lack it decide, with a challenge, unless they are stalled.
-        let may_get_entry = |(peer, follower): &(&PeerStatus, &Follower)| {
-            awaited.is_some_and(|it| peer.matched < it) && !follower.report.is_stalled
-        };
-        let is_left_to_followers = can_vote && connected.iter().any(may_get_entry);
+        let has_votes = is_majority(followers + usize::from(!self.is_stalled(Side::Log)), &status);
 
         let is_successor = |(peer, follower): &&(&PeerStatus, &Follower)| {
-            let Some(unseen) = self.connected.reaches_more(peer, &status) else { return false };
-            // If this leader cannot vote, voters that are cut off from it do not need its hand-over either.
-            let votes = followers + if can_vote { 1 + unseen } else { 0 };
             // etcd does not report its applied index.
             let has_applied = follower.report.applied.unwrap_or(peer.matched) > self.applied;
-            is_majority(votes, &status) && awaited.map_or(has_applied, |it| peer.matched >= it)
+            self.connected.reaches_as_many(peer, &status)
+                && awaited.map_or(has_applied, |it| peer.matched >= it)
         };
 
-        self.hand_over.is_some()
-            || !is_left_to_followers && willing.iter().any(is_successor)
+        self.hand_over.as_ref().is_some_and(|it| !it.is_optional)
+            || has_votes && !self.is_left_to_followers() && willing.iter().any(is_successor)
             || mutant!("member.slow_leader_steps_down")
+    }
+
+    /// Hands over to a challenger that lacks only this leader's vote. It may reach voters that this leader does not.
+    pub(super) fn support_challenger(&mut self, challenger: MemberId) {
+        let can_vote = !self.is_stalled(Side::Log) && self.hand_over.is_none();
+        if self.is_out_of_patience() && can_vote && !self.is_left_to_followers() {
+            mark!("member.challenger_supported");
+            self.hand_over_only_to(challenger);
+        }
+    }
+
+    /// If the awaited entry is slow to arrive, a successor would begin its transfer again. If it is dropped, a follower
+    /// that has it may share that fault. So those that lack it decide, with a challenge, unless they are stalled.
+    fn is_left_to_followers(&self) -> bool {
+        let (status, awaited) = (self.replica.status(), self.watchdog.notice.awaited);
+        let may_get_entry = |(peer, follower): (&PeerStatus, &Follower)| {
+            awaited.is_some_and(|it| peer.matched < it) && !follower.report.is_stalled
+        };
+        !self.is_stalled(Side::Log) && self.connected.voters(&status).any(may_get_entry)
     }
 
     /// Whether this follower lacks the entry that its leader cannot commit. `None` if commits are not stalled.

@@ -254,11 +254,32 @@ fn a_leader_that_does_not_apply_hands_over_if_the_only_follower_needs_its_vote()
 
 #[test]
 fn a_leader_of_hung_followers_hands_over_to_one_that_reaches_a_working_majority() {
-    let mut cluster = Cluster::slowed(0, &[0, HUNG, HUNG, 0, 0]);
-    cluster.cut(0, 3);
-    cluster.write_for(3 * ELECTION);
-    assert_eq!(cluster.leader(), Some((4, Term(2))));
-    assert!(cluster.write_for(100) >= 100);
+    let five = &[0, 0, 0, HUNG, HUNG][..];
+    for syncs in [five, &[0, 0, 0, HUNG], &[0, 0, 0, 0, HUNG, HUNG, HUNG]] {
+        for (seed, is_one_way) in (0..10).flat_map(|seed| [(seed, false), (seed, true)]) {
+            let mut cluster = Cluster::slowed(seed, syncs);
+            cluster.cut(0, 1);
+            if is_one_way {
+                cluster.0[0].deaf_to = None;
+            }
+            cluster.write_for(2 * PATIENCE + ELECTION);
+
+            let case = format!("{syncs:?}, seed {seed}, one way: {is_one_way}");
+            assert!(matches!(cluster.leader(), Some((2..=3, Term(2)))), "{case}");
+            assert!(cluster.write_for(100) >= 100, "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_leader_of_slow_followers_stays_when_a_fast_one_goes_silent() {
+    for (seed, ticks) in (0..4).flat_map(|seed| [12, 20, 35, 60, HUNG].map(|it| (seed, it))) {
+        let mut cluster = Cluster::slowed(seed, &[0, 0, ticks, ticks, 0]);
+        // The others still have their connections to it.
+        cluster.0.pop();
+        cluster.write_for(20 * ELECTION);
+        assert_eq!(cluster.leader(), Some((0, Term(1))), "seed {seed}, syncs of {ticks} ticks");
+    }
 }
 
 #[test]

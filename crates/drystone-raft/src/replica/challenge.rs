@@ -8,8 +8,11 @@ use super::Replica;
 use crate::convert::message_in;
 use crate::message::{Message, MessageKind};
 use drystone_probe::mark;
-use drystone_types::{MemberId, Term};
+use drystone_types::{LogIndex, MemberId, Term};
 use std::collections::BTreeMap;
+
+/// In `reject_hint` of a challenger's pre-vote: it has a majority with the leader's vote.
+const LACKS_ONE_VOTE: LogIndex = LogIndex(1);
 
 /// It ends with its term, or when the leader is lost.
 #[derive(Debug)]
@@ -56,14 +59,31 @@ impl Replica {
             return;
         }
 
-        let next_term = Term(self.raw.raft.term + 1);
         for voter in self.conf_state().voters {
             if voter != self.id() {
-                let mut request = Message::new(MessageKind::PreVote, self.id(), voter, next_term);
-                (request.index, request.log_term) = (self.last_index(), self.last_term());
-                self.raw.raft.msgs.push(message_in(request));
+                self.ask_for_pre_vote(voter, LogIndex(0));
             }
         }
+    }
+
+    fn ask_for_pre_vote(&mut self, voter: MemberId, reject_hint: LogIndex) {
+        let request = Message::new(MessageKind::PreVote, self.id(), voter, self.next_term());
+        let (index, log_term) = (self.last_index(), self.last_term());
+        self.raw.raft.msgs.push(message_in(Message { index, log_term, reject_hint, ..request }));
+    }
+
+    fn next_term(&self) -> Term {
+        Term(self.raw.raft.term + 1)
+    }
+
+    /// Whether the message says that this leader's vote would elect a challenger. A leader grants no pre-votes, because
+    /// its log keeps growing. It can hand over instead.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_request_for_deciding_vote(&self, message: &Message) -> bool {
+        (message.kind, message.term, message.reject_hint)
+            == (MessageKind::PreVote, self.next_term(), LACKS_ONE_VOTE)
+            && self.leads()
     }
 
     /// Handles a request for a vote or a pre-vote as if the leader had been silent.
@@ -87,12 +107,16 @@ impl Replica {
     /// Starts the election once a majority has granted its pre-vote.
     pub(super) fn count_challenger(&mut self, grant: Message) {
         let voters = self.conf_state().voters;
-        let counts = grant.term.0 == self.raw.raft.term + 1 && voters.contains(&grant.from);
+        let counts = grant.term == self.next_term() && voters.contains(&grant.from);
         let may_win = counts && self.may_campaign();
         let round = self.challenge.as_mut().and_then(|it| it.granted.as_mut());
         let Some(granted) = round.filter(|_| may_win) else { return };
         granted.insert(grant.from, grant);
-        if granted.len() < voters.len() / 2 {
+        let missing = (voters.len() / 2).saturating_sub(granted.len());
+        if missing > 0 {
+            if let (1, Some(leader)) = (missing, self.leader()) {
+                self.ask_for_pre_vote(leader, LACKS_ONE_VOTE);
+            }
             return;
         }
 

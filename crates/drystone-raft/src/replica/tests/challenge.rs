@@ -24,6 +24,9 @@ fn a_challenge_changes_nothing_until_a_majority_joins_it() {
     replica.step(from(THREE, MessageKind::PreVoteResponse, 2)).unwrap();
     replica.step(from(THREE, MessageKind::PreVoteResponse, 2)).unwrap();
     assert_eq!((replica.leader(), replica.term()), (Some(TWO), Term(1)));
+    let out = settle(&mut replica);
+    assert!(out.messages.iter().all(|it| it.to == TWO));
+    assert_eq!(out.of(MessageKind::PreVote, TWO).reject_hint, LogIndex(1), "it lacks one vote");
 
     replica.step(from(MemberId(4), MessageKind::PreVoteResponse, 2)).unwrap();
     assert_eq!((replica.role(), replica.term()), (Role::Candidate, Term(2)));
