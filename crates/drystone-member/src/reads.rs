@@ -1,6 +1,6 @@
 //! Linearizable reads that wait together for one confirmation of leadership.
 //!
-//! A read index round costs a heartbeat to every follower. All reads that arrive while a
+//! A read index round costs at least one round trip. All reads that arrive while a
 //! round is under way wait for the next one and share it, so the cost is per round trip and
 //! not per read. A round that stays unanswered is repeated with a new context: a context is never
 //! used twice, since a late answer to an old one would confirm a read it never covered. The answer to

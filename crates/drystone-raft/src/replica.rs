@@ -7,6 +7,7 @@ mod failover;
 mod inputs;
 mod loss;
 mod output;
+mod read_index;
 mod slow_votes;
 mod status;
 

@@ -799,6 +799,21 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("raft.learner_votes", "raft", "Raft counts a learner as a voter."),
     mutant("raft.old_proposal_taken", "witness", "A leader takes a proposal of an earlier term."),
     mutant(
+        "raft.read_answered_before_first_commit",
+        "witness",
+        "A new leader answers a follower's read before it has committed anything in its term.",
+    ),
+    mutant(
+        "raft.read_confirmed_by_learner",
+        "witness",
+        "A leader takes itself and an asking learner for a quorum.",
+    ),
+    mutant(
+        "raft.read_confirmed_by_minority",
+        "witness",
+        "A leader of four or more voters takes itself and the asking one for a quorum.",
+    ),
+    mutant(
         "raft.read_nonce_repeated",
         "panic",
         "The replica names all reads alike: a late answer to one confirms another (etcd #20418).",

@@ -138,6 +138,8 @@ knobs! {
     gray_failure: Option<GrayFailure> = None,
     /// Whether a member asks for pre-votes as soon as it starts.
     hastens_first_election: bool = false,
+    /// Whether learners serve linearizable reads. The server refuses them, but the raft crate confirms them.
+    learners_read: bool = false,
     /// Whether operators set leader priorities.
     priorities: bool = false,
     /// Whether members are defragmented all the time, which erases their old log entries.
@@ -358,6 +360,7 @@ impl Knobs {
             priorities: seed % 4 == 3,
             gray_failure: rng.percent(60).then(|| rng.pick(&GrayFailure::CHOICES)),
             hastens_first_election: rng.percent(70),
+            learners_read: seed % 3 == 1,
             erases_logs: seed % 10 == 6,
             holds_logs: scenario == Scenario::Backup && seed % 2 == 1,
             collects_deltas: scenario != Scenario::Clients && scenario != Scenario::Backup,

@@ -46,7 +46,12 @@ impl Replica {
             }
             // A follower would forward this message, which the core cannot do when it has a term.
             MessageKind::TransferLeader => here && self.leads(),
-            MessageKind::ReadIndexResponse => here && raft.leader_id == message.from.0,
+            MessageKind::ReadIndexResponse => {
+                if !here {
+                    mark!("raft.read_answered_in_other_term");
+                }
+                here && raft.leader_id == message.from.0 && self.takes_from_leader(&message)?
+            }
             MessageKind::PreVote if self.is_syncing_vote_slowly() => false,
             // Candidates count this replica as one that does not respond.
             MessageKind::Vote | MessageKind::PreVote => {
@@ -101,8 +106,8 @@ impl Replica {
     fn takes_from_leader(&self, message: &Message) -> Result<bool, StepError> {
         let last = self.last_index();
         match message.kind {
-            // The commit index of a heartbeat never exceeds what this replica acknowledged.
-            MessageKind::Heartbeat if message.commit > last => {
+            // Their commit index never exceeds what this replica acknowledged.
+            MessageKind::Heartbeat | MessageKind::ReadIndexResponse if message.commit > last => {
                 Err(StepError::LogLost { commit: message.commit, last })
             }
             // Applying has fallen too far behind: without a response, the leader sends the message

@@ -2,12 +2,9 @@
 
 use super::{Replica, Role};
 use crate::conf_change::{ConfChange, ConfChangeKind, MEMBERS_MAX, check_membership};
-use crate::convert::{entry_in, message_in};
-use crate::error::{
-    ApplyConfChangeError, LeadError, ProposeError, ReadError, SnapshotError, StepError,
-};
-use crate::message::{Message, MessageKind, READ_CONTEXT_BYTES_MAX, SnapshotMeta};
-use crate::reads::HeldRead;
+use crate::convert::message_in;
+use crate::error::{ApplyConfChangeError, LeadError, ProposeError, SnapshotError, StepError};
+use crate::message::{Message, MessageKind, SnapshotMeta};
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
 use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId, Term};
@@ -212,73 +209,6 @@ impl Replica {
             true => ProposeError::Full,
             false => ProposeError::Dropped,
         })
-    }
-
-    /// Requests a read index: the result is a [`ReadState`](super::ReadState) with this context in
-    /// a later [`Ready`](super::Ready). Every read that began before this call may be served once
-    /// its index is applied, so batch many reads into one call.
-    ///
-    /// A context may be reused at any time: a result always belongs to a call made after the last
-    /// one with the same context was answered or dropped. A request or its response may be lost;
-    /// retry after a timeout. Reads that can no longer be answered are returned in
-    /// [`Ready::reads_dropped`](super::Ready::reads_dropped).
-    ///
-    /// # Errors
-    /// When there is no leader, or too many pending reads for a quorum.
-    pub fn read_index(&mut self, context: Bytes) -> Result<(), ReadError> {
-        // Peers add their own nonce to ours.
-        if context.len() > READ_CONTEXT_BYTES_MAX - 16 {
-            return Err(ReadError::Context(context.len()));
-        }
-        if self.leader().is_none() {
-            return Err(ReadError::NoLeader);
-        }
-        if self.leads() && self.reads.is_full(self.raw.raft.pending_read_count()) {
-            return Err(ReadError::Full);
-        }
-        let name = self.reads.begin(context);
-        self.hold_or_begin_read(HeldRead { from: None, name });
-        self.settle();
-        Ok(())
-    }
-
-    /// A peer's read. On a leader it gets a name of its own; a follower forwards it. A read of this
-    /// member that comes back was dropped when the leader changed.
-    fn step_read(&mut self, mut message: Message) {
-        if message.from == self.id() {
-            return;
-        }
-        if self.leads() {
-            if self.reads.is_full(self.raw.raft.pending_read_count()) {
-                return;
-            }
-            let name = self.reads.name(&message.entries[0].data);
-            self.hold_or_begin_read(HeldRead { from: Some(message.from), name });
-        } else {
-            message.entries.truncate(1);
-            // Without a leader the core drops it, and the peer retries.
-            let _ = self.raw.step(message_in(message));
-        }
-    }
-
-    /// Before a leader has committed an entry in its term, it does not know the commit index (Raft,
-    /// section 8). The core drops reads until then.
-    fn hold_or_begin_read(&mut self, read: HeldRead) {
-        if self.leads() && !self.raw.raft.commit_to_current_term() {
-            self.reads.hold(read);
-        } else {
-            self.begin_read(read);
-        }
-    }
-
-    pub(super) fn begin_read(&mut self, read: HeldRead) {
-        let mut message = pb::Message::default();
-        message.set_msg_type(pb::MessageType::MsgReadIndex);
-        message.from = read.from.unwrap_or_default().0;
-        let entry = Entry { data: read.name, ..Entry::default() };
-        message.set_entries(vec![entry_in(entry)].into());
-        // The core returns no error for reads.
-        let _ = self.raw.step(message);
     }
 
     /// Starts an election now, without waiting for the timeout.

@@ -7,6 +7,7 @@ mod flaws;
 mod fuzz;
 mod loss;
 mod promises;
+mod read_index;
 
 use super::*;
 use crate::conf_change::{ConfChange, ConfChangeKind};

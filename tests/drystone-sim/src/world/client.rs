@@ -155,12 +155,13 @@ impl World {
     /// The member that a client turns to: the one it wants, or often the next that it can
     /// reach.
     fn reachable_member(&mut self, wanted: usize, op: &Op) -> usize {
-        let local = matches!(op, Op::Range(range) if range.serializable);
+        let is_for_learners =
+            matches!(op, Op::Range(it) if it.serializable || self.knobs.learners_read);
         let serves = |m: &usize| {
             let process = self.hosts[*m].process.as_ref();
             process.is_some_and(|process| process.serves())
                 && !self.network.is_client_cut(*m, self.now)
-                && (local || !self.is_learner(*m))
+                && (is_for_learners || !self.is_learner(*m))
         };
         let count = self.hosts.len();
         let next = (0..count).map(|n| (wanted + n) % count).find(serves).unwrap_or(wanted);

@@ -32,8 +32,9 @@ impl World {
         let request = pending.request.clone();
         let Some(process) = &mut self.hosts[m].process else { return };
         process.requests.insert(id, pending);
-        let local = matches!(&request, Request::Range(range) if range.serializable);
-        if !local && self.is_learner(m) {
+        let is_for_learners =
+            matches!(&request, Request::Range(it) if it.serializable || self.knobs.learners_read);
+        if !is_for_learners && self.is_learner(m) {
             drystone_probe::mark!("sim.learner_refused");
             return self.turn_away(m, id, EtcdError::NotSupportedForLearner);
         }
