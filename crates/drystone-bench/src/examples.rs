@@ -55,4 +55,7 @@ pub(crate) const PODS: &str = "\
 Examples:
   # Create 10,000 pods, then update them while they are watched
   drystone bench pods fill --keys 10000
-  drystone bench pods update --keys 10000 --rate 500 --duration 5m";
+  drystone bench pods update --keys 10000 --rate 500 --duration 5m
+
+  # The same with the reads of Kubernetes 1.38
+  drystone bench pods update --keys 10000 --rate 500 --duration 5m --gets 1000 --no-prev-kv";

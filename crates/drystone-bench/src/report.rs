@@ -57,6 +57,9 @@ pub struct Report {
 pub struct Updates {
     /// The renewals of the nodes' leases.
     pub leases: Load,
+    /// The reads of the current revision, if any were asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gets: Option<Load>,
     /// The events of all watchers, timed from their writes. Wrong events and ended watches are errors.
     pub events: Load,
     /// Watchers that lacked an event a second after its write was acknowledged.
@@ -234,9 +237,13 @@ impl fmt::Display for Report {
 
 impl Updates {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Updates { leases, events, watchers_behind, compactions } = self;
+        let Updates { leases, gets, events, watchers_behind, compactions } = self;
         writeln!(f, "leases: {}, {} errors", leases.done, leases.errors)?;
         leases.write(f, "renewals/s")?;
+        if let Some(gets) = gets {
+            writeln!(f, "gets: {}, {} errors", gets.done, gets.errors)?;
+            gets.write(f, "gets/s")?;
+        }
         writeln!(
             f,
             "events: {}, {} errors, {watchers_behind} watchers fell behind",

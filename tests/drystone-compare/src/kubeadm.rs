@@ -20,6 +20,8 @@ pub(super) struct Shape {
     pub(super) nodes: u32,
     /// Updates of pods per second.
     pub(super) rate: u32,
+    /// Reads of the current revision per second. API servers that send them watch without `prev_kv`.
+    pub(super) gets: u32,
     pub(super) duration: Duration,
 }
 
@@ -38,7 +40,7 @@ pub(super) async fn run(
     driver: &Driver,
     notes: &mut Vec<String>,
 ) -> anyhow::Result<Costs> {
-    let Shape { pods, nodes, rate, duration } = shape;
+    let Shape { pods, nodes, rate, gets, duration } = shape;
     let cluster = SecureCluster::start(program, 3, &Authority::new("bench"), &FLAGS).await?;
     let phase = async |args: &str| {
         measure(&cluster, driver, &format!("pods {args} --keys {pods} --nodes {nodes}")).await
@@ -49,10 +51,18 @@ pub(super) async fn run(
     let clients = rate.min(64);
     let millis = duration.as_millis();
     let timing = format!("--duration {millis}ms --compact-every {}ms", millis * 2 / 5);
+    let reads = if gets > 0 { format!("--gets {gets} --no-prev-kv") } else { String::new() };
     let (time, report) =
-        phase(&format!("update --rate {rate} --clients {clients} {timing}")).await?;
+        phase(&format!("update --rate {rate} --clients {clients} {timing} {reads}")).await?;
     let writes = number(&report, "/load/done")? + number(&report, "/updates/leases/done")?;
-    let write = Measure { cost: time.as_secs_f64() * 1e6 / writes, ..Measure::read(&report, 0)? };
+    let mut write =
+        Measure { cost: time.as_secs_f64() * 1e6 / writes, ..Measure::read(&report, 0)? };
+    if gets > 0 {
+        write.errors += number(&report, "/updates/gets/errors")?;
+        let p99_ms = number(&report, "/updates/gets/latency_us/p99")? / 1e3;
+        notes.push(format!("{}: the p99 of a read was {p99_ms:.1} ms.", program.title()));
+    }
+
     let resident = largest(&cluster, |pid| Some(process::memory(pid).now))?;
     let anonymous = largest(&cluster, process::anonymous_bytes)?;
     notes.push(format!(

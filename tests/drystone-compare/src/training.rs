@@ -95,7 +95,8 @@ async fn over_tls(program: &Program, driver: &Driver) -> anyhow::Result<()> {
     eprintln!("training: pods, leases, puts and reads over TLS");
     let authority = Authority::new("training");
     let cluster = SecureCluster::start(program, 3, &authority, &["--client-cert-auth"]).await?;
-    for phase in ["update --rate 100 --total 800 --compact-every 3s", "list --clients 1"] {
+    for phase in ["update --rate 100 --total 800 --compact-every 3s --gets 300", "list --clients 1"]
+    {
         kubeadm::measure(&cluster, driver, &format!("pods {phase} --keys 2000 --nodes 700"))
             .await?;
     }

@@ -37,6 +37,8 @@ enum Kind {
     },
     /// CPU time per write and per listed pod.
     Kubeadm(Shape),
+    /// CPU time per write, including that of the reads beside it.
+    Reads(Shape),
     /// CPU time per write, and memory.
     Quiet(Shape),
     ManyKeys {
@@ -78,13 +80,18 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
     let watch = "watch --watchers 1000 --clients 4 --connections 16 --total 2000 --streams";
     let period = Duration::from_secs(seconds.into());
     let pods = if quick { 1_000 } else { 30_000 };
+    let kubeadm = Shape { pods, nodes: 1_500, rate: 150, gets: 0, duration: 4 * period };
     vec![
         workload(
-            Kind::Kubeadm(Shape { pods, nodes: 1_500, rate: 150, duration: 4 * period }),
+            Kind::Kubeadm(kubeadm),
             &[cpu("kubeadm, TLS: write", 0.4, 0.25), cpu("kubeadm, TLS: listed pod", 0.5, 0.25)],
         ),
         workload(
-            Kind::Quiet(Shape { pods: 500, nodes: 80, rate: 2, duration: 12 * period }),
+            Kind::Reads(Shape { gets: 1_000, ..kubeadm }),
+            &[cpu("1,000 reads per second, TLS: write, with its reads", 0.65, 0.4)],
+        ),
+        workload(
+            Kind::Quiet(Shape { pods: 500, nodes: 80, rate: 2, gets: 0, duration: 12 * period }),
             &[
                 cpu("small cluster, TLS: write, with idle time", 0.38, 0.2),
                 other("small cluster, TLS: resident memory", "MB", 0.75, 0.4),
@@ -181,7 +188,7 @@ impl Workload {
     }
 
     pub(super) fn needs_pods(&self) -> bool {
-        matches!(self.kind, Kind::Pods { .. } | Kind::Kubeadm(_) | Kind::Quiet(_))
+        matches!(self.kind, Kind::Pods { .. } | Kind::Kubeadm(_) | Kind::Reads(_) | Kind::Quiet(_))
     }
 
     /// The measurements of each row: ours, and those that they are compared with.
@@ -196,11 +203,12 @@ impl Workload {
         let period = Duration::from_secs(self.seconds.into());
         let rows = match &self.kind {
             Kind::Loads { members, loads } => run.loads(programs, *members, loads).await?,
-            Kind::Kubeadm(shape) | Kind::Quiet(shape) => {
+            Kind::Kubeadm(shape) | Kind::Reads(shape) | Kind::Quiet(shape) => {
                 let one = async |program| {
                     let costs = kubeadm::run(program, *shape, driver, notes).await?;
                     Ok(match self.kind {
                         Kind::Quiet(_) => vec![costs.write, costs.resident, costs.anonymous],
+                        Kind::Reads(_) => vec![costs.write],
                         _ => vec![costs.write, costs.listed_pod],
                     })
                 };

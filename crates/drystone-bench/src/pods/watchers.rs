@@ -14,6 +14,7 @@ use tonic::Status;
 
 use super::resource::Resource;
 use super::trailer::Trailer;
+use crate::args::PodsArgs;
 use crate::keys::under;
 use crate::load::Recorder;
 use crate::scan::Decoded;
@@ -34,6 +35,7 @@ pub(super) struct Watchers {
     /// Those of each resource.
     watchers: [Vec<Arc<Watcher>>; 2],
     events: Arc<Recorder>,
+    no_prev_kv: bool,
     tasks: JoinSet<()>,
 }
 
@@ -49,6 +51,7 @@ pub(super) struct Watched {
 struct Watcher {
     /// The length of the prefix that the checksums of values leave out.
     prefix_len: usize,
+    no_prev_kv: bool,
     /// The highest revision that a compaction was requested for.
     compacted: Arc<AtomicI64>,
     /// That of the last event.
@@ -62,7 +65,7 @@ impl Watchers {
     /// Each API server watches the resources and a prefix without writes, each on its own connection.
     pub(super) async fn open(
         env: &Env,
-        servers: u16,
+        args: &PodsArgs,
         resources: [&Arc<Resource>; 2],
         compacted: &Arc<AtomicI64>,
     ) -> Result<Watchers, Status> {
@@ -70,10 +73,11 @@ impl Watchers {
             resources: resources.map(Arc::clone),
             watchers: Default::default(),
             events: Arc::new(Recorder::new()),
+            no_prev_kv: args.no_prev_kv,
             tasks: JoinSet::new(),
         };
         let quiet = format!("{}secrets/", env.common.prefix);
-        for server in 0..usize::from(servers) {
+        for server in 0..usize::from(args.watchers) {
             for (kind, resource) in resources.iter().enumerate() {
                 let watcher = all.add(env, server, &resource.prefix, compacted).await?;
                 watcher
@@ -94,12 +98,14 @@ impl Watchers {
         compacted: &Arc<AtomicI64>,
     ) -> Result<Arc<Watcher>, Status> {
         let wire = env.wire(server).another();
-        let created = timeout(env.common.request_timeout, create(&wire, prefix)).await;
+        let created = create(&wire, prefix, !self.no_prev_kv);
+        let created = timeout(env.common.request_timeout, created).await;
         let created =
             created.map_err(|_| Status::deadline_exceeded("timed out creating a watcher"))?;
         let (requests, responses) = created?.split();
         let watcher = Arc::new(Watcher {
             prefix_len: env.common.prefix.len(),
+            no_prev_kv: self.no_prev_kv,
             compacted: compacted.clone(),
             ..Watcher::default()
         });
@@ -146,12 +152,12 @@ impl Watchers {
     }
 }
 
-async fn create(wire: &Wire, prefix: &[u8]) -> Result<Watching, Status> {
+async fn create(wire: &Wire, prefix: &[u8], prev_kv: bool) -> Result<Watching, Status> {
     let (key, range_end) = under(prefix);
     let create = pb::WatchCreateRequest {
         key,
         range_end,
-        prev_kv: true,
+        prev_kv,
         progress_notify: true,
         ..Default::default()
     };
@@ -214,7 +220,7 @@ impl Watcher {
                     return Err("an event has a wrong prev_kv");
                 }
             }
-            None if kv.version == 1 => {}
+            None if kv.version == 1 || self.no_prev_kv => {}
             // The previous value may be gone when an event is sent after its compaction.
             None if kv.mod_revision <= self.compacted.load(Ordering::Relaxed) => {
                 self.was_behind.store(true, Ordering::Relaxed);

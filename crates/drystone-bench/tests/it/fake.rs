@@ -38,6 +38,10 @@ pub(crate) struct State {
     watchers: Vec<(i64, Bytes, Bytes, Out)>,
     pub(crate) compactions: Vec<i64>,
     pub(crate) omits_prev_kv: bool,
+    /// Watchers that were created with `prev_kv`.
+    pub(crate) prev_kv_watchers: usize,
+    /// Linearizable reads of the current revision.
+    pub(crate) gets: u64,
     /// The number of operations in each transaction that deleted keys.
     pub(crate) delete_batches: Vec<usize>,
 }
@@ -153,7 +157,11 @@ impl Kv for Fake {
     async fn range(&self, request: Request<pb::RangeRequest>) -> Answer<pb::RangeResponse> {
         let mut state = self.state.lock();
         state.check_leader()?;
-        Ok(Response::new(state.range(request.get_ref())))
+        let range = request.get_ref();
+        state.gets += u64::from(
+            range.key == "bench/pods/" && range.range_end.is_empty() && !range.serializable,
+        );
+        Ok(Response::new(state.range(range)))
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Answer<pb::PutResponse> {
@@ -254,6 +262,7 @@ impl Watch for Fake {
                     continue;
                 };
                 let mut state = state.lock();
+                state.prev_kv_watchers += usize::from(create.prev_kv);
                 state.watchers.push((watch_id, create.key, create.range_end, out.clone()));
                 let created = pb::WatchResponse { watch_id, created: true, ..Default::default() };
                 out.try_send(Ok(created)).unwrap();

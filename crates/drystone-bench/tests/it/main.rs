@@ -215,6 +215,20 @@ async fn each_watcher_gets_each_update_of_pods_and_leases() {
 }
 
 #[tokio::test]
+async fn pods_are_read_and_watched_without_prev_kv() {
+    let fake = Fake::default();
+    fake.state.lock().omits_prev_kv = true;
+    let line = "pods --keys 10 --no-leases --nodes 1 --total 20 --gets 100 --no-prev-kv";
+    let report = bench(&fake, line).await;
+    assert_eq!((&report.error_texts, report.events_missing), (&[].into(), Some(0)));
+
+    let state = fake.state.lock();
+    assert!(state.gets > 0);
+    assert!(report.to_string().contains(&format!("gets: {}, 0 errors", state.gets)), "{report}");
+    assert_eq!((state.prev_kv_watchers, report.updates.unwrap().leases.done), (0, 0));
+}
+
+#[tokio::test]
 async fn without_metrics_the_time_of_compactions_is_unknown() {
     let fake = Fake::default();
     let line = "pods --keys 10 --nodes 1 --no-leases --total 200 --rate 200 --compact-every 10ms";
