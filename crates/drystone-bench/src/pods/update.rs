@@ -35,14 +35,20 @@ pub(super) async fn run(load: &Pods) -> Result<Outcome, Error> {
 
     let _progress = Progress::with_lines("update", common.total(), updates.clone());
     let begun = Instant::now();
+    let budget = Arc::new(Budget::new(common.total(), common));
     let renewal_rate = if args.no_leases { 0 } else { args.nodes.div_ceil(RENEWAL_SECONDS) };
     let [renewal_budget, get_budget] = [renewal_rate, args.gets]
         .map(|rate| Arc::new(Budget::new(u64::MAX, &Common { rate, ..common.clone() })));
     // A client waits for its turn before it sees the end of the run: about a second at most.
     let clients = |rate: u32| rate.min(common.clients);
+    // Without a part of the load, the figures of the rest would mislead.
+    let stop_after = |part: &Recorder| {
+        if part.failed() > common.errors_max {
+            budget.stop();
+        }
+    };
 
     let update = async {
-        let budget = Arc::new(Budget::new(common.total(), common));
         let shared = env.clone();
         let pick = move |request| shared.keys.pick(request);
         write(pods, common, common.clients, &budget, &updates, pick).await;
@@ -54,10 +60,12 @@ pub(super) async fn run(load: &Pods) -> Result<Outcome, Error> {
         let nodes = u64::from(args.nodes);
         let pick = move |request| request % nodes;
         write(leases, common, clients(renewal_rate), &renewal_budget, &renewals, pick).await;
+        stop_after(&renewals);
         Load::new(&renewals, begun.elapsed())
     };
     let get = async {
         read_revision(load, clients(args.gets), &get_budget, &gets).await;
+        stop_after(&gets);
         (args.gets > 0).then(|| Load::new(&gets, begun.elapsed()))
     };
     let (mut outcome, renewed, got) = tokio::select! {

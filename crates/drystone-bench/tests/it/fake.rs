@@ -42,6 +42,7 @@ pub(crate) struct State {
     pub(crate) prev_kv_watchers: usize,
     /// Linearizable reads of the current revision.
     pub(crate) gets: u64,
+    pub(crate) refuses_gets: bool,
     /// The number of operations in each transaction that deleted keys.
     pub(crate) delete_batches: Vec<usize>,
 }
@@ -158,9 +159,12 @@ impl Kv for Fake {
         let mut state = self.state.lock();
         state.check_leader()?;
         let range = request.get_ref();
-        state.gets += u64::from(
-            range.key == "bench/pods/" && range.range_end.is_empty() && !range.serializable,
-        );
+        let is_get =
+            range.key == "bench/pods/" && range.range_end.is_empty() && !range.serializable;
+        if is_get && state.refuses_gets {
+            return Err(Status::internal("broken"));
+        }
+        state.gets += u64::from(is_get);
         Ok(Response::new(state.range(range)))
     }
 

@@ -229,6 +229,15 @@ async fn pods_are_read_and_watched_without_prev_kv() {
 }
 
 #[tokio::test]
+async fn the_updates_of_pods_end_when_too_many_reads_have_failed() {
+    let fake = Fake::default();
+    fake.state.lock().refuses_gets = true;
+    let line = "pods --keys 10 --nodes 1 --rate 20 --total 1000 --gets 100 --errors-max 3";
+    let report = bench(&fake, line).await;
+    assert!(report.load.done < 1000 && report.error_texts["Internal: broken"] > 3, "{report}");
+}
+
+#[tokio::test]
 async fn without_metrics_the_time_of_compactions_is_unknown() {
     let fake = Fake::default();
     let line = "pods --keys 10 --nodes 1 --no-leases --total 200 --rate 200 --compact-every 10ms";
