@@ -316,11 +316,7 @@ impl Replica {
     fn may_campaign(&self) -> bool {
         let raft = &self.raw.raft;
         let log = &raft.raft_log;
-        if self.held_back || self.has_lost_entries() || !raft.promotable() {
-            return false;
-        }
-        // A snapshot is being installed: the store is behind the log's start.
-        if raft.snap().is_some() || log.applied < self.raw.store().start().index.0 {
+        if !self.could_lead() {
             return false;
         }
         // A single voter elects itself immediately, and counts all entries of its log as durable.

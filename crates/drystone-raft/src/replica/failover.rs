@@ -58,11 +58,15 @@ impl Replica {
         &self.priorities
     }
 
-    /// Whether this replica would take over if the leader asked it to.
+    /// Whether this replica is fit to lead. It may have to apply a membership change first, which takes only a moment.
     #[doc(hidden)]
     #[must_use]
     pub fn could_lead(&self) -> bool {
-        self.may_campaign()
+        let raft = &self.raw.raft;
+        // Until a snapshot is installed, the store is behind the log's start.
+        let is_installing =
+            raft.snap().is_some() || raft.raft_log.applied < self.raw.store().start().index.0;
+        raft.promotable() && !self.held_back && !self.has_lost_entries() && !is_installing
     }
 
     /// Divides the range of the random part of an election timeout among the priorities, the highest first. So no
@@ -161,9 +165,11 @@ impl Replica {
             return true;
         }
 
-        // A leader that asks for a later term has stepped down.
+        // A leader that asks for a later term has stepped down. It may be unable to win, so the timer keeps running.
         if raft.leader_id == request.from.0 && request.term.0 > term {
+            let elapsed = raft.election_elapsed;
             raft.become_follower(term, INVALID_ID);
+            raft.election_elapsed = elapsed;
         }
 
         let Some(election) = self.ranked else { return true };

@@ -62,3 +62,18 @@ fn a_late_pre_vote_does_not_depose_a_leader_that_has_recovered() {
     replica.step(from(THREE, MessageKind::PreVoteResponse, 2)).unwrap();
     assert_eq!((replica.leader(), replica.term()), (Some(TWO), Term(1)));
 }
+
+#[test]
+fn a_leader_that_has_stepped_down_does_not_delay_the_election_by_asking_for_pre_votes() {
+    let mut replica = follower(&[1, 2, 3]);
+    replica.set_fast_failover(true);
+    let ticks = replica.election_ticks();
+    (1..ticks).for_each(|_| replica.tick());
+
+    replica.step(Message { from: TWO, ..request(MessageKind::PreVote) }).unwrap();
+    assert!(!settle(&mut replica).of(MessageKind::PreVoteResponse, TWO).reject);
+
+    // The longest timeout is one tick short of two election timeouts.
+    (0..ticks).for_each(|_| replica.tick());
+    assert_eq!(replica.role(), Role::PreCandidate);
+}

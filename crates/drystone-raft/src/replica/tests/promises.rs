@@ -303,3 +303,11 @@ fn what_comes_back_from_a_former_leader_is_taken() {
     replica.step(Message { kind: MessageKind::ReadIndex, ..propose }).unwrap();
     assert!(settle(&mut replica).messages.is_empty());
 }
+
+#[test]
+fn an_unapplied_membership_change_delays_a_campaign_but_leaves_the_replica_fit_to_lead() {
+    let mut replica = group(&[1, 2, 3], &[]);
+    let change = change_entry(1, 1, &change_of(ConfChangeKind::AddLearnerNode, MemberId(4)));
+    replica.step(append(1, 0, 0, vec![change], 1)).unwrap();
+    assert!(replica.campaign().is_err() && replica.could_lead());
+}
