@@ -59,12 +59,9 @@ pub(super) async fn run(
         Measure { cost: time.as_secs_f64() * 1e6 / writes, ..Measure::read(&report, 0)? };
     if gets > 0 {
         write.errors += number(&report, "/updates/gets/errors")?;
-        let done = number(&report, "/updates/gets/done")?;
-        let due = f64::from(gets) * duration.as_secs_f64();
-        ensure!(
-            done >= 0.9 * due,
-            "only {done} of {due} reads were served, so the costs are too low"
-        );
+        // A server that falls behind serves fewer reads, and would look cheaper.
+        let due = (0.9 * f64::from(gets) * duration.as_secs_f64()).floor();
+        write.errors += (due - number(&report, "/updates/gets/done")?).max(0.0);
         let p99_ms = number(&report, "/updates/gets/latency_us/p99")? / 1e3;
         notes.push(format!("{}: the p99 of a read was {p99_ms:.1} ms.", program.title()));
     }
