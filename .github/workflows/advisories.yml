@@ -19,7 +19,7 @@ jobs:
         with:
           init-shell: none
       # cargo-deny runs cargo, and an older cargo cannot read .cargo/config.toml.
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       # The version is not pinned, because new advisories may use formats that an older version rejects.
       - run: micromamba create -qy -c conda-forge -p "$RUNNER_TEMP/deny" cargo-deny
       - run: '"$RUNNER_TEMP/deny/bin/cargo-deny" --locked check advisories'

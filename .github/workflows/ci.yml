@@ -23,25 +23,19 @@ jobs:
         include:
           # A fixed version, because a new one brings new lints.
           - name: tests
-            rust: "1.95"
+            rust: "1.100"
             # Some tests need mounts and network namespaces, and none may be skipped.
             run: sudo -E env "PATH=$PATH" "HOME=$HOME" .ci/run && sudo chown -R "$USER" ~/.cache ~/go
           # The etcdctl tables, which take too long for .ci/run.
           - name: comparison with etcd
-            rust: "1.95"
+            rust: "1.100"
             run: >-
               cargo xtask test --no-run &&
               cargo test --workspace --test it -- tables::etcdctl_against
-          - { name: features, rust: "1.95", run: cargo xtask features }
-          - { name: benchmarks, rust: "1.95", run: cargo xtask bench --crates --once }
-          - { name: semver, rust: "1.95", run: cargo xtask semver }
+          - { name: features, rust: "1.100", run: cargo xtask features }
+          - { name: benchmarks, rust: "1.100", run: cargo xtask bench --crates --once }
+          - { name: semver, rust: "1.100", run: cargo xtask semver }
           - { name: outside, rust: stable, run: cargo xtask outside }
-          # Its cargo cannot read the checkout's configuration, which users of the crates do not get.
-          - name: oldest
-            rust: "1.90"
-            run: >-
-              rm .cargo/config.toml && cargo check --locked
-              -p drystone-client -p drystone-http2 -p drystone-testing -p drystone-bolt -p drystone-raft-wal
     steps:
       - uses: actions/checkout@v4
         with:

@@ -109,8 +109,8 @@ jobs:
           key: nightly-${{ matrix.name }}-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
           restore-keys: nightly-${{ matrix.name }}-
       - run: |
-          rustup toolchain install 1.95 --profile minimal
-          rustup default 1.95
+          rustup toolchain install 1.100 --profile minimal
+          rustup default 1.100
       - if: matrix.packages
         run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends ${{ matrix.packages }}
       - name: Run as root, which faults of disks and networks need
@@ -152,7 +152,7 @@ jobs:
             !~/.cache/drystone/node
           key: kubelet-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
           restore-keys: kubelet-
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - name: Run the scenarios
         run: |
           cluster=()
@@ -175,7 +175,7 @@ jobs:
   instructions:
     runs-on: ubuntu-24.04
     # The counts depend on the compilers and the C library: these are the ones they were recorded with.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
@@ -207,8 +207,8 @@ jobs:
           key: kubernetes-${{ env.KUBERNETES }}-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
       - name: Build the server, etcd and Kubernetes
         run: |
-          rustup toolchain install 1.95 --profile minimal
-          cargo +1.95 xtask build --release
+          rustup toolchain install 1.100 --profile minimal
+          cargo +1.100 xtask build --release
           etcd=$(tests/drystone-cluster/go/build)
           kubernetes=~/.cache/drystone/kubernetes
           [ -x "$kubernetes/kube-controller-manager" ] || tests/drystone-cluster/go/build-kubernetes \

@@ -26,7 +26,7 @@ jobs:
           - { arch: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
     # The binary includes this system's glibc and libstdc++. The images and local release builds use Debian 12 too.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
@@ -75,7 +75,7 @@ jobs:
         with:
           pattern: a*64
           path: target/binaries
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - name: Check that the tag matches the version
         if: github.ref_type == 'tag'
         run: test "v$(cargo pkgid drystone | sed 's/.*[#@]//')" = "$GITHUB_REF_NAME"

@@ -38,7 +38,7 @@ impl Sampler {
             |held: u64| if held >> COUNT_BITS == second >> COUNT_BITS { held } else { second };
         let counter = &self.counters[place];
         let held = counter
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |held| Some(count(held) + 1));
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |held| Some(count(held) + 1));
         let number = (count(held.unwrap_or(second)) - second) + 1;
         number <= FIRST || (number - FIRST).is_multiple_of(THEREAFTER)
     }

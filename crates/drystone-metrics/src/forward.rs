@@ -105,7 +105,7 @@ impl Both<AtomicU64, Counter> {
     fn update(&self, change: impl Fn(f64) -> f64) {
         let bits = |bits| Some(change(f64::from_bits(bits)).to_bits());
         let (Ok(before) | Err(before)) =
-            self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, bits);
+            self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, bits);
         let before = f64::from_bits(before);
         self.1.increment((change(before) as u64).saturating_sub(before as u64));
     }

@@ -26,7 +26,7 @@ impl Buckets {
         #[expect(clippy::cast_precision_loss, reason = "sums are rounded as it is")]
         let more = value * times as f64;
         let add = |sum: u64| Some((f64::from_bits(sum) + more).to_bits());
-        let _ = self.sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let _ = self.sum.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
     /// Each bound with the number of observations up to it; the last bound is infinite. An

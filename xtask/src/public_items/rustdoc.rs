@@ -47,7 +47,7 @@ pub(super) fn of_workspace(root: &Path) -> anyhow::Result<Current> {
 
 pub(super) fn read(json: &Path, name: &str) -> anyhow::Result<Current> {
     let library: Crate = serde_json::from_slice(&std::fs::read(json)?).context(
-        "this rustdoc writes another JSON format: use CI's Rust, as in `cargo +1.95 xtask`",
+        "this rustdoc writes another JSON format: use CI's Rust, as in `cargo +1.100 xtask`",
     )?;
     let api = public_api::Builder::from_rustdoc_json(json).omit_blanket_impls(true).build()?;
     let signatures = api.items().map(|item| (item.id(), signature(item))).collect();

@@ -36,7 +36,7 @@ const ETCD3: Library = Library {
 };
 /// It uses the JSON gateway.
 const ETCD3GW: Library =
-    Library { module: "etcd3gw", wanted: &["etcd3gw==2.7.0"], script: "python/etcd3gw_client.py" };
+    Library { module: "etcd3gw", wanted: &["etcd3gw==2.8.0"], script: "python/etcd3gw_client.py" };
 
 /// A Python with the library in it, under the target directory, made when it is not there.
 fn python(library: &Library) -> Result<PathBuf, String> {

@@ -71,7 +71,7 @@ impl Bucket {
 
     fn is_unmounted(&self) -> bool {
         let left = &self.unmounted_requests;
-        left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1)).is_ok()
+        left.try_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1)).is_ok()
     }
 
     fn check_access(&self, path: &Path) -> Result<()> {

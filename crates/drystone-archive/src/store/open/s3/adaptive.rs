@@ -47,7 +47,7 @@ impl Adaptive {
         let count_down = |left: u32| left.checked_sub(1);
         if self
             .batches_without_bulk
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
             .is_ok()
         {
             return remove_from(&self.fallback, paths).await;
