@@ -27,27 +27,10 @@ fn quote_char(out: &mut String, c: char) {
         '\r' => out.push_str("\\r"),
         '\t' => out.push_str("\\t"),
         '\u{b}' => out.push_str("\\v"),
-        c if printable(c) => out.push(c),
+        c if drystone_types::text::is_printable(c) => out.push(c),
         c if (c as u32) < 0x20 || c == '\u{7f}' => out.push_str(&format!("\\x{:02x}", c as u32)),
         c if (c as u32) < 0x1_0000 => out.push_str(&format!("\\u{:04x}", c as u32)),
         c => out.push_str(&format!("\\U{:08x}", c as u32)),
-    }
-}
-
-/// Whether Go prints a character unescaped. Rust escapes the same kinds of characters in
-/// `escape_debug` (controls, format and private characters, separators other than the space), and
-/// additionally combining marks, which Go prints.
-fn printable(c: char) -> bool {
-    match c {
-        ' ' => true,
-        '\u{ad}' | '\u{a0}' | '\'' => c == '\'',
-        c if c.is_control() => false,
-        c if c.is_whitespace() => false,
-        // After another character, a combining mark is not escaped.
-        c => {
-            let pair: String = ['a', c].iter().collect();
-            pair.escape_debug().count() == 2
-        }
     }
 }
 

@@ -104,9 +104,13 @@ pub fn escape(bytes: &[u8]) -> String {
     out
 }
 
-fn is_printable(letter: char) -> bool {
-    // Rust escapes a combining mark only at the start of a text.
-    matches!(letter, ' '..='~') || format!("a{letter}").escape_debug().count() == 2
+/// Whether a character is visible, or is the space. This is Go's `unicode.IsPrint`.
+#[doc(hidden)]
+#[must_use]
+pub fn is_printable(letter: char) -> bool {
+    use unicode_properties::{GeneralCategoryGroup as Group, UnicodeGeneralCategory as _};
+    matches!(letter, ' '..='~')
+        || !matches!(letter.general_category_group(), Group::Separator | Group::Other)
 }
 
 /// Writes each byte as `\xNN`.

@@ -196,7 +196,7 @@ impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.listed.name.as_str() {
             "" => write!(f, "member {}", self.id()),
-            name => write!(f, "member {}", name.escape_debug()),
+            name => write!(f, "member {}", drystone_types::text::escape(name.as_bytes())),
         }
     }
 }
