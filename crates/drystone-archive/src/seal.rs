@@ -58,7 +58,7 @@ impl Key {
             return None;
         }
         let mut key = [0; 32];
-        for (byte, digits) in key.iter_mut().zip(text.chunks_exact(2)) {
+        for (byte, digits) in key.iter_mut().zip(text.as_chunks::<2>().0) {
             let digit = |digit: u8| char::from(digit).to_digit(16);
             *byte = u8::try_from(digit(digits[0])? * 16 + digit(digits[1])?).ok()?;
         }

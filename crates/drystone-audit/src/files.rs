@@ -226,7 +226,7 @@ fn mode_without_acl(mode: u32, acl: &[u8]) -> u32 {
     const OWNING_GROUP: [u8; 2] = [4, 0];
 
     // After a version of four bytes, each entry has a tag, permissions and an ID, in little-endian order.
-    let mut entries = acl.get(4..).unwrap_or_default().chunks_exact(8);
+    let mut entries = acl.get(4..).unwrap_or_default().as_chunks::<8>().0.iter();
     let group = entries.find(|entry| entry[..2] == OWNING_GROUP).map_or(0, |entry| entry[2] & 0o7);
     mode & (!0o070 | u32::from(group) << 3)
 }

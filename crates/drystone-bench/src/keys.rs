@@ -26,9 +26,9 @@ impl Keys {
         let digits = (common.key_size as usize).saturating_sub(prefix.len());
         let mut state = common.seed;
         let mut pool = vec![0; POOL_BYTES];
-        for chunk in pool.chunks_exact_mut(8) {
+        for chunk in pool.as_chunks_mut().0 {
             state = state.wrapping_add(1);
-            chunk.copy_from_slice(&mix(state).to_le_bytes());
+            *chunk = mix(state).to_le_bytes();
         }
         Keys {
             prefix,

@@ -50,7 +50,7 @@ impl Progress {
         let mut progress = Progress::start(what, total, recorder.clone());
         if progress.bar.is_hidden() {
             progress.task = tokio::spawn(async move {
-                for minute in 1_u64.. {
+                for minute in 1..u64::MAX {
                     tokio::time::sleep(LINE_INTERVAL).await;
                     let done = recorder.done.load(Ordering::Relaxed);
                     let errors = recorder.failed();

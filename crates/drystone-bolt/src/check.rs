@@ -101,7 +101,7 @@ impl<R: ReadAt> Database<R> {
             count => (0, u64::from(count)),
         };
         let mut free = PageSet::new(self.pages());
-        let mut ids = bytes[HEADER..].chunks_exact(8).skip(first);
+        let mut ids = bytes[HEADER..].as_chunks::<8>().0.iter().skip(first);
         for _ in 0..count {
             let page = ids.next().and_then(|id| u64_at(id, 0)).ok_or(Flaw::Short.of(id))?;
             if !free.insert(page)? {

@@ -84,7 +84,6 @@ pub fn processors() -> usize {
 
 /// Ends the process as the signal would have, so that a shell sees 143 or 130 as with etcd. No signal kills the
 /// first process of a container by default, so that one ends with 0.
-#[must_use]
 pub fn die_by(signal: c_int) -> ExitCode {
     if std::process::id() == 1 {
         return ExitCode::SUCCESS;

@@ -46,7 +46,7 @@ impl Deletions {
         let members = MemberAuthors::of(inspector).await;
         let since = members.times.revision_at(since_ms).map_or(0, |(revision, _)| revision);
         let mut groups = Groups::default();
-        let mut unread = vec![since + 1..=i64::MAX];
+        let mut unread = Vec::from_iter(std::iter::once(since + 1..=i64::MAX));
         if with_backup {
             let read =
                 inspector.read_log(selection, LogStart::TimeMs(since_ms), i64::MAX, |change| {

@@ -155,7 +155,8 @@ impl DeferredPairs {
     }
 
     fn references(&self) -> impl Iterator<Item = Reference> {
-        self.0.chunks_exact(REFERENCE_BYTES).map(|mut bytes| {
+        self.0.as_chunks::<REFERENCE_BYTES>().0.iter().map(|bytes| {
+            let mut bytes = &bytes[..];
             let revision = Revision { main: bytes.get_i64(), sub: bytes.get_i64() };
             (revision, Some(bytes.get_u32() as usize).filter(|length| *length > 0))
         })

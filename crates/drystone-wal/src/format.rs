@@ -198,10 +198,15 @@ impl RecordHeader {
         let words = &bytes[SEGMENT_AT..][..places * RECORD_ALIGN as usize];
         // Blocks without an early exit, so that the compiler can vectorise the comparison.
         let holds = |block: &[u8]| {
-            block.chunks_exact(8).fold(false, |found, word| found | (get64(word, 0) == segment))
+            block
+                .as_chunks::<8>()
+                .0
+                .iter()
+                .fold(false, |found, word| found | (get64(word, 0) == segment))
         };
         let block = words.chunks(FIND_BYTES).position(holds)? * FIND_BYTES;
-        let word = words[block..].chunks_exact(8).position(|word| get64(word, 0) == segment)?;
+        let word =
+            words[block..].as_chunks::<8>().0.iter().position(|word| get64(word, 0) == segment)?;
         Some(block + word * RECORD_ALIGN as usize)
     }
 }

@@ -52,8 +52,8 @@ impl Base {
             self.start.term.0,
         ];
         let mut out = [0; BASE_FIXED];
-        for (slot, word) in out.chunks_exact_mut(8).zip(words) {
-            slot.copy_from_slice(&word.to_le_bytes());
+        for (slot, word) in out.as_chunks_mut().0.iter_mut().zip(words) {
+            *slot = word.to_le_bytes();
         }
         out
     }

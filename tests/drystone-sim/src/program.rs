@@ -1,5 +1,4 @@
 //! What the command does, a file for each way to use it.
-#![expect(clippy::print_stdout, reason = "a command answers on standard output")]
 
 pub(crate) mod campaign;
 pub(crate) mod mutants;

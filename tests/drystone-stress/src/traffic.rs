@@ -36,7 +36,7 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     let (mut turns, mut calls) = (interval(period), JoinSet::new());
-    for n in 0.. {
+    for n in 0..u64::MAX {
         turns.tick().await;
         calls.spawn(call(n));
         while calls.try_join_next().is_some() {}

@@ -81,7 +81,7 @@ impl Compactor {
     }
 
     pub(super) async fn run(&mut self) -> Infallible {
-        let Some(interval) = self.args.compact_every else { return std::future::pending().await };
+        let Some(interval) = self.args.compact_every else { std::future::pending().await };
         let mut due = Instant::now() + interval;
         // What the metric shows when all compactions have ended.
         let mut expected = self.env.wire(0).metric(ENDED).await;

@@ -188,7 +188,7 @@ fn a_delete_of_two_keys_is_one_response_with_what_was_there() {
     fixture.publish(&batch);
     let responses = fixture.drain(stream);
     assert_eq!(counts(&responses), [2]);
-    for (event, value) in responses[0].events.iter().zip([b'1', b'2']) {
+    for (event, value) in responses[0].events.iter().zip(*b"12") {
         assert_eq!(event[..2], [0x08, 0x01]);
         assert_eq!(event.last(), Some(&value));
     }

@@ -1,7 +1,5 @@
 //! What users of released versions rely on.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 mod ctl;
 mod flags;
 mod monitoring;

@@ -1,7 +1,5 @@
 //! Client libraries of other languages.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use drystone_cluster::{Cluster, Launch, Program};
 use std::path::{Path, PathBuf};
 use std::process::Command;

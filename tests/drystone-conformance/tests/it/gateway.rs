@@ -1,7 +1,5 @@
 //! The JSON table: Drystone answers as etcd 3.7.5 did, and the installed etcd as its version may.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use drystone_cluster::Program;
 use drystone_conformance::Report;
 use drystone_conformance::gateway::{self, Story};

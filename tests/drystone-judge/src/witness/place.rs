@@ -132,11 +132,11 @@ impl Places {
         if !history.operations.iter().all(is_known) {
             return;
         }
-        for position in 1..=replay.end() {
+        for (position, named) in (1..).zip(&self.named[1..=replay.end()]) {
             let Some(command) = &replay.entry(position).command else { continue };
             let changes =
                 command.put.is_some() || command.delete_range.is_some() || command.txn.is_some();
-            if changes && self.named[position].is_none() {
+            if changes && named.is_none() {
                 verdict.add(
                     super::CHECKER,
                     "not-requested",

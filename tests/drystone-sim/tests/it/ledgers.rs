@@ -1,6 +1,5 @@
 //! regressions.md, destructive-steps.md and advisories.md list the tests that guard against each bug. These tests
 //! and mutants must exist.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use drystone_sim::faults::MUTANTS;
 use std::collections::BTreeSet;

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 /// All plans that are kept in the tree.
 fn kept() -> Vec<(PathBuf, SavedPlan)> {
-    #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("regress");
     let files = std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
     let mut paths: Vec<PathBuf> =

@@ -1,5 +1,4 @@
 //! The tables of marks and mutants match the sources.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use drystone_sim::faults::MUTANTS;
 use drystone_sim::marks::{OUT_OF_REACH, in_sources};

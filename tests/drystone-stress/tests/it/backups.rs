@@ -1,7 +1,5 @@
 //! Snapshots and continuous backups of real servers, through `drystone utl`.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use crate::{alone, options};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Cluster, Launch, Program, Stop};

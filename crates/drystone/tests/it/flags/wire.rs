@@ -95,7 +95,7 @@ impl Silent {
 
 /// A setting in the payload of a frame.
 pub(super) fn setting(payload: &[u8], wanted: u16) -> Option<u32> {
-    payload.chunks_exact(6).find_map(|item| {
+    payload.as_chunks::<6>().0.iter().find_map(|item| {
         let (id, value) = item.split_at(2);
         let is_wanted = u16::from_be_bytes(id.try_into().unwrap()) == wanted;
         is_wanted.then(|| u32::from_be_bytes(value.try_into().unwrap()))

@@ -92,7 +92,7 @@ async fn after_kills_each_trail_has_exactly_the_changes_that_a_watcher_saw_with_
     for user in ["ann", "bob"] {
         let kv = client_of(&site.cluster, user).await.kv();
         writers.spawn(async move {
-            for n in 0.. {
+            for n in 0..u32::MAX {
                 let key = |n: u32| format!("/{user}/{}/{}", n % 3, n % 11);
                 // A call that fails may have been applied all the same.
                 match n % 7 {

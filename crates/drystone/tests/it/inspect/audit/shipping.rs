@@ -58,7 +58,7 @@ async fn work(site: &mut Site, name: &str) -> Vec<Change> {
     let watcher = watch(&site.cluster.client(), revision + 1);
     let kv = site.kv.clone();
     let writer = tokio::spawn(async move {
-        for n in 0_u32.. {
+        for n in 0..u32::MAX {
             drop(kv.put(format!("/busy/{}", n % 7), "v").await);
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

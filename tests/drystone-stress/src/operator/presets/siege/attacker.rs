@@ -204,7 +204,7 @@ fn run(target: &Arc<Target>, stopped: oneshot::Receiver<()>) -> f64 {
 /// Attacks on one connection, and reconnects when the server closes it.
 async fn attack(target: Arc<Target>, n: usize) {
     // Each time from the next address, so that none is the only one that is refused.
-    for attempt in n.. {
+    for attempt in n..usize::MAX {
         match timeout(CONNECT_MAX, target.connect(attempt)).await {
             Ok(Ok(stream)) => {
                 target.counters.0.lock().opened += 1;

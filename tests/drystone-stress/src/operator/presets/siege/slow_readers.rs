@@ -72,7 +72,7 @@ fn windows(bytes: &[u8]) -> (usize, usize) {
         match (head[3], &head[5..9]) {
             (WINDOW_UPDATE, [0, 0, 0, 0]) => of_connection += number(payload),
             (SETTINGS, _) => {
-                for setting in payload.chunks_exact(6) {
+                for setting in payload.as_chunks::<6>().0 {
                     if setting[..2] == INITIAL_WINDOW_SIZE.to_be_bytes() {
                         of_stream = number(&setting[2..]);
                     }
