@@ -54,6 +54,9 @@ fn harmless_unknown_keys_cause_only_a_warning() {
         let (text, code) = check("--settings-dir", yaml, &[], &[]);
         assert!(code == 0 && text.contains("ignored an unknown key"), "{yaml}: {text}");
     }
+    let (text, _) = check("--settings-dir", "backup_url: file:///b", &[], &[]);
+    assert!(text.contains("use the top-level key backup-url"), "{text}");
+
     for yaml in ["cert-file:", "---\nname: a\n---\n", include_str!("../../testdata/etcd.conf.yml")]
     {
         let (text, code) = check("--settings-dir", yaml, &[], &[]);
