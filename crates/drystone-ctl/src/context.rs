@@ -251,11 +251,8 @@ impl Context<'_> {
                 continue;
             };
             if self.flags.changed(flag.name) {
-                let message = "conflicting environment variable is shadowed by corresponding \
-                               command-line flag (either unset environment variable or disable \
-                               flag))";
-                self.log("fatal", message, &name);
-                return Err(Failure::silent(Exit::ERROR));
+                // etcdctl exits instead, so that no flag could override a sourced `env` file.
+                continue;
             }
             if let Err(reason) = self.flags.set(flag, &value) {
                 let message = format!("environment variable ignored: {reason}");

@@ -99,17 +99,13 @@ async fn dispatch(
     let flags = match (Values::read(&resolved.flags(), &resolved.args), &resolved.unknown) {
         // `--help` after an unknown command still prints the help.
         (Err(ParseError::Help), _) => return print(io, cli::help(program, &resolved.path)),
-        (_, Some(arg)) if resolved.path.len() == 1 => return Err(unknown_command(program, arg)),
-        // Other groups print their help and succeed, as in etcdctl. Here that would pass for a backup
-        // that was saved, checked or restored.
-        (_, Some(arg)) if resolved.command().name == "snapshot" => {
-            let message = format!(
-                "unknown command {arg:?} for \"{program} snapshot\": the only subcommand is \
-                 save. For restore and status, use drystone utl (etcdutl)"
-            );
-            return Err(Failure::new(Exit::ERROR, message));
+        // Below a group, etcdctl prints the help and succeeds. That would pass for a backup that was saved, or for
+        // a member that can be stopped.
+        (_, Some(arg)) => return Err(unknown_command(program, &resolved.path, arg)),
+        (Err(error), _) => {
+            let message = drystone_go::flags::in_plain_words(program, &error.to_string());
+            return Err(bad_usage(program, &resolved, message));
         }
-        (Err(error), _) => return Err(bad_usage(program, &resolved, error.to_string())),
         (Ok(flags), _) => flags,
     };
     match resolved.command().action {
@@ -117,8 +113,8 @@ async fn dispatch(
         Some(Action::Help) => {
             let Resolved { path, unknown, .. } = cli::resolve(&ROOT, &flags.args);
             match unknown {
-                Some(arg) if path.len() == 1 => Err(unknown_command(program, &arg)),
-                _ => print(io, cli::help(program, &path)),
+                Some(arg) => Err(unknown_command(program, &path, &arg)),
+                None => print(io, cli::help(program, &path)),
             }
         }
         Some(Action::Completion) => match completion::script(&flags.args) {
@@ -150,9 +146,14 @@ fn print(io: &mut Io, text: impl AsRef<[u8]>) -> Result<Exit, Failure> {
     Ok(Exit::SUCCESS)
 }
 
-fn unknown_command(program: &str, arg: &str) -> Failure {
-    let near = ROOT.suggestions(arg);
+fn unknown_command(program: &str, path: &[&Command], arg: &str) -> Failure {
+    let group = path[path.len() - 1];
+    let program = path[1..].iter().fold(program.to_owned(), |words, it| words + " " + it.name);
+    let near = group.suggestions(arg);
     let mut after = String::new();
+    if group.name == "snapshot" {
+        after += "For restore and status, use drystone utl (etcdutl).\n";
+    }
     if !near.is_empty() {
         after += "\nDid you mean this?\n";
         for name in near {

@@ -22,5 +22,7 @@ pub use command::{Found, find};
 pub use help::help;
 pub use matches::matches;
 pub use split::ParseError;
+#[doc(hidden)]
+pub use split::in_plain_words;
 pub use table::{Flag, Kind};
 pub use values::Values;

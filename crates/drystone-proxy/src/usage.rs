@@ -27,6 +27,10 @@ impl Program {
             Err(ParseError::Help) if is_start => {
                 Err(print(&format!("{}\n\n{}\n{}\n", self.about, self.usage(), self.examples)))
             }
+            Ok(_) if let Some(word) = found.unknown => Err(fail(&format!(
+                "Error: unknown command {word:?} for \"drystone {}\": the only subcommand is start",
+                self.name
+            ))),
             Ok(_) | Err(ParseError::Help) => Err(print(&self.group_help())),
             Err(error) if is_start => {
                 Err(fail(&format!("Error: {error}\n{}\n{error}", self.usage())))
@@ -46,15 +50,11 @@ impl Program {
     fn group_help(&self) -> String {
         let Self { name, group_about, about, examples, .. } = *self;
         let commands = flags::help(&[("start", about)], &[]);
-        format!("{group_about}\n\nUsage:\n  drystone {name} [command]\n\n{commands}\n{examples}\n")
+        format!("{group_about}\n\nUsage: drystone {name} [command]\n\n{commands}\n{examples}\n")
     }
 
     fn usage(&self) -> String {
-        format!(
-            "Usage:\n  drystone {} start [flags]\n\n{}",
-            self.name,
-            flags::help(&[], self.flags)
-        )
+        format!("Usage: drystone {} start [flags]\n\n{}", self.name, flags::help(&[], self.flags))
     }
 }
 

@@ -30,7 +30,7 @@ pub(crate) fn execute(
         Err(error) => {
             // Help goes to standard output, everything else is an error of exit code 1 as in etcdutl.
             match error.to_string().strip_prefix("error: ") {
-                Some(message) => eprint!("Error: {message}"),
+                Some(message) => eprint!("Error: {}", flags::in_plain_words(program, message)),
                 None => drop(error.print()),
             }
             return ExitCode::from(u8::from(error.use_stderr()));

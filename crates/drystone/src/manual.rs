@@ -76,8 +76,15 @@ pub(crate) fn describe() -> Command {
 /// `drystone completion SHELL`.
 pub(crate) fn completion(args: Vec<OsString>) -> anyhow::Result<()> {
     let wanted = Completion::parse_from(args);
-    clap_complete::generate(wanted.shell, &mut describe(), "drystone", &mut std::io::stdout());
-    Ok(())
+    let mut script = Vec::new();
+    clap_complete::generate(wanted.shell, &mut describe(), "drystone", &mut script);
+
+    // The other shells offer flags only after a dash. In bash, the server's flags would bury the commands.
+    let script = String::from_utf8(script)?.replace(
+        r#"compgen -W "${opts}" -- "${cur}""#,
+        r#"compgen -W "${opts}" -X "$([[ -n ${cur} ]] || echo '-*')" -- "${cur}""#,
+    );
+    Ok(std::io::Write::write_all(&mut std::io::stdout(), script.as_bytes())?)
 }
 
 /// `drystone man DIRECTORY`.

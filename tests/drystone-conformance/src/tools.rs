@@ -34,12 +34,17 @@ $ role grant-permission r readwrite a
 $ compaction 4
 ";
 /// Cases of [`crate::commands`] in which the tools differ by choice: story, case, reason.
-const EXPLAINED: [(&str, &str, &str); 2] = [
+const EXPLAINED: [(&str, &str, &str); 3] = [
     ("errors", "missing and extra arguments", "the help texts are worded differently"),
     (
         "cluster",
         "invalid membership changes are rejected",
         "for a URL without a scheme, etcdctl prints an error message from Go's URL parser",
+    ),
+    (
+        "cluster",
+        "`move-leader` with a missing or invalid member ID",
+        "Drystone accepts names, so its error lists the members",
     ),
 ];
 /// What etcd's client logs when a call fails, and while it saves a snapshot.

@@ -32,5 +32,5 @@ pub(crate) fn usage(program: &str, path: &[&'static Command]) -> String {
     let all: Vec<Flag> = command.flags.iter().chain(shared).copied().collect();
     let children =
         Vec::from_iter(command.children.iter().map(|child| (child.name, child.summary())));
-    format!("Usage:\n  {}\n\n{}", words.join(" "), flags::help(&children, &all))
+    format!("Usage: {}\n\n{}", words.join(" "), flags::help(&children, &all))
 }

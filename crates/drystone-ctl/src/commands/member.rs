@@ -51,7 +51,7 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
 pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [member] = exact_args(context, "member ID is not provided")?;
     let session = context.session(CHANGES, Limit::Command).await?;
-    let id = member_id(&session.client, &member, bad_member_id).await?;
+    let id = member_id(&session.client, &member).await?;
     let request = pb::MemberRemoveRequest { id };
     let response = session.client.member_remove(request).await?;
     let header = response.header;
@@ -66,7 +66,7 @@ pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let keeps_urls = priority.is_some() && !context.flags.changed("peer-urls");
     let peer_ur_ls = if keeps_urls { Vec::new() } else { peer_urls(context)? };
     let session = context.session(CHANGES, Limit::Command).await?;
-    let id = member_id(&session.client, &member, bad_member_id).await?;
+    let id = member_id(&session.client, &member).await?;
     // First, because a cluster that refuses it must stay unchanged.
     if let Some(priority) = priority {
         priority::set(&session.client, id, priority).await?;
@@ -94,7 +94,7 @@ pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
 pub(crate) async fn promote(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [member] = exact_args(context, "member ID is not provided")?;
     let session = context.session(CHANGES, Limit::Command).await?;
-    let id = member_id(&session.client, &member, bad_member_id).await?;
+    let id = member_id(&session.client, &member).await?;
     let request = pb::MemberPromoteRequest { id };
     let response = session.client.member_promote(request).await?;
     let header = response.header;
@@ -110,7 +110,7 @@ pub(crate) async fn move_leader(context: &mut Context<'_>) -> Result<Exit, Failu
     let endpoints = context.endpoints(&settings).await?;
     for endpoint in &endpoints {
         let client = settings.client(std::slice::from_ref(endpoint)).await?;
-        let to = member_id(&client, &target, Failure::arguments).await?;
+        let to = member_id(&client, &target).await?;
         let status = client.status(pb::StatusRequest {}).await?;
         if status.header.unwrap_or_default().member_id != status.leader {
             continue;
@@ -124,12 +124,8 @@ pub(crate) async fn move_leader(context: &mut Context<'_>) -> Result<Exit, Failu
     Err(Failure::arguments(format!("no leader endpoint given at [{endpoints}]")))
 }
 
-/// The ID of the member that `text` names. An unknown name gets etcdctl's error for an invalid ID.
-async fn member_id(
-    client: &drystone_client::Client,
-    text: &str,
-    invalid: fn(String) -> Failure,
-) -> Result<u64, Failure> {
+/// The ID of the member that `text` names.
+async fn member_id(client: &drystone_client::Client, text: &str) -> Result<u64, Failure> {
     // Short names such as `db1` are valid hexadecimal numbers too.
     const ID_DIGITS_MIN: usize = 13;
     let id = go::read::id(text);
@@ -142,12 +138,10 @@ async fn member_id(
         Vec::from_iter(list.members.into_iter().map(drystone_admin::survey::from_member_list));
     match drystone_admin::survey::find(&members, text).map_err(Failure::arguments)? {
         Some(member) => Ok(member.id),
-        None => id.map_err(invalid),
+        None => {
+            id.map_err(|_| Failure::arguments(drystone_admin::survey::not_found(&members, text)))
+        }
     }
-}
-
-fn bad_member_id(reason: String) -> Failure {
-    Failure::arguments(format!("bad member ID arg ({reason}), expecting ID in Hex"))
 }
 
 fn peer_urls(context: &Context<'_>) -> Result<Vec<String>, Failure> {

@@ -205,7 +205,7 @@ async fn flags_that_are_refused() {
     ] {
         let (code, out, err) = line(args).await;
         assert_eq!((code, out.as_str()), (1, ""), "{args}");
-        assert!(err.starts_with(&format!("Error: {message}\nUsage:\n")), "{args}: {err}");
+        assert!(err.starts_with(&format!("Error: {message}\nUsage: ")), "{args}: {err}");
     }
 }
 
@@ -227,13 +227,31 @@ async fn commands_that_do_not_exist() {
 }
 
 #[tokio::test]
+async fn an_unknown_subcommand_fails_in_every_group() {
+    let (code, out, err) = line("member canstop m1").await;
+    assert_eq!((code, out.as_str()), (1, ""));
+    assert_eq!(
+        err,
+        "Error: unknown command \"canstop\" for \"etcdctl member\"\n\nDid you mean this?\n\tcan-stop\n\n\
+         Run 'etcdctl member --help' for usage.\n"
+    );
+
+    let root = drystone_ctl::describe("ctl");
+    for group in root.get_subcommands().filter(|it| it.has_subcommands()) {
+        for args in ["{} nonsense", "help {} nonsense"].map(|it| it.replace("{}", group.get_name()))
+        {
+            let (code, _, err) = line(&args).await;
+            assert!(code == 1 && err.contains("unknown command \"nonsense\""), "{args}: {err}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn help_goes_to_standard_output() {
-    for args in
-        ["", "lease", "lease foo", "help", "help get", "get --help", "-h", "mem -h", "get k -h"]
-    {
+    for args in ["", "lease", "help", "help get", "get --help", "-h", "mem -h", "get k -h"] {
         let (code, out, err) = line(args).await;
         assert_eq!((code, err.as_str()), (0, ""), "{args}");
-        assert!(out.contains("Usage:\n"), "{args}: {out}");
+        assert!(out.contains("Usage: "), "{args}: {out}");
     }
     let (code, out, _) = line("version").await;
     assert_eq!(code, 0);
@@ -268,11 +286,9 @@ async fn environment() {
     let env = &[("ETCDCTL_WRITE_OUT", ""), ("ETCDCTL_API", "3")];
     let (code, _, err) = get(env, &["get", "k", "--endpoints="]).await;
     assert_eq!((code, err.as_str()), (2, "Error: etcdclient: no available endpoints\n"));
-    // Both the variable and the flag: a fatal error.
-    let (code, _, err) =
-        get(&[("ETCDCTL_ENDPOINTS", "a:1")], &["get", "k", "--endpoints", "b:1"]).await;
-    assert_eq!(code, 1);
-    assert!(err.contains("\"level\":\"fatal\"") && err.contains("ETCDCTL_ENDPOINTS"), "{err}");
+    // A flag overrides its variable.
+    let (code, _, err) = get(&[("ETCDCTL_ENDPOINTS", "a:1")], &["get", "k", "--endpoints="]).await;
+    assert_eq!((code, err.as_str()), (2, "Error: etcdclient: no available endpoints\n"));
     // Unknown or invalid: a warning, and the command continues.
     let env = &[("ETCDCTL_FOO", "1"), ("ETCDCTL_DIAL_TIMEOUT", "abc")];
     let (code, _, err) = get(env, &["get", "k", "--endpoints="]).await;

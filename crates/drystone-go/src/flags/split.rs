@@ -14,6 +14,25 @@ pub enum ParseError {
     Bad(String),
 }
 
+/// A message about a flag, with what the flag expects in place of the error of Go's parser. Under the names of etcd's
+/// programs the message stays, because scripts may depend on it.
+#[doc(hidden)]
+#[must_use]
+pub fn in_plain_words(program: &str, message: &str) -> String {
+    const EXPECTED: [(&str, &str); 4] = [
+        (": strconv.ParseBool: ", "true or false"),
+        (": strconv.ParseInt: ", "a whole number"),
+        (": strconv.ParseUint: ", "a whole number that is not negative"),
+        (": time: ", "a duration with a unit, such as 30s or 5m"),
+    ];
+    let (line, rest) = message.split_at(message.find('\n').unwrap_or(message.len()));
+    let plain = EXPECTED.into_iter().find_map(|(error, expected)| {
+        let expected = if line.ends_with("out of range") { "a smaller number" } else { expected };
+        Some(format!("{}: expected {expected}{rest}", line.rsplit_once(error)?.0))
+    });
+    plain.filter(|_| !program.starts_with("etcd")).unwrap_or_else(|| message.to_owned())
+}
+
 /// The arguments of one command, sorted.
 #[derive(Debug, Default)]
 pub(super) struct Split<'a> {

@@ -283,6 +283,21 @@ mod tests {
         assert_eq!((bad("-h"), bad("a --help")), ("help".into(), "help".into()));
     }
 
+    #[test]
+    fn plain_messages_say_what_is_expected() {
+        for (arg, expected) in [
+            ("--rev=x", "a whole number"),
+            ("--size=-1", "a whole number that is not negative"),
+            ("--size=4294967296", "a smaller number"),
+            ("--command-timeout=1", "a duration with a unit, such as 30s or 5m"),
+            ("-i=x", "true or false"),
+        ] {
+            assert_eq!(crate::flags::in_plain_words("etcdctl", &bad(arg)), bad(arg));
+            let message = crate::flags::in_plain_words("drystone ctl", &bad(arg));
+            assert!(message.ends_with(&format!("\" flag: expected {expected}")), "{message}");
+        }
+    }
+
     proptest! {
         #[test]
         fn never_panics(args: Vec<Vec<u8>>) {
