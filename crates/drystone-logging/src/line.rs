@@ -172,6 +172,9 @@ impl Fields {
         if self.name(name) {
             text(&mut self.written, value);
         }
+        if let Some(member) = crate::names::of(name, value) {
+            self.text(&format!("{name}-name"), &member);
+        }
     }
 
     /// Adds a number.

@@ -37,8 +37,8 @@ impl Sampler {
         let count =
             |held: u64| if held >> COUNT_BITS == second >> COUNT_BITS { held } else { second };
         let counter = &self.counters[place];
-        let held = counter
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, |held| Some(count(held) + 1));
+        let held =
+            counter.try_update(Ordering::Relaxed, Ordering::Relaxed, |held| Some(count(held) + 1));
         let number = (count(held.unwrap_or(second)) - second) + 1;
         number <= FIRST || (number - FIRST).is_multiple_of(THEREAFTER)
     }

@@ -6,6 +6,7 @@ use super::record::Record;
 use super::sampler::short_key;
 use crate::metrics::{CODES, Calls};
 use drystone_api::activitypb::SlowCall;
+use drystone_api::methods::{Inspection, Method};
 use drystone_go::format_duration;
 use drystone_logging::timestamp;
 use std::sync::atomic::Ordering;
@@ -139,11 +140,12 @@ pub(super) fn log_request(
     took: Duration,
     slow: Duration,
 ) {
-    let is_slow = took > slow;
+    let method = record.series.method;
+    // `top` and the console ask for a second of samples.
+    let is_slow = took > slow && method != Method::Inspection(Inspection::Load);
     if !is_slow && LevelFilter::current() < LevelFilter::DEBUG {
         return;
     }
-    let method = record.series.method;
     if !method.is_unary() {
         return;
     }

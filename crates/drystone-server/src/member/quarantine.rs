@@ -95,6 +95,6 @@ fn log_quarantined(revision: i64) {
         revision,
         "this member's data is corrupted, or differs from the majority starting at the logged \
          revision. The member is quarantined and serves no clients. If it does not repair itself, \
-         stop it, remove it from the cluster, and add it again with an empty data directory"
+         replace it with `drystone ctl member replace`"
     );
 }

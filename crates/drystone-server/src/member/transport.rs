@@ -11,6 +11,7 @@ pub(crate) fn follow(transport: &Transport, membership: &Membership) {
         }
     }
     for member in membership.members() {
+        drystone_logging::name_member(member.id, &member.name);
         transport.add_peer(member.member_id(), parse_urls(&member.peer_urls));
     }
 }
