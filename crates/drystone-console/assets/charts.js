@@ -65,11 +65,30 @@ function followClicks(plot) {
   let pressedAt = 0;
   plot.over.addEventListener("pointerdown", ({ clientX }) => (pressedAt = clientX));
   plot.over.addEventListener("pointerup", ({ clientX, offsetX, button }) => {
-    const end = plot.data[0][plot.posToIdx(offsetX)];
-    if (button !== 0 || Math.abs(clientX - pressedAt) >= DRAG_PIXELS_MIN || !end) return;
-    // A second less at each end keeps the neighboring points out.
-    const [from, to] = [end - POINT_MS + 1_000, end - 1_000].map((ms) => new Date(ms).toISOString());
-    location.assign(`./load?${new URLSearchParams({ from, to })}`);
+    if (button === 0 && Math.abs(clientX - pressedAt) < DRAG_PIXELS_MIN) showLoad(plot, plot.posToIdx(offsetX));
+  });
+}
+
+/** @param {uPlot} plot @param {number} at */
+function showLoad(plot, at) {
+  const end = plot.data[0][at];
+  if (!end) return;
+  // A second less at each end keeps the neighboring points out.
+  const [from, to] = [end - POINT_MS + 1_000, end - 1_000].map((ms) => new Date(ms).toISOString());
+  location.assign(`./load?${new URLSearchParams({ from, to })}`);
+}
+
+/** The arrow keys select a point, which the legend shows, and Enter opens its load. @param {uPlot} plot @param {Data} data @param {string} name */
+function followKeys(plot, { hasLoad }, name) {
+  Object.assign(plot.root, { tabIndex: 0, role: "group", ariaLabel: `Chart: ${name}. The arrow keys select a point.` });
+  plot.root.addEventListener("keydown", (event) => {
+    const last = plot.data[0].length - 1;
+    const at = plot.cursor.idx ?? last + 1;
+    const next = { ArrowLeft: at - 1, ArrowRight: at + 1, Home: 0, End: last }[event.key];
+    if (event.key === "Enter" && hasLoad) showLoad(plot, Math.min(at, last));
+    if (next === undefined || last < 0) return;
+    event.preventDefault();
+    plot.setCursor({ left: plot.valToPos(plot.data[0][Math.max(0, Math.min(next, last))], "x"), top: 0 });
   });
 }
 
@@ -86,7 +105,7 @@ function create(name, data, place) {
       x: { range: () => [Math.min(current().times[0] ?? Infinity, (current().times.at(-1) ?? Date.now()) - SPAN_MS_MIN), current().times.at(-1) ?? Date.now()] },
       y: { range: (_plot, _min, max) => [0, 1.1 * max || 1] },
     },
-    axes: [{ ...axis, size: 24, space: 70, values: (_plot, times, _axis, _space, stepMs) => times.map((ms) => clock(ms, stepMs)) }, { ...axis, space: 28 }],
+    axes: [{ ...axis, size: 24, space: 70, values: (_plot, times, _axis, _space, stepMs) => times.map((ms) => clock(ms, stepMs)) }, { ...axis, size: 64, space: 28, values: (_plot, values) => values.map((value) => `${uPlot.fmtNum(value)}${data.unit}`) }],
     series: [
       { label: "time", value: (_plot, ms) => (ms ? formatTime(new Date(ms)).slice(11) : "–") },
       ...data.labels.map((label, at) => ({
@@ -96,7 +115,9 @@ function create(name, data, place) {
     ],
     hooks: { draw: [(plot) => drawMarks(plot, current().marks)], setSelect: [showChanges], ready: data.hasLoad ? [followClicks] : [] },
   };
-  return new uPlot(options, points(data), place);
+  const plot = new uPlot(options, points(data), place);
+  followKeys(plot, data, name);
+  return plot;
 }
 
 /** @param {HTMLElement} place */

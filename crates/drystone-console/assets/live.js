@@ -23,7 +23,7 @@ export function showTrouble(html) {
 
 /** Replaces a part, and keeps the focus and what is scrolled. @param {HTMLElement} part @param {string} html */
 function replace(part, html) {
-  const stops = () => all("a, .scroll", part);
+  const stops = () => all("a, .scroll, .uplot", part);
   const name = (/** @type {Element} */ it) => it.getAttribute("href") ?? it.ariaLabel;
   const before = stops().filter((it) => it.scrollLeft || it === document.activeElement)
     .map((it) => ({ id: name(it), left: it.scrollLeft, hasFocus: it === document.activeElement }));

@@ -105,9 +105,15 @@ fn parts(usage: &Usage) -> Vec<Part<'_>> {
         .iter()
         .chain(usage.most_rewritten_keys.iter().filter(|it| !usage.largest_keys.contains(it)));
     let is_below = |space: &Space, prefix: &Space| space.name.starts_with(&prefix.name);
+    // A prefix with many small children would mostly vanish among "all others".
     let is_split = |prefix: &Space| {
+        let is_child = |it: &&Space| {
+            let rest = it.name.strip_prefix(&prefix.name[..]).unwrap_or_default();
+            rest.iter().filter(|byte| **byte == b'/').count() == 1
+        };
+        let children = usage.prefixes.iter().filter(is_child).take(TILES_MAX / 2);
         prefix.bytes() > usage.total.bytes() / 2
-            && usage.prefixes.iter().any(|it| it != prefix && is_below(it, prefix))
+            && children.map(Space::bytes).sum::<u64>() > prefix.bytes() / 4 * 3
     };
     let prefixes = usage.prefixes.iter().filter(|it| !is_split(it)).map(|it| ("space", it));
     let mut all: Vec<Part<'_>> = prefixes.chain(keys.map(|it| ("key", it))).collect();
@@ -181,4 +187,19 @@ fn areas(sizes: &[u64], area @ [x, y, width, height]: [f64; 4]) -> Vec<[f64; 4]>
         }
     };
     [areas(first, a), areas(second, b)].concat()
+}
+
+#[cfg(test)]
+#[test]
+fn a_large_prefix_is_split_only_if_its_parts_would_be_visible() {
+    let largest = |namespaces: u64| {
+        let space =
+            |name: String, live_bytes| Space { name: name.into(), live_bytes, ..Space::default() };
+        let mut prefixes = vec![space("/pods/".into(), 900)];
+        prefixes.extend((0..namespaces).map(|n| space(format!("/pods/{n}/"), 900 / namespaces)));
+        let usage = Usage { total: space(String::new(), 1_000), prefixes, ..Usage::default() };
+        escape(&parts(&usage)[0].1.name)
+    };
+    assert_eq!(largest(3), "/pods/0/");
+    assert_eq!(largest(300), "/pods/");
 }
