@@ -1,108 +1,236 @@
-//! What `cluster status` reports as wrong.
+//! The one place that decides what is wrong with a cluster. Members only report facts.
+//!
+//! `cluster status`, the console, `utl doctor` and the metric `drystone_finding` all show these findings. Each
+//! [`Check`] has an entry in `docs/operate/runbook.md`.
+
+mod links;
+mod member;
+#[cfg(test)]
+mod tests;
+
+pub use links::failing_links;
+pub use member::{of_member, of_quota};
 
 use crate::quorum::{failures_tolerated, has_quorum};
 use crate::replace::how_to_add;
-use crate::survey::{details, label, labels, problem, runs_older_release, voters};
-use drystone_api::adminpb::{ClusterSurvey, Details, Member};
+use crate::survey::{details, is_leader, label, labels, runs_older_release, voters};
+use drystone_api::adminpb::{ClientLoad, ClusterSurvey, Member};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-const DAY_SECONDS: i64 = 24 * 60 * 60;
-const CERTIFICATE_DAYS_MIN: i64 = 14;
-const BACKUP_AGE_SECONDS_MAX: u64 = 15 * 60;
+/// Shorter stalls and link failures are normal during an election or a restart.
+const LASTING_MS: u64 = 5_000;
+/// So many bytes cost about as much as one more request.
+const BYTES_PER_CALL: u64 = 4 << 10;
+const BUSY_WEIGHT_MIN: u64 = 50;
 
 /// The number is the exit code, as for monitoring plugins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
+    /// Worth knowing, but no reason to stop a script: a past event, or an early sign.
+    Notice = 0,
     Warning = 1,
     Critical = 2,
 }
 
-pub type Finding = (Severity, String);
+/// What a finding is about. Alerts and scripts rely on the names, so they never change.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray,
+)]
+#[strum(serialize_all = "snake_case")]
+pub enum Check {
+    // Only a survey of all members shows these.
+    StatusUnknown,
+    EndpointUnreachable,
+    SeparateCluster,
+    NoQuorum,
+    NoTolerance,
+    OnlyVoter,
+    Alarm,
+    MemberUnreachable,
+    LinkSlow,
+    ClockSkew,
+    OlderRelease,
+    SettingsDiffer,
+    // A member knows these by itself.
+    LinkFailing,
+    MemberNotServing,
+    WalStalled,
+    StoreStopped,
+    ApplyStalled,
+    LeftBehind,
+    WritesStalled,
+    WalSlow,
+    ApplyLag,
+    FrequentElections,
+    NeedsArbiter,
+    MemoryShort,
+    DiskLow,
+    QuotaLow,
+    CertificateExpiring,
+    Quarantined,
+    WalCorrupted,
+    Repaired,
+    DataUnconfirmed,
+    OtherLineage,
+    MembersDiffer,
+    MixedMode,
+    BackupFailing,
+    BackupBehind,
+    BackupGap,
+    BackupImageOverdue,
+    AuditFailing,
+    AuditGap,
+}
+
+impl Check {
+    pub fn all() -> impl Iterator<Item = Self> {
+        <Self as strum::VariantArray>::VARIANTS.iter().copied()
+    }
+
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// Whether a member can find it without asking the others, and so exports it as a metric.
+    pub fn is_local(self) -> bool {
+        self >= Self::LinkFailing
+    }
+
+    /// Whether all members would report the same cause.
+    fn is_shared(self) -> bool {
+        use Check::*;
+        matches!(self, WritesStalled | FrequentElections | QuotaLow | MembersDiffer | MixedMode)
+            || matches!(self, BackupFailing | BackupBehind | BackupGap)
+    }
+
+    pub fn notice(self, text: impl Into<String>) -> Finding {
+        Finding { check: self, severity: Severity::Notice, member: None, text: text.into() }
+    }
+
+    pub fn warning(self, text: impl Into<String>) -> Finding {
+        Finding { severity: Severity::Warning, ..self.notice(text) }
+    }
+
+    pub fn critical(self, text: impl Into<String>) -> Finding {
+        Finding { severity: Severity::Critical, ..self.notice(text) }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    pub check: Check,
+    pub severity: Severity,
+    /// The ID of the member that needs attention. `None` for the cluster as a whole.
+    pub member: Option<u64>,
+    /// The cause and the next step. It may contain user names and error messages.
+    pub text: String,
+}
+
+impl Finding {
+    #[must_use]
+    pub fn about(self, member: u64) -> Self {
+        Self { member: Some(member), ..self }
+    }
+}
 
 /// Everything that needs attention, the most severe first.
 pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
-    let mut found = Vec::new();
-    if !has_quorum(survey) {
-        let text = "the cluster has no quorum. Start the missing members. If they are \
-                    permanently lost, run `drystone utl recover --data-dir DIR` on a surviving \
-                    member";
-        found.push((Severity::Critical, text.to_owned()));
-    } else if voters(survey).count() > 1 && failures_tolerated(survey) == 0 {
-        found.push(warning("the cluster can lose quorum if one more member fails".to_owned()));
-    } else if let [alone] = Vec::from_iter(voters(survey))[..]
-        && details(alone).is_some_and(|it| it.was_recovered)
-    {
-        let how = how_to_add(survey, !survey.former_members.is_empty())
-            .map_or(" with `drystone ctl member replace`".to_owned(), |how| format!(" ({how})"));
-        found.push(warning(format!(
-            "{0} has been the only voter since its recovery: bring the other members \
-             back{how}. To keep a single-member cluster, restart {0}",
-            label(alone)
-        )));
-    }
-    for alarm in &survey.alarms {
-        found.push((
-            Severity::Critical,
-            format!("the {alarm} alarm is blocking writes: see `drystone ctl alarm list`"),
-        ));
-    }
+    let mut found = Vec::from_iter(survey.alarms.iter().map(|name| of_alarm(name)));
+    found.extend(of_members(survey));
+    found.extend(of_quorum(survey));
 
-    for member in &survey.members {
-        if let Some(problem) = problem(member) {
-            let cause =
-                if member.error.is_empty() { String::new() } else { format!(": {}", member.error) };
-            found.push(warning(format!("{} is {problem}{cause}", label(member))));
-        }
-        if let Some(details) = details(member) {
-            check_resources(&label(member), details, &mut found);
-        }
-    }
-
-    if let Some(age) = backup_age_seconds(survey).filter(|age| *age > BACKUP_AGE_SECONDS_MAX) {
-        let text = format!("the backup is {} minutes behind: check the leader's log", age / 60);
-        found.push(warning(text));
-    }
     let older = labels(survey.members.iter().filter(|member| runs_older_release(member)));
     if !older.is_empty() {
-        found.push(warning(format!(
+        found.push(Check::OlderRelease.warning(format!(
             "only basic checks are possible for members that run etcd or an older release: {older}"
         )));
     }
-    found.extend(mismatched_settings(survey).map(warning));
+    found.extend(mismatched_settings(survey));
 
-    found.sort_by_key(|(severity, _)| std::cmp::Reverse(*severity));
+    sort(&mut found);
     found
 }
 
-fn warning(text: String) -> Finding {
-    (Severity::Warning, text)
+/// The most severe first. Otherwise causes stay before their consequences.
+pub fn sort(found: &mut [Finding]) {
+    found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
 }
 
-fn check_resources(name: &str, details: &Details, found: &mut Vec<Finding>) {
-    for (purpose, seconds) in &details.certificate_seconds_left {
-        let days = seconds / DAY_SECONDS;
-        if *seconds <= 0 {
-            // A bundle may have an old CA that nothing uses.
-            let severity =
-                if purpose.ends_with(" ca") { Severity::Warning } else { Severity::Critical };
-            found.push((severity, format!("the {purpose} of {name} has expired: renew it")));
-        } else if days < CERTIFICATE_DAYS_MIN {
-            let text = format!("the {purpose} of {name} expires in {days} days: renew it");
-            found.push(warning(text));
+fn of_alarm(name: &str) -> Finding {
+    let advice = if name == "NOSPACE" {
+        "The storage quota is full. Find what uses it with `drystone ctl du`, delete keys, then \
+         run `drystone ctl compaction REVISION`. With etcd, also run `defrag` and `alarm disarm`"
+    } else {
+        "Find the affected member with `drystone ctl alarm list`, replace it, then run `alarm \
+         disarm`"
+    };
+    Check::Alarm.critical(format!("the {name} alarm is blocking writes. {advice}"))
+}
+
+/// What the members and their links report, with each cause only once.
+fn of_members(survey: &ClusterSurvey) -> Vec<Finding> {
+    // The leader knows the most about the causes that all members share.
+    let mut members = Vec::from_iter(&survey.members);
+    members.sort_by_key(|member| (!is_leader(member), &member.name));
+    let mut found = links::findings(survey);
+    found.extend(members.into_iter().flat_map(of_member));
+
+    let has = |check| found.iter().any(|it| it.check == check);
+    let is_cluster_down = !has_quorum(survey) || has(Check::WritesStalled);
+    let is_behind = has(Check::BackupBehind);
+    let is_full = survey.alarms.iter().any(|it| it == "NOSPACE");
+    let cut_off = BTreeSet::from_iter(
+        found.iter().filter(|it| it.check == Check::LinkFailing).filter_map(|it| it.member),
+    );
+
+    let mut shared = BTreeSet::new();
+    found.retain(|finding| {
+        let member = survey.members.iter().find(|it| Some(it.id) == finding.member);
+        let only_waits = member.and_then(|it| it.report.as_ref()).is_some_and(|report| {
+            report.problem.is_empty() && (is_cluster_down || cut_off.contains(&report.member_id))
+        });
+        match finding.check {
+            Check::MemberNotServing => !only_waits,
+            Check::BackupFailing if is_behind => false,
+            Check::QuotaLow if is_full => false,
+            check => !check.is_shared() || shared.insert(check),
         }
+    });
+    found
+}
+
+fn of_quorum(survey: &ClusterSurvey) -> Option<Finding> {
+    let voters = Vec::from_iter(voters(survey));
+    if !has_quorum(survey) {
+        let responding = voters.iter().filter(|it| it.report.is_some()).count();
+        // A member that is cut off sees the same as the last survivor. Recovering it would split the cluster.
+        let advice = if responding > voters.len() / 2 {
+            "A majority is running, so check their disks and the network between them"
+        } else {
+            "Start the missing members. If they are running, this side is cut off from them. Only \
+             if they are permanently lost, run `drystone utl recover --data-dir DIR` on a \
+             surviving member"
+        };
+        return Some(Check::NoQuorum.critical(format!(
+            "the cluster has no quorum. {responding} of {} voters responded. {advice}",
+            voters.len()
+        )));
     }
 
-    if details.quota_bytes > 0 && details.used_bytes > details.quota_bytes / 10 * 9 {
-        found.push(warning(format!(
-            "{name} is using over 90% of its storage quota: compact the history, or raise \
-             --quota-backend-bytes"
-        )));
-    }
-    if details.free_bytes == 0 {
-        found.push(warning(format!(
-            "the disk on {name} is nearly full: check its free space and its free inodes"
-        )));
-    }
+    let [alone] = voters[..] else {
+        let text = "the cluster can lose quorum if one more member fails";
+        return (failures_tolerated(survey) == 0).then(|| Check::NoTolerance.warning(text));
+    };
+    details(alone).filter(|it| it.was_recovered)?;
+    let how = how_to_add(survey, !survey.former_members.is_empty())
+        .map_or(" with `drystone ctl member replace`".to_owned(), |how| format!(" ({how})"));
+    let text = format!(
+        "{0} has been the only voter since its recovery: bring the other members back{how}. To \
+         keep a single-member cluster, restart {0}",
+        label(alone)
+    );
+    Some(Check::OnlyVoter.warning(text).about(alone.id))
 }
 
 /// The worst that any member reports. `None` without a continuous backup.
@@ -110,7 +238,28 @@ pub fn backup_age_seconds(survey: &ClusterSurvey) -> Option<u64> {
     survey.members.iter().filter_map(|member| details(member)?.backup_age_seconds).max()
 }
 
-fn mismatched_settings(survey: &ClusterSurvey) -> impl Iterator<Item = String> {
+/// Compares clients that send many small requests with those that send few large ones.
+pub fn weight(load: &ClientLoad) -> u64 {
+    load.calls_per_second.saturating_add(load.bytes_per_second / BYTES_PER_CALL)
+}
+
+/// Such as `user app at 10.0.0.7 (Put, 950 requests and 1.2 MB per second)`. A busy client is not a problem, but it is
+/// the first suspect when the cluster is slow.
+pub fn busiest_client(survey: &ClusterSurvey) -> Option<String> {
+    let mut sums = BTreeMap::<_, ClientLoad>::new();
+    for load in survey.members.iter().filter_map(details).flat_map(|it| &it.busiest_client) {
+        let sum = sums.entry((&load.client, &load.method)).or_default();
+        sum.calls_per_second += load.calls_per_second;
+        sum.bytes_per_second += load.bytes_per_second;
+    }
+
+    let ((client, method), sum) = sums.into_iter().max_by_key(|(_, sum)| weight(sum))?;
+    let (calls, bytes) = (sum.calls_per_second, drystone_go::format_bytes(sum.bytes_per_second));
+    let text = format!("{client} ({method}, {calls} requests and {bytes} per second)");
+    (weight(&sum) >= BUSY_WEIGHT_MIN).then(|| printable(&text))
+}
+
+fn mismatched_settings(survey: &ClusterSurvey) -> impl Iterator<Item = Finding> {
     let flags = BTreeSet::from_iter(
         survey.members.iter().filter_map(details).flat_map(|it| it.settings.keys()),
     );
@@ -125,7 +274,18 @@ fn mismatched_settings(survey: &ClusterSurvey) -> impl Iterator<Item = String> {
         let groups = Vec::from_iter(
             by_value.into_iter().map(|(value, members)| format!("{value} on {}", labels(members))),
         );
-        (groups.len() > 1)
-            .then(|| format!("--{flag} differs between members: {}", groups.join("; ")))
+        let text = format!("--{flag} differs between members: {}", groups.join("; "));
+        (groups.len() > 1).then(|| Check::SettingsDiffer.warning(text))
     })
+}
+
+/// Such as `450ms` or `4m58s`.
+pub fn format_ms(ms: u64) -> String {
+    let rounded = if ms < 1_000 { ms } else { ms - ms % 1_000 };
+    drystone_go::format_duration(Duration::from_millis(rounded))
+}
+
+/// Text from another member, which must not break the line or control the terminal.
+fn printable(error: &str) -> String {
+    error.trim_end_matches('.').replace(char::is_control, " ")
 }

@@ -54,7 +54,7 @@ pub(crate) fn require_others(
         "the other voters cannot reach each other, so the cluster would lose quorum. Check their peer URLs and DNS".to_owned()
     } else {
         format!(
-            "{}, so the cluster would have no quorum. Wait until the other members are healthy",
+            "{}, so the cluster would have no quorum. `drystone ctl cluster status` shows the cause",
             problems.join(" and ")
         )
     })

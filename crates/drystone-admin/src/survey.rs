@@ -1,13 +1,19 @@
 //! Reads the members of a survey.
 
-use drystone_api::adminpb::{ClusterSurvey, Details, Member};
+use drystone_api::adminpb::{ClusterSurvey, Details, Member, Report};
+
+/// A member that needs longer for a linearizable read, or for its disk, cannot be counted on.
+pub const RESPONSE_MS_MAX: u64 = 2_000;
+
+/// The [`problem`] of a member whose disk hangs.
+pub const WAITING_FOR_DISK: &str = "waiting for its disk";
 
 /// A member's name, or its ID until it has one.
 pub fn label(member: &Member) -> String {
     if member.name.is_empty() {
         format!("{:x}", member.id)
     } else {
-        member.name.escape_debug().to_string()
+        drystone_types::text::escape(member.name.as_bytes())
     }
 }
 
@@ -40,10 +46,52 @@ pub fn problem(member: &Member) -> Option<&str> {
     match &member.report {
         None if has_started(member) => Some("unreachable"),
         None => Some("not started"),
+        Some(report) if is_waiting_for_disk(report) => Some(WAITING_FOR_DISK),
         Some(report) if report.leader == 0 => Some("without a leader"),
         Some(report) if !report.problem.is_empty() => Some(&report.problem),
         Some(report) => (!report.is_current).then_some("catching up"),
     }
+}
+
+pub(crate) fn is_waiting_for_disk(report: &Report) -> bool {
+    report.problem == WAITING_FOR_DISK
+        || report.details.as_ref().is_some_and(|it| it.wal_stalled_ms >= RESPONSE_MS_MAX)
+}
+
+pub fn is_leader(member: &Member) -> bool {
+    member.report.as_ref().is_some_and(|report| report.leader == member.id)
+}
+
+/// The time since any other member heard from this one.
+pub fn last_contact_ms(survey: &ClusterSurvey, member: &Member) -> Option<u64> {
+    let links = survey.members.iter().filter_map(details).flat_map(|it| &it.links);
+    links.filter(|link| link.to == member.id).filter_map(|link| link.last_contact_ms).min()
+}
+
+pub fn cluster_id(survey: &ClusterSurvey) -> u64 {
+    survey.members.iter().find_map(|it| it.report.as_ref()).map_or(0, |report| report.cluster_id)
+}
+
+/// The survey that sees the most healthy members. The others may come from the wrong side of a partition.
+pub fn healthiest<'a>(
+    surveys: impl IntoIterator<Item = &'a ClusterSurvey>,
+) -> Option<&'a ClusterSurvey> {
+    let healthy =
+        |survey: &ClusterSurvey| survey.members.iter().filter(|it| problem(it).is_none()).count();
+    surveys.into_iter().max_by_key(|survey| (healthy(survey), survey.feature_level))
+}
+
+/// The [`healthiest`] survey, with what the members that it could not reach say about their own trouble.
+pub fn combine(surveys: &[&ClusterSurvey]) -> Option<ClusterSurvey> {
+    let mut best = healthiest(surveys.iter().copied())?.clone();
+    let cluster = cluster_id(&best);
+    for member in best.members.iter_mut().filter(|it| it.report.is_none() && !it.runs_apart) {
+        let reports = surveys.iter().flat_map(|it| &it.members).filter_map(|it| it.report.as_ref());
+        // One that is current may serve in a cluster of its own, and must not count as healthy in this one.
+        let is_own = |it: &&Report| (it.cluster_id, it.member_id) == (cluster, member.id);
+        member.report = reports.filter(is_own).find(|it| !it.is_current).cloned();
+    }
+    Some(best)
 }
 
 /// The member with this hexadecimal ID, or else with this name.

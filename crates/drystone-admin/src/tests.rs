@@ -1,4 +1,4 @@
-use crate::findings::{Severity, findings};
+use crate::findings::{Check, findings};
 use crate::quorum::{can_stop, failures_tolerated};
 use crate::recover::{Promise, best_survivor};
 use crate::restore::plan::Plan;
@@ -7,10 +7,11 @@ use crate::{join, replace};
 use drystone_api::adminpb::{ClusterSurvey, Details, Member, Report};
 
 /// One letter per member: `h`ealthy, `d`own, `b`ehind, or a healthy `l`earner.
-fn cluster(states: &str) -> ClusterSurvey {
+pub(crate) fn cluster(states: &str) -> ClusterSurvey {
     let member = |(id, state): (u64, char)| {
         let details = Details { reachable: (1..10).collect(), free_bytes: 1, ..Details::default() };
         let report = Report {
+            member_id: id,
             is_current: state != 'b',
             leader: 1,
             details: Some(details),
@@ -34,7 +35,7 @@ fn cluster(states: &str) -> ClusterSurvey {
     }
 }
 
-fn details(survey: &mut ClusterSurvey, at: usize) -> &mut Details {
+pub(crate) fn details(survey: &mut ClusterSurvey, at: usize) -> &mut Details {
     survey.members[at].report.as_mut().unwrap().details.as_mut().unwrap()
 }
 
@@ -120,11 +121,11 @@ fn findings_name_expired_certificates_and_mismatched_settings() {
     assert_eq!(
         findings(&survey),
         [
-            (Severity::Critical, "the peer certificate of m2 has expired: renew it".into()),
-            (
-                Severity::Warning,
-                "--max-txn-ops differs between members: 128 on m1, m2; 256 on m3".into()
-            ),
+            Check::CertificateExpiring
+                .critical("the peer certificate of m2 has expired: renew it")
+                .about(2),
+            Check::SettingsDiffer
+                .warning("--max-txn-ops differs between members: 128 on m1, m2; 256 on m3"),
         ]
     );
 }
@@ -286,7 +287,7 @@ fn the_status_after_a_recovery_names_a_way_that_the_cluster_accepts() {
         let mut survey = ClusterSurvey { is_mixed, ..cluster("h") };
         survey.former_members.extend(is_recorded.then(Member::default));
         details(&mut survey, 0).was_recovered = true;
-        let [(_, text)] = &findings(&survey)[..] else { panic!() };
-        assert!(text.contains(advice), "{text}");
+        let [found] = &findings(&survey)[..] else { panic!() };
+        assert!(found.text.contains(advice), "{found:?}");
     }
 }

@@ -79,6 +79,10 @@ pub trait Source: Send + Sync + 'static {
 
     /// Publishes the state of the backup.
     fn report(&self, report: &Report);
+
+    /// Is told whether each round has failed.
+    #[doc(hidden)]
+    fn round_ended(&self, _error: Option<&crate::Error>) {}
 }
 
 /// The flags of the backup.

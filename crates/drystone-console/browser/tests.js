@@ -82,6 +82,11 @@ describe("the console", { concurrency: 2 }, () => {
     await tab.open(await store.ui("--cluster-name=prod <marquee>"), "prod <marquee> healthy");
     await tab.follow("m1", "Applied index", "Slow requests", /Clock offset from console [+-]\d+ ms/);
     await tab.audit("member");
+    const chart = page.locator(".uplot").first();
+    await eventually(async () => {
+      await chart.press("Home");
+      assert.match(await chart.locator(".u-legend").innerText(), /\d\d:\d\d:\d\d/);
+    });
     const { x, y, width } = await eventually(async () => (await page.locator(".u-over").first().boundingBox()) ?? assert.fail());
     await page.mouse.move(x + width - 30, y + 20);
     await page.mouse.down();
@@ -816,9 +821,9 @@ describe("the console", { concurrency: 2 }, () => {
     await tab.see(/<marquee>m3 (leader|follower)/);
     await tab.see("healthy tolerates 1 failure");
     await kill(store.members[1].child);
-    await tab.see("One more failure will stop the cluster", "tolerates no failures", "m2 down");
+    await tab.see("The cluster can lose quorum if one more member fails", "m2 is unreachable", "tolerates no failures", "m2 down");
     await kill(store.members[2].child);
-    await tab.see("The cluster has no leader", "2 of the 3 voters", "Member <marquee>m3 is not responding");
+    await tab.see("The cluster has no quorum", "1 of 3 voters responded", "<marquee>m3 is unreachable");
     await tab.audit("no-quorum");
     await tab.follow("Load", "Data from a member is missing", "<marquee>m3");
     for (const view of ["keys", "key?key=/a", "space", "changes?from=1", "changes"]) await tab.open(view, "This data may be out of date", "/a");
@@ -832,8 +837,8 @@ describe("the console", { concurrency: 2 }, () => {
   test("members that only their peers reach do not count as down", async (tab, store) => {
     await eventually(() => store.put({ "/a": "apples" }));
     store.members.splice(1);
-    await tab.open(await store.ui(), "Member m2 is unreachable from the console", "health partly unknown tolerates 1 failure");
-    await tab.lacks("Start the member");
+    await tab.open(await store.ui(), "m2 is unreachable from the console", "healthy tolerates 1 failure");
+    await tab.lacks("Start it");
   }, { names: ["m1", "m2", "m3"], flags: ["--advertise-client-urls=unix://nowhere:0"] });
 
   test("every page works with very many keys", async (tab, store, page) => {

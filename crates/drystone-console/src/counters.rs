@@ -32,8 +32,6 @@ pub(crate) struct Counters {
     last: BTreeMap<u64, [f64; 5]>,
     /// The oldest first.
     pub(crate) points: VecDeque<Means>,
-    /// The mean time of a sync before the last point, by member.
-    pub(crate) sync_ms: BTreeMap<u64, f64>,
 }
 
 impl Counters {
@@ -55,15 +53,14 @@ impl Counters {
             Some((*id, std::array::from_fn(|at| now[at] - before[at])))
         };
         let rises: BTreeMap<u64, [f64; 5]> = self.last.iter().filter_map(rise).collect();
-        self.sync_ms =
-            rises.iter().map(|(id, [.., seconds, syncs])| (*id, 1e3 * seconds / syncs)).collect();
+        let sync_ms = rises.values().map(|[.., seconds, syncs]| 1e3 * seconds / syncs);
         let [calls, seconds, requests] = [0, 1, 2]
             .map(|at| rises.values().map(|rise| rise[at]).reduce(|a, b| a + b).unwrap_or(f64::NAN));
         self.points.push_back(Means {
             time_ms,
             calls_per_second: 1e3 * calls / step_ms.unwrap_or_default() as f64,
             call_ms: 1e3 * seconds / requests,
-            sync_ms: self.sync_ms.values().copied().fold(f64::NAN, f64::max),
+            sync_ms: sync_ms.fold(f64::NAN, f64::max),
         });
     }
 }

@@ -1,5 +1,7 @@
 //! What the members report.
 
+use crate::findings::Diagnosis;
+use drystone_api::adminpb::{SurveyRequest, admin_client::AdminClient};
 use drystone_api::drystonepb::migration_client::MigrationClient;
 use drystone_api::drystonepb::{MigrationStatus, MigrationStatusRequest};
 use drystone_api::etcdserverpb::StatusResponse;
@@ -12,6 +14,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// A survey waits three seconds for a member that hangs.
+const SURVEY_MAX: Duration = Duration::from_secs(4);
 
 pub(crate) struct Health {
     pub(crate) members: Vec<Member>,
@@ -22,6 +26,7 @@ pub(crate) struct Health {
     pub(crate) clock_offsets_ms: BTreeMap<u64, i64>,
     /// `None` for etcd, and for a user who is not root.
     pub(crate) recent: Option<Recent>,
+    pub(crate) diagnosis: Diagnosis,
 }
 
 /// Whether a member runs.
@@ -59,19 +64,29 @@ impl Health {
             Some((member.id, timeout(ANSWER_MAX, member.clock_offset_ms()).await.ok()??))
         };
         let clocks = Vec::from_iter(members.iter().map(clock));
-        let (answers, clocks, recent) = tokio::join!(
+        let surveys = members.iter().filter_map(|it| it.reached.as_ref().ok()).map(|reached| {
+            let attempt = |to, request| async move { AdminClient::new(to).survey(request).await };
+            timeout(SURVEY_MAX, reached.client.read_with("admin", SurveyRequest {}, attempt))
+        });
+        let (surveys, answers, clocks, recent) = tokio::join!(
+            join_all(Vec::from_iter(surveys)),
             join_all(asked),
             join_all(clocks),
             timeout(ANSWER_MAX, Recent::of(&members))
         );
         let (metrics, migration): (Vec<_>, Vec<_>) = answers.into_iter().unzip();
-        Ok(Self {
+        let mut health = Self {
             metrics: metrics.into_iter().flatten().collect(),
             migration: migration.into_iter().flatten().collect(),
             clock_offsets_ms: clocks.into_iter().flatten().collect(),
             recent: recent.ok().and_then(Result::ok),
             members,
-        })
+            diagnosis: Diagnosis::default(),
+        };
+
+        let surveys = Vec::from_iter(surveys.iter().flatten().flatten());
+        health.diagnosis = Diagnosis::of(&health, drystone_admin::survey::combine(&surveys)).await;
+        Ok(health)
     }
 
     pub(crate) fn cluster_id(&self) -> Option<u64> {
@@ -93,25 +108,6 @@ impl Health {
         } else {
             Presence::Down
         }
-    }
-
-    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|member| !member.is_learner)
-    }
-
-    pub(crate) fn quorum(&self) -> usize {
-        self.voters().count() / 2 + 1
-    }
-
-    /// How many more voters can fail before writes stop. `None` if that is unknown, or they have stopped.
-    pub(crate) fn failures_left(&self) -> Option<usize> {
-        self.leader()?;
-        let presences = Vec::from_iter(self.voters().map(|member| self.presence(member)));
-        if presences.contains(&Presence::Unknown) {
-            return None;
-        }
-        let running = presences.iter().filter(|it| **it != Presence::Down).count();
-        running.checked_sub(self.quorum())
     }
 
     pub(crate) fn statuses(&self) -> impl Iterator<Item = (&Member, &StatusResponse)> {
@@ -149,14 +145,20 @@ impl Health {
         by_metrics.or(self.migration.get(&id).map(|_| true))
     }
 
-    /// The used part of a member's quota. etcd counts its whole file, Drystone the bytes in use.
     pub(crate) fn quota_share(&self, id: u64, status: &StatusResponse) -> Option<f64> {
+        self.quota_use(id, status).map(|(used, quota)| used as f64 / quota as f64)
+    }
+
+    /// The bytes that count against a member's quota, and the quota. etcd counts its whole file, Drystone the bytes
+    /// in use.
+    #[expect(clippy::cast_possible_truncation, reason = "the metric counts whole bytes")]
+    pub(crate) fn quota_use(&self, id: u64, status: &StatusResponse) -> Option<(u64, u64)> {
         let used =
             if self.is_drystone(id) == Some(true) { status.db_size_in_use } else { status.db_size };
         // etcd 3.5 has the quota in its metrics only.
         let by_metrics = || self.metrics.get(&id)?.value("etcd_server_quota_backend_bytes", &[]);
         let quota =
             Some(status.db_size_quota as f64).filter(|quota| *quota != 0.0).or_else(by_metrics);
-        Some(used as f64 / quota.filter(|quota| *quota > 0.0)?)
+        Some((used.unsigned_abs(), quota.filter(|quota| *quota > 0.0)? as u64))
     }
 }

@@ -34,6 +34,13 @@ pub fn free_bytes(dir: &Path) -> anyhow::Result<u64> {
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
+/// The size of the file system of `dir`, or 0 if that is unknown.
+#[doc(hidden)]
+#[must_use]
+pub fn disk_bytes(dir: &Path) -> u64 {
+    rustix::fs::statvfs(existing(dir)).map_or(0, |disk| disk.f_blocks.saturating_mul(disk.f_frsize))
+}
+
 /// Whether the file system of `dir` has nearly run out of inodes.
 #[doc(hidden)]
 #[must_use]

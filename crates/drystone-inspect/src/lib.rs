@@ -74,6 +74,7 @@ pub use {
     drystone_api::activitypb::Authorship,
     identity::Identity,
     load::{LoadWindow, Scope},
+    members::report_by_etcd_api,
     recent::{Mark, Moment, Recent},
     roots::may_be_namespace,
     time::{Zone, format_age},

@@ -3,7 +3,8 @@
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::text::escape;
-use drystone_api::etcdserverpb::{StatusRequest, StatusResponse};
+use drystone_api::adminpb::Report;
+use drystone_api::etcdserverpb::{MemberListRequest, StatusRequest, StatusResponse};
 use drystone_client::{Client, Code, Error as CallError, ErrorKind, Transport};
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -149,3 +150,27 @@ fn answer_of<'a>(
 
 /// By endpoint.
 type Answers = BTreeMap<String, std::result::Result<Reached, CallError>>;
+
+/// What etcd's API tells about the one member of `client`, in the form of a survey's report.
+#[doc(hidden)]
+pub async fn report_by_etcd_api(
+    client: &Client,
+    status: StatusResponse,
+    is_learner: bool,
+) -> Report {
+    // A learner serves no linearizable read.
+    let read = client.member_list(MemberListRequest { linearizable: true });
+    let is_current = status.leader != 0 && (is_learner || read.await.is_ok());
+
+    let header = status.header.unwrap_or_default();
+    let problem = status.errors.first().map(|error| format!("reporting \"{}\"", error.trim()));
+    Report {
+        member_id: header.member_id,
+        cluster_id: header.cluster_id,
+        version: status.version,
+        is_current,
+        problem: problem.unwrap_or_default(),
+        leader: status.leader,
+        details: None,
+    }
+}

@@ -64,6 +64,11 @@ impl Memory {
         self.ledger.lock().usage_of(user)
     }
 
+    /// The user or connection that holds the most, and its bytes.
+    pub fn largest_holder(&self) -> Option<(Arc<str>, usize)> {
+        self.ledger.lock().largest_holder()
+    }
+
     /// Whether the limit was reached in about the last second.
     pub fn is_short(&self) -> bool {
         self.write_bytes_max() < usize::MAX

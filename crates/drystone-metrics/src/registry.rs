@@ -140,6 +140,16 @@ impl Registry {
         let _ = self.series(name, Kind::Summary, &[], || Cell::Never);
     }
 
+    /// The value of a gauge without labels. 0 until it is set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn value(&self, name: &'static str) -> f64 {
+        match self.families.lock().get(name).and_then(|(_, series)| series.get(&[][..])) {
+            Some((Cell::Level(cell), _)) => f64::from_bits(cell.load(Ordering::Relaxed)),
+            _ => 0.0,
+        }
+    }
+
     fn level(&self, name: &'static str, kind: Kind, labels: &[&str]) -> Gauge {
         let new = || Cell::Level(Arc::new(AtomicU64::new(0_f64.to_bits())));
         match self.series(name, kind, labels, new) {

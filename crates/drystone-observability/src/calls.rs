@@ -18,6 +18,7 @@ pub(crate) use frames::Seen;
 pub use record::Record;
 pub use sampler::{Sampler, short_key};
 pub(crate) use spans::Spans;
+pub use top::OTHER_CLIENTS;
 
 use crate::metrics::{CANCELED, CODES, CallCounters, Calls, UNKNOWN};
 use answer::ResponseSummary;

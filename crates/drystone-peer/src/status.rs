@@ -1,6 +1,7 @@
 //! The status of a peer.
 
 use crate::PeerUrl;
+use drystone_api::adminpb::Link;
 use drystone_types::MemberId;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -83,7 +84,12 @@ struct State {
     active_since: Option<Instant>,
     last_contact: Option<Instant>,
     last_failure: Option<String>,
+    /// Since when this member's own calls to the peer's URL have been failing, and the last error. Unlike the peer's
+    /// activity, it ignores the connections that the peer opens, which also work with a wrong URL.
+    unreachable: Option<(Instant, String)>,
     round_trip: Option<Duration>,
+    /// The newest first. A single slow probe proves nothing.
+    latest_round_trips: [Duration; 3],
     probes: u64,
     clock_difference_nanos: Option<i64>,
     log: ActivityLog,
@@ -184,6 +190,13 @@ impl Health {
         self.state.lock().last_contact = Some(Instant::now());
     }
 
+    /// The outcome of a probe, or of opening a stream.
+    pub(crate) fn dialed(&self, error: Option<String>) {
+        let unreachable = &mut self.state.lock().unreachable;
+        let since = unreachable.take().map_or_else(Instant::now, |(since, _)| since);
+        *unreachable = error.map(|error| (since, error));
+    }
+
     /// A probe succeeded.
     pub(crate) fn probed(&self, round_trip: Duration, clock_difference_nanos: Option<i64>) {
         let mut state = self.state.lock();
@@ -192,8 +205,24 @@ impl Health {
             Some(old) => old * 7 / 8 + round_trip / 8,
             None => round_trip,
         });
+        state.latest_round_trips.rotate_right(1);
+        state.latest_round_trips[0] = round_trip;
         state.probes += 1;
         state.clock_difference_nanos = clock_difference_nanos;
+    }
+
+    pub(crate) fn link(&self) -> Link {
+        let state = self.state.lock();
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let skew = Duration::from_nanos(state.clock_difference_nanos.unwrap_or(0).unsigned_abs());
+        Link {
+            to: self.id.0,
+            failing_ms: state.unreachable.as_ref().map_or(0, |(since, _)| ms(since.elapsed())),
+            error: state.unreachable.clone().map(|(_, error)| error).unwrap_or_default(),
+            last_contact_ms: state.last_contact.map(|time| ms(time.elapsed())),
+            round_trip_ms: state.latest_round_trips.into_iter().min().map_or(0, ms),
+            clock_skew_ms: ms(skew.saturating_sub(state.latest_round_trips[0] / 2)),
+        }
     }
 
     pub(crate) fn fill(&self, id: MemberId, urls: Vec<PeerUrl>, is_peer: bool) -> PeerStatus {

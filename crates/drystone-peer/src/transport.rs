@@ -170,6 +170,13 @@ impl Transport {
         self.inner.peer_or_remote(id).map(|peer| peer.status())
     }
 
+    /// The state of the link with each member.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn links(&self) -> Vec<drystone_api::adminpb::Link> {
+        self.inner.known_peers.read().peers.values().map(|peer| peer.health.link()).collect()
+    }
+
     /// The members that this one can call, directly or over a reverse connection.
     #[doc(hidden)]
     #[must_use]

@@ -16,6 +16,7 @@ use drystone_backend::applied_of;
 use drystone_machine::{HistoryId, Machine};
 use drystone_member::{LogReader, LogWriter};
 use drystone_metrics::metric;
+use drystone_types::text::with_sources;
 use drystone_types::{ClusterId, Entry, LogIndex, Term};
 use hold::Unarchived;
 use parking_lot::Mutex;
@@ -40,6 +41,15 @@ pub(crate) struct Backup {
     unarchived: Arc<Unarchived>,
     /// Set while the archiver runs.
     flushes: Mutex<Option<mpsc::Sender<oneshot::Sender<()>>>>,
+}
+
+/// What the archiver last said, and when, in the time of [`Cluster::now`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Status {
+    pub(crate) report: Report,
+    pub(crate) reported_at: Duration,
+    /// Why the last round failed.
+    pub(crate) error: String,
 }
 
 /// The archive of `--backup-url`, if there is one. This does not access it.
@@ -136,7 +146,9 @@ pub(crate) async fn archive(
 }
 
 fn publish(cluster: &Cluster, report: &Report) {
-    *cluster.backup_lag.lock() = (report.lag, cluster.now());
+    let mut status = cluster.backup.lock();
+    (status.report, status.reported_at) = (*report, cluster.now());
+    drop(status);
 
     let registry = &cluster.metrics.registry;
     for (name, time) in [
@@ -226,5 +238,10 @@ impl Source for Backup {
     fn report(&self, report: &Report) {
         self.unarchived.release(report.released);
         publish(&self.reader.cluster, report);
+    }
+
+    fn round_ended(&self, error: Option<&drystone_archive::Error>) {
+        self.reader.cluster.backup.lock().error =
+            error.map(|it| with_sources(it)).unwrap_or_default();
     }
 }

@@ -1,5 +1,7 @@
 //! Asks all members for their state, for `cluster status` and the commands that depend on it. It needs no quorum.
 
+mod disk;
+mod facts;
 mod local;
 mod recovery;
 mod report;
@@ -9,6 +11,7 @@ use crate::member::reader::Reader;
 use crate::member::transport::parse_urls;
 use drystone_api::adminpb as pb;
 use drystone_config::Listeners;
+use drystone_limits::memory::Memory;
 use drystone_machine::Member;
 use drystone_peer::{CallError, Fetch, PeerUrl};
 use drystone_types::text::with_sources;
@@ -21,7 +24,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// A member that needs longer for a linearizable read counts as catching up.
-const READ_MAX: Duration = Duration::from_secs(2);
+const READ_MAX: Duration = Duration::from_millis(drystone_admin::survey::RESPONSE_MS_MAX);
 /// Below the default timeout of `ctl`, so that a hung member is reported and does not fail the command.
 const RESPONSE_MAX: Duration = Duration::from_secs(3);
 
@@ -49,6 +52,8 @@ pub(crate) struct Surveyor {
     cluster: Arc<Cluster>,
     reader: Arc<Reader>,
     listeners: Arc<OnceLock<Listeners>>,
+    memory: Arc<Memory>,
+    disk: disk::Probes,
     verification: report::Preparation,
     preload: report::Preparation,
     promise: parking_lot::Mutex<drystone_admin::recover::Promise>,
@@ -57,11 +62,17 @@ pub(crate) struct Surveyor {
 }
 
 impl Surveyor {
-    pub(crate) fn new(reader: Arc<Reader>, listeners: Arc<OnceLock<Listeners>>) -> Self {
+    pub(crate) fn new(
+        reader: Arc<Reader>,
+        listeners: Arc<OnceLock<Listeners>>,
+        memory: Arc<Memory>,
+    ) -> Self {
         Self {
             cluster: reader.cluster.clone(),
             reader,
             listeners,
+            memory,
+            disk: disk::Probes::default(),
             verification: report::Preparation::default(),
             preload: report::Preparation::default(),
             promise: parking_lot::Mutex::default(),

@@ -8,6 +8,8 @@ use crate::failure::Failure;
 use crate::offline::workspace;
 use crate::print::{Format, lines};
 use clap::Args;
+use drystone_admin::findings::{Severity, findings};
+use drystone_admin::local;
 use drystone_config::{Config, NoteLevel, Parsed, parse_process};
 use drystone_datadir::DataDir;
 use drystone_types::LogIndex;
@@ -74,6 +76,7 @@ pub(crate) fn run(args: &Doctor, format: Format) -> anyhow::Result<()> {
     findings.extend(service::check(&config, &process));
     findings.extend(certificates(&config, SystemTime::now()));
     findings.extend(backup::check(&config));
+    findings.extend(cluster(&config)?);
     lines(&findings.iter().map(|finding| finding.render(format)).collect::<String>())?;
     let problems = findings.iter().filter(|finding| finding.state == State::Problem).count();
     if problems > 0 {
@@ -119,6 +122,22 @@ fn data(config: &Config) -> Finding {
         }
         Err(error) => Finding::new(about, State::Problem, format!("{error:#}")),
     }
+}
+
+/// What `cluster status` finds, if the member is running. None of it stops the server from starting.
+fn cluster(config: &Config) -> anyhow::Result<Vec<Finding>> {
+    const ABOUT: &str = "cluster";
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let Ok(survey) = runtime.block_on(local::ask(&config.data_dir, local::Request::Survey)) else {
+        return Ok(Vec::new());
+    };
+
+    let mut found = Vec::from_iter(findings(&survey).into_iter().map(|it| {
+        let state = if it.severity == Severity::Notice { State::Good } else { State::Warning };
+        Finding::new(ABOUT, state, format!("{} [{}]", it.text, it.check.name()))
+    }));
+    found.extend(found.is_empty().then(|| Finding::new(ABOUT, State::Good, "it is healthy")));
+    Ok(found)
 }
 
 fn certificates(config: &Config, now: SystemTime) -> Vec<Finding> {

@@ -165,6 +165,105 @@ pub struct Details {
     /// It has been running since `utl recover` restarted it.
     #[prost(bool, tag = "23")]
     pub was_recovered: bool,
+    /// The rest is unset for Drystone 0.4. For how long each of these has had work, and has finished none of it:
+    #[prost(uint64, tag = "24")]
+    pub wal_stalled_ms: u64,
+    #[prost(uint64, tag = "25")]
+    pub apply_stalled_ms: u64,
+    #[prost(uint64, tag = "26")]
+    pub commit_stalled_ms: u64,
+    /// The median of its latest WAL syncs. 0 if it has been idle.
+    #[prost(uint64, tag = "27")]
+    pub wal_sync_ms: u64,
+    /// It has stopped applying entries while its peers go on.
+    #[prost(bool, tag = "28")]
+    pub is_left_behind: bool,
+    #[prost(bool, tag = "29")]
+    pub is_store_stopped: bool,
+    /// The size of the disk that `free_bytes` describes.
+    #[prost(uint64, tag = "30")]
+    pub disk_bytes: u64,
+    #[prost(message, repeated, tag = "31")]
+    pub links: ::prost::alloc::vec::Vec<Link>,
+    /// In the last 15 minutes.
+    #[prost(uint32, tag = "32")]
+    pub elections: u32,
+    /// It leads, and every write waits for a member of priority 0.
+    #[prost(bool, tag = "33")]
+    pub needs_arbiter: bool,
+    /// Set only while it is at its memory limit for clients.
+    #[prost(message, optional, tag = "34")]
+    pub memory_holder: ::core::option::Option<MemoryHolder>,
+    /// In the last complete interval of ten seconds.
+    #[prost(message, optional, tag = "35")]
+    pub busiest_client: ::core::option::Option<ClientLoad>,
+    #[prost(bool, tag = "36")]
+    pub is_quarantined: bool,
+    #[prost(bool, tag = "37")]
+    pub is_wal_corrupted: bool,
+    #[prost(uint64, optional, tag = "38")]
+    pub repair_age_seconds: ::core::option::Option<u64>,
+    /// For how long no majority is known to have its data. 0 in mixed mode.
+    #[prost(uint64, tag = "39")]
+    pub unconfirmed_seconds: u64,
+    #[prost(bool, tag = "40")]
+    pub has_peers_of_other_lineage: bool,
+    /// These two are set only in mixed mode.
+    #[prost(bool, tag = "41")]
+    pub has_differing_peers: bool,
+    #[prost(bool, tag = "42")]
+    pub is_mixed_without_etcd: bool,
+    /// Why its last attempt to write or check the backup failed.
+    #[prost(string, tag = "43")]
+    pub backup_error: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "44")]
+    pub backup_gap_age_seconds: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "45")]
+    pub backup_image_overdue_seconds: u64,
+    #[prost(bool, tag = "46")]
+    pub is_audit_failing: bool,
+    #[prost(uint64, optional, tag = "47")]
+    pub audit_gap_age_seconds: ::core::option::Option<u64>,
+}
+/// A member's view of one peer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Link {
+    #[prost(fixed64, tag = "1")]
+    pub to: u64,
+    /// For how long calls to the peer have been failing, and the last error.
+    #[prost(uint64, tag = "2")]
+    pub failing_ms: u64,
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
+    /// The time since bytes from the peer last arrived. Unset if none have.
+    #[prost(uint64, optional, tag = "4")]
+    pub last_contact_ms: ::core::option::Option<u64>,
+    /// The shortest of the latest probes.
+    #[prost(uint64, tag = "5")]
+    pub round_trip_ms: u64,
+    /// The wall clocks differ by at least this much.
+    #[prost(uint64, tag = "6")]
+    pub clock_skew_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemoryHolder {
+    /// A user's name, or else a connection's address.
+    #[prost(string, tag = "1")]
+    pub client: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClientLoad {
+    /// Its user and host.
+    #[prost(string, tag = "1")]
+    pub client: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub method: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub calls_per_second: u64,
+    #[prost(uint64, tag = "4")]
+    pub bytes_per_second: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplaceRequest {

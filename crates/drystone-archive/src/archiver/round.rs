@@ -151,6 +151,7 @@ impl<S: Source> Archiver<S> {
             Role::Follower(_) => self.follow().await,
         };
         self.is_failing = done.is_err();
+        self.source.round_ended(done.as_ref().err());
         if let Err(error) = done {
             let message = if self.position.is_none() && error.is_denied() {
                 "the backup failed; retrying. If the archived objects will stay unreadable, set \

@@ -5,7 +5,7 @@ use super::overview::{REFRESH_MS, program, role};
 use crate::health::Health;
 use crate::parts::{count, facts, live};
 use crate::visit::Visit;
-use crate::{charts, problems};
+use crate::{charts, findings};
 use drystone_go::format_bytes;
 use drystone_inspect::{Error, Member, Reached, Recent, Result};
 use maud::{Markup, html};
@@ -18,10 +18,10 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let member =
         member.ok_or_else(|| Error::Invalid("this member does not exist in the cluster".into()))?;
     let recent = Recent::of(std::slice::from_ref(member)).await.ok();
-    let sync_ms = visit.session.counters.lock().sync_ms.get(&member.id).copied();
+    let own = health.diagnosis.findings.iter().filter(|it| it.member == Some(member.id));
     let content = html! {
         p { strong { (member.name) } " " (role(&health, member)) " " (program(&health, member)) " " code.muted { (format!("{:x}", member.id)) } }
-        @for problem in problems::of_member(&health, member, sync_ms) { (problem) }
+        @for finding in own { (findings::show(finding)) }
         @if let Ok(reached) = &member.reached { (figures(&health, member.id, reached)) }
         @if let Some(recent) = &recent { (charts::of_recent(recent, &[])) (slow_calls(recent)) }
     };
@@ -44,7 +44,7 @@ fn figures(health: &Health, id: u64, Reached { client, status, .. }: &Reached) -
         ]))
         (facts(&[
             ("In use", format_bytes(status.db_size_in_use.unsigned_abs())),
-            ("On disk", format_bytes(status.db_size.unsigned_abs())),
+            ("Database size", format_bytes(status.db_size.unsigned_abs())),
             ("Quota used", or_dash(health.quota_share(id, status).map(|share| format!("{:.1} %", 100.0 * share)))),
             ("Memory", or_dash(memory)),
             ("Watchers", or_dash(metric("etcd_debugging_mvcc_watcher_total").map(count))),

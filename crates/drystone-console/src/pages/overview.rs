@@ -4,7 +4,9 @@ use super::{reverts, status};
 use crate::health::{Health, Presence};
 use crate::parts::{count, facts, failure, live, notice, table};
 use crate::visit::{Visit, link};
-use crate::{charts, problems};
+use crate::{charts, findings};
+use drystone_admin::findings::{busiest_client, format_ms};
+use drystone_admin::survey::last_contact_ms;
 use drystone_go::format_bytes;
 use drystone_inspect::{Member, Result};
 use drystone_types::KeyRange;
@@ -37,17 +39,28 @@ fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Markup {
     visit.session.counters.lock().add(&health.metrics);
     status::keep(visit, health);
     let counters = visit.session.counters.lock();
-    let problems = problems::of_cluster(health, &counters.sync_ms);
-    let titles =
-        ["Name", "Role", "Version", "ID", "#Lag in entries", "#In use", "#On disk", "#Quota used"];
+    let found = &health.diagnosis.findings;
+    let busiest = health.diagnosis.survey.as_ref().and_then(busiest_client);
+    let titles = [
+        "Name",
+        "Role",
+        "Version",
+        "ID",
+        "#Last contact",
+        "#Lag in entries",
+        "#In use",
+        "#Database size",
+        "#Quota used",
+    ];
     html! {
-        @for problem in &problems { (problem) }
-        @if problems.is_empty() { (notice("good", "The cluster is healthy", "All members are responding and following the leader. There are no alarms.")) }
+        @for finding in found { (findings::show(finding)) }
+        @if found.is_empty() { (notice("good", "The cluster is healthy", "All members are responding and following the leader. There are no alarms.")) }
         (summary(health))
+        (table("Members", &titles, "", html! { @for member in &health.members { (row(health, member)) } }))
+        @if let Some(client) = busiest { p { "Busiest client: " a href="load" { (client) } } }
         @if let Some(recent) = &health.recent { (charts::of_recent(recent, reverts_ms)) }
         @else if health.metrics.is_empty() { p.muted { "Charts are unavailable because no member serves /metrics on its client URL." } }
         @else { (charts::of_counters(&counters)) }
-        (table("Members", &titles, "", html! { @for member in &health.members { (row(health, member)) } }))
     }
 }
 
@@ -105,12 +118,16 @@ pub(super) fn program(health: &Health, member: &Member) -> Markup {
 
 fn row(health: &Health, member: &Member) -> Markup {
     let status = member.reached.as_ref().ok().map(|reached| &reached.status);
+    let contact_ms = health.diagnosis.survey.as_ref().and_then(|survey| {
+        last_contact_ms(survey, survey.members.iter().find(|it| it.id == member.id)?)
+    });
     html! {
         tr {
             td { a href=(link("member", &[("id", &format!("{:x}", member.id))])) { strong { (member.name) } } }
             td { (role(health, member)) }
             td.short { (program(health, member)) }
             td.short { code { (format!("{:x}", member.id)) } }
+            td.number { @if let Some(ms) = contact_ms { (format_ms(ms)) " ago" } }
             @if let Some(status) = status {
                 td.number { (count(health.lag(status))) }
                 @for bytes in [status.db_size_in_use, status.db_size] { td.number { (format_bytes(bytes.unsigned_abs())) } }

@@ -1,8 +1,9 @@
 //! The top of every page: which cluster this is, and how it is. No page waits for it.
 
+use crate::findings::tone;
 use crate::health::Health;
-use crate::problems::{self, Severity};
 use crate::visit::Visit;
+use drystone_admin::findings::{Check, Severity};
 use maud::{Markup, html};
 use std::time::{Duration, Instant};
 
@@ -36,19 +37,19 @@ pub(crate) async fn refresh(visit: &Visit) -> Markup {
 }
 
 pub(super) fn keep(visit: &Visit, health: &Health) -> Markup {
-    let problems = problems::of_cluster(health, &visit.session.counters.lock().sync_ms);
-    let known = problems.iter().filter(|problem| problem.severity != Severity::Unknown).count();
-    let (tone, words) = match problems.first().map(|problem| problem.severity) {
-        None => ("good", "healthy".to_owned()),
-        Some(Severity::Unknown) => ("info", "health partly unknown".to_owned()),
-        Some(worst) => {
-            (worst.tone(), format!("{known} problem{}", if known == 1 { "" } else { "s" }))
+    let found = &health.diagnosis.findings;
+    let (tone, words) = match found.iter().filter(|it| it.severity > Severity::Notice).count() {
+        0 if found.iter().any(|it| it.check == Check::StatusUnknown) => {
+            ("info", "health partly unknown".to_owned())
         }
+        0 => ("good", "healthy".to_owned()),
+        1 => (tone(found[0].severity), "1 problem".to_owned()),
+        problems => (tone(found[0].severity), format!("{problems} problems")),
     };
     let content = html! {
         strong { (name(visit, health.cluster_id())) }
         a.tag.(tone) href="./" { (words) }
-        @match health.failures_left() {
+        @match health.diagnosis.failures_tolerated {
             Some(0) => span.muted { "tolerates no failures" },
             Some(1) => span.muted { "tolerates 1 failure" },
             Some(left) => span.muted { "tolerates " (left) " failures" },

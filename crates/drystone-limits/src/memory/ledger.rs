@@ -215,6 +215,12 @@ impl Ledger {
         self.users.get(user).map(|holder| self.holders[*holder].usage).unwrap_or_default()
     }
 
+    pub(super) fn largest_holder(&self) -> Option<(Arc<str>, usize)> {
+        let held = |it: &Holder| it.usage.bytes() + it.usage.pinned;
+        let (_, holder) = self.holders.iter().max_by_key(|(_, it)| held(it))?;
+        Some((holder.name.clone(), held(holder)))
+    }
+
     pub(super) fn write_bytes_max(&self) -> usize {
         let room = (self.limit / PARTS * BUFFER_PARTS).saturating_sub(self.usage.buffers);
         if self.is_short { WRITE_BYTES_MIN.max(room / 16) } else { usize::MAX }

@@ -42,6 +42,24 @@ impl Notice {
     }
 }
 
+/// See [`Node::stalled_ticks`].
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StalledTicks {
+    pub log: usize,
+    pub apply: usize,
+    /// No leader has committed a write.
+    pub commits: usize,
+}
+
+impl StalledTicks {
+    /// For how long this member could not have completed a write.
+    #[must_use]
+    pub fn writes(self) -> usize {
+        self.log.max(self.commits)
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Watchdog {
     /// The term that the next three fields belong to.
@@ -84,13 +102,15 @@ impl<R> Node<R> {
         self.watchdog.bytes_arrived = bytes;
     }
 
-    /// For how many ticks this member could not have completed a write: its own log has been stalled, or no leader
-    /// has committed one.
+    /// What has had work and has finished none of it, and for how many ticks.
     #[doc(hidden)]
     #[must_use]
-    pub fn blocked_ticks(&self) -> usize {
-        let uncommitted = self.watchdog.notice.awaited.map_or(0, |_| self.watchdog.outage_ticks);
-        self.stall.log.waiting_ticks().max(uncommitted)
+    pub fn stalled_ticks(&self) -> StalledTicks {
+        StalledTicks {
+            log: self.stall.log.waiting_ticks(),
+            apply: self.stall.apply.waiting_ticks(),
+            commits: self.watchdog.notice.awaited.map_or(0, |_| self.watchdog.outage_ticks),
+        }
     }
 
     pub(super) fn heard_notice(&mut self, notice: Notice) {

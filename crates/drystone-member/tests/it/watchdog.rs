@@ -27,7 +27,7 @@ fn a_leader_says_in_its_heartbeats_which_entry_it_cannot_commit() {
     let mut bench = Bench::leader(&[ME, TWO, THREE]);
     let last_notice = |bench: &Bench| {
         let heartbeat = bench.sent.iter().rfind(|it| it.kind == MessageKind::Heartbeat).unwrap();
-        (heartbeat.index.0, heartbeat.reject_hint.0, bench.node.blocked_ticks())
+        (heartbeat.index.0, heartbeat.reject_hint.0, bench.node.stalled_ticks().writes())
     };
     bench.acknowledge = false;
     bench.put();
@@ -47,7 +47,7 @@ fn an_election_does_not_restart_the_time_without_writes() {
     bench.acknowledge = false;
     bench.put();
     bench.ticks(5);
-    assert_eq!(bench.node.blocked_ticks(), challenged + 5);
+    assert_eq!(bench.node.stalled_ticks().writes(), challenged + 5);
 
     // After one write, only the next stall counts.
     bench.acknowledge = true;
@@ -55,7 +55,7 @@ fn an_election_does_not_restart_the_time_without_writes() {
     bench.acknowledge = false;
     bench.put();
     bench.ticks(5);
-    assert_eq!(bench.node.blocked_ticks(), 5);
+    assert_eq!(bench.node.stalled_ticks().writes(), 5);
 }
 
 #[test]

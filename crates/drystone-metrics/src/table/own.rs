@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 75] = of(
+pub(super) const FAMILIES: [Family; 76] = of(
     Section::Own,
     [
         gauge(
@@ -12,12 +12,19 @@ pub(super) const FAMILIES: [Family; 75] = of(
             "Always 1. The label is the Drystone version, followed by a plus sign and the Git \
              commit.",
         ),
+        gauge(
+            "drystone_finding",
+            &["finding", "member_id"],
+            "1 while this member has the named finding of `cluster status`. The ID is this \
+             member's, except that `link_failing` has the ID of the peer that it cannot call.",
+        ),
         gauge("drystone_raft_term", NONE, "This member's current Raft term."),
         gauge(
             "drystone_apply_lag_entries",
             NONE,
-            "Committed entries that have not been applied yet. New proposals are rejected while \
-             this value is 5,000 or more.",
+            "Entries that this member knows to be committed, and has not applied yet. New \
+             proposals are rejected while this value is 5,000 or more. `LAG` in `cluster status` \
+             also counts the entries that the member has not received.",
         ),
         gauge(
             "drystone_flushed_index",
@@ -70,63 +77,67 @@ pub(super) const FAMILIES: [Family; 75] = of(
         gauge(
             "drystone_prefix_quota_bytes",
             &["prefix", "tenant"],
-            "Quota of a prefix, folder or tenant, in bytes. On a client port, only root can see \
-             this metric.",
+            "Quota of a prefix, folder or tenant, in bytes. On a client port, it needs the \
+             monitor privilege.",
         ),
         gauge(
             "drystone_prefix_used_bytes",
             &["prefix", "tenant"],
             "Bytes that count toward the prefix's quota: live data plus history. On a client \
-             port, only root can see this metric.",
+             port, it needs the \
+             monitor privilege.",
         ),
         gauge(
             "drystone_prefix_live_bytes",
             &["prefix", "tenant"],
             "Bytes of live data under the prefix. Writes to the prefix may be rejected when this \
-             value exceeds 90% of the quota. On a client port, only root can see this metric.",
+             value exceeds 90% of the quota. On a client port, it needs the \
+             monitor privilege.",
         ),
         counter(
             "drystone_tenant_delayed_calls_total",
             &["tenant", "limit"],
             "Tenant requests delayed by the `max-write-rate` or `max-read-rate` limit. On a \
-             client port, only root can see this metric.",
+             client port, it needs the \
+             monitor privilege.",
         ),
         counter(
             "drystone_tenant_requests_total",
             &["tenant"],
-            "Requests per tenant. A stream counts as one request. On a client port, only root can \
-             see this metric.",
+            "Requests per tenant. A stream counts as one request. On a client port, it needs the \
+             monitor privilege.",
         ),
         counter(
             "drystone_tenant_refused_total",
             &["tenant", "grpc_code"],
             "Tenant requests that failed with `PermissionDenied`, `ResourceExhausted`, \
-             `FailedPrecondition` or `Unavailable`. On a client port, only root can see this \
-             metric.",
+             `FailedPrecondition` or `Unavailable`. On a client port, it needs the \
+             monitor privilege.",
         ),
         gauge(
             "drystone_tenant_request_bytes",
             &["tenant"],
-            "The tenant's part of drystone_client_bytes. On a client port, only root can see \
-             this metric.",
+            "The tenant's part of drystone_client_bytes. On a client port, it needs the \
+             monitor privilege.",
         ),
         gauge(
             "drystone_tenant_connections",
             &["tenant"],
-            "Open connections on which the tenant has sent a request. On a client port, only root \
-             can see this metric.",
+            "Open connections on which the tenant has sent a request. On a client port, it needs the \
+             monitor privilege.",
         ),
         gauge(
             "drystone_tenant_watchers",
             &["tenant"],
-            "The tenant's watchers on this member. On a client port, only root can see this \
-             metric.",
+            "The tenant's watchers on this member. On a client port, it needs the \
+             monitor privilege.",
         ),
         gauge(
             "drystone_tenant_inactive",
             &["tenant", "state"],
             "1 for each tenant that is not active, labeled with the state that `tenant list` \
-             shows. On a client port, only root can see this metric.",
+             shows. On a client port, it needs the \
+             monitor privilege.",
         ),
         gauge("drystone_lists_waiting", NONE, "Large range requests waiting for a reader thread."),
         gauge(

@@ -9,7 +9,7 @@ const GROUPS_PER_PASS: usize = 6;
 /// As the console shows prefixes.
 const FOLDER_DEPTH: usize = 2;
 /// In place of an address.
-const OTHER_CLIENTS: &str = "others:";
+pub const OTHER_CLIENTS: &str = "others:";
 
 /// The sums of calls, bytes and time stay the same.
 pub(super) fn top_calls(samples: Vec<CallSample>) -> Vec<CallSample> {

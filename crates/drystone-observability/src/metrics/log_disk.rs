@@ -3,11 +3,18 @@
 use super::recent::Recent;
 use drystone_metrics::{Counter, Gauge, Histogram, Registry, metric};
 use drystone_wal::{DirLock, Disk, DiskFile};
+use parking_lot::Mutex;
+use std::collections::VecDeque;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+
+/// The typical time of a sync is the median of so many, if they are recent enough.
+const LATEST_SYNCS: RangeInclusive<usize> = 3..=9;
+const LATEST_SYNC_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// Totals of all work on the log's files. The log's thread compares them before and after a batch,
 /// since the work of an idle log is not included in the metrics.
@@ -158,12 +165,15 @@ pub struct LogMetrics {
     syncs: Counter,
     batch_appends: Histogram,
     recent: Arc<Recent>,
+    /// When each ended, and how long it took.
+    latest_syncs: Mutex<VecDeque<(Instant, Duration)>>,
 }
 
 impl LogMetrics {
     pub(super) fn new(registry: &Registry, recent: Arc<Recent>) -> Self {
         Self {
             recent,
+            latest_syncs: Mutex::default(),
             work: Arc::default(),
             write_seconds: registry.histogram(metric!("etcd_disk_wal_write_duration_seconds"), &[]),
             sync_seconds: registry.histogram(metric!("etcd_disk_wal_fsync_duration_seconds"), &[]),
@@ -190,7 +200,20 @@ impl LogMetrics {
             crate::slow::sync(took);
             self.syncs.increment(1);
             self.batch_appends.record(f64::from(appends));
+
+            let mut latest = self.latest_syncs.lock();
+            latest.truncate(LATEST_SYNCS.end() - 1);
+            latest.push_front((Instant::now(), took));
         }
+    }
+
+    /// `None` if the log has been nearly idle.
+    pub fn typical_sync(&self) -> Option<Duration> {
+        let latest = self.latest_syncs.lock();
+        let recent = latest.iter().filter(|(ended, _)| ended.elapsed() < LATEST_SYNC_AGE_MAX);
+        let mut times = Vec::from_iter(recent.map(|(_, took)| *took));
+        times.sort_unstable();
+        LATEST_SYNCS.contains(&times.len()).then(|| times[(times.len() - 1) / 2])
     }
 }
 

@@ -80,6 +80,18 @@ impl Recent {
         self.past.lock().intervals.iter().cloned().collect()
     }
 
+    /// The newest interval that has ended.
+    pub fn last_ended(&self) -> Option<Interval> {
+        self.past.lock().intervals.back().cloned()
+    }
+
+    /// How many intervals since `start_ms` ended in another term than the one before.
+    pub fn elections_since(&self, start_ms: u64) -> usize {
+        let past = self.past.lock();
+        let terms = past.intervals.iter().filter(|it| it.end_ms >= start_ms).map(|it| it.term);
+        terms.clone().zip(terms.skip(1)).filter(|(before, after)| before != after).count()
+    }
+
     /// Begins the next interval. `end` has the time and the member's state.
     pub fn end_interval(&self, end: Interval) {
         let mut past = self.past.lock();

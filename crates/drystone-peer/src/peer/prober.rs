@@ -30,12 +30,13 @@ pub(crate) async fn run(peer: Arc<Peer>) {
     let mut open: Option<(PeerUrl, Connection)> = None;
     let mut healthy = true;
     loop {
-        match probe(&peer, &mut open).await {
+        let outcome = probe(&peer, &mut open).await.map_err(|error| crate::error::chain(&error));
+        peer.health.dialed(outcome.clone().err());
+        match outcome {
             Ok(()) => healthy = true,
             Err(error) => {
                 open = None;
                 if std::mem::take(&mut healthy) {
-                    let error = crate::error::chain(&error);
                     tracing::warn!(peer = %peer.id, error, "prober detected unhealthy status");
                 }
             }

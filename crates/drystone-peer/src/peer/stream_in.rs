@@ -34,7 +34,9 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         let body = open(peer, &url, kind, &mut connection).await?;
         Ok((connection, body))
     };
-    let (connection, body) = match opened.await {
+    let opened: Result<_, CallError> = opened.await;
+    peer.health.dialed(opened.as_ref().err().map(|it| crate::error::chain(it)));
+    let (connection, body) = match opened {
         Ok(opened) => opened,
         Err(error) => {
             peer.failed("dial stream", Some(&url), &error);

@@ -6,6 +6,7 @@ mod tenants;
 use crate::periodic::sleep_unless_stopped;
 use crate::services::Services;
 use crate::services::gzip::gzip;
+use drystone_api::adminpb::Report;
 use drystone_limits::connection::ConnectionInfo;
 use drystone_metrics::metric;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
@@ -35,11 +36,12 @@ pub(crate) async fn respond(
     let compressed = accepts_gzip(&head.headers);
     let client = head.extensions.get::<ConnectionInfo>().map(|it| it.client).unwrap_or_default();
     let scrapes = services.cluster.metrics.clone();
+    let report = services.surveyor.local_report().await;
     let own = services.clone();
     let work = move || {
         let in_flight = &own.cluster.metrics.scrapes.in_flight;
         in_flight.increment(1.0);
-        let body = render(&own, compressed, is_operator);
+        let body = render(&own, report, compressed, is_operator);
         in_flight.decrement(1.0);
         body
     };
@@ -67,9 +69,10 @@ pub(crate) async fn sample_for_recorder(services: Arc<Services>, mut stop: watch
         return;
     }
     while sleep_unless_stopped(SAMPLE_INTERVAL, &mut stop).await {
+        let report = services.surveyor.local_report().await;
         let services = services.clone();
         let work = move || {
-            sample(&services);
+            sample(&services, report);
             // Dropping the server does not wait for this.
             if *services.cluster.lifecycle.closing.borrow() {
                 clear_leader_gauges(&services);
@@ -87,9 +90,9 @@ pub(crate) fn clear_leader_gauges(services: &Services) {
     }
 }
 
-fn render(services: &Services, compressed: bool, with_prefixes: bool) -> Vec<u8> {
+fn render(services: &Services, report: Report, compressed: bool, with_prefixes: bool) -> Vec<u8> {
     let began = Instant::now();
-    sample(services);
+    sample(services, report);
     let mut text = services.cluster.metrics.registry.render();
     if with_prefixes {
         let registry = sample::prefixes(&services.cluster);

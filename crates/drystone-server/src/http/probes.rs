@@ -101,8 +101,7 @@ impl Check {
 
 /// A slow member is still ready, until it is so slow that writes time out.
 fn check_progress(cluster: &Cluster) -> Result<(), String> {
-    let ticks = u32::try_from(cluster.raft.blocked_ticks()).unwrap_or(u32::MAX);
-    let blocked = cluster.config.heartbeat_interval.saturating_mul(ticks);
+    let blocked = cluster.time_of_ticks(cluster.raft.stalled_ticks.lock().writes());
     if blocked <= cluster.config.request_timeout() {
         return Ok(());
     }

@@ -8,9 +8,11 @@
 //! | [`Integrity`] | the checks in `integrity/` and `repair/` |
 //! | [`QuarantineState`] | whoever finds damage or a difference; the apply thread ends it with a snapshot |
 //! | [`Histories`] | consensus for this member, `peers.rs` for the others |
+//! | [`Behind`] | the peers' requests for digests |
 //! | [`Lifecycle`] | `serve.rs`; whoever learns that this member was removed |
 
 mod applied;
+mod behind;
 mod durable;
 mod histories;
 pub(crate) mod holds;
@@ -28,6 +30,7 @@ use crate::member::quarantine::QuarantineState;
 use crate::member::timers::Timers;
 use crate::member::times::Times;
 use crate::member::view::{ThisMember, View};
+use behind::Behind;
 use dashmap::DashMap;
 use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
@@ -93,8 +96,8 @@ pub(crate) struct Cluster {
     pub(crate) histories: Histories,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) writers: BackgroundWriters,
-    /// The archiver's last report, and when it was made.
-    pub(crate) backup_lag: parking_lot::Mutex<(Duration, Duration)>,
+    pub(crate) backup: parking_lot::Mutex<crate::backup::Status>,
+    behind: parking_lot::Mutex<Behind>,
     /// By the names of tenants.
     tenant_rates: DashMap<String, Arc<Rates>>,
 }
@@ -126,7 +129,8 @@ impl Cluster {
             log_erasure: LogErasure::default(),
             lifecycle: Lifecycle::default(),
             writers: BackgroundWriters::default(),
-            backup_lag: Default::default(),
+            backup: Default::default(),
+            behind: Default::default(),
             tenant_rates: DashMap::new(),
             view: Arc::new(RwLock::new(View::of(machine))),
             view_changed: Notify::new(),
@@ -156,6 +160,10 @@ impl Cluster {
     /// Time since the server's own origin.
     pub(crate) fn now(&self) -> Duration {
         self.origin.elapsed()
+    }
+
+    pub(crate) fn time_of_ticks(&self, ticks: usize) -> Duration {
+        self.config.heartbeat_interval.saturating_mul(u32::try_from(ticks).unwrap_or(u32::MAX))
     }
 
     /// The newest revision that is published here.

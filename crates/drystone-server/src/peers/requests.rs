@@ -161,6 +161,8 @@ impl Hashes for PeerHandler {
 
     fn digests(&self, revisions: &[i64]) -> Vec<DigestMark> {
         let Ok(services) = self.services() else { return Vec::new() };
+        services.cluster.peer_has_applied(revisions.iter().copied().max().unwrap_or(0));
+
         let marks = crate::integrity::digest::marks_at(&services.cluster, revisions);
         let mark = |mark: &drystone_mvcc::DigestMark| DigestMark {
             revision: mark.revision,

@@ -128,8 +128,10 @@ fn make_services(
     let cluster = proposer.cluster.clone();
     let reader = proposer.reader.clone();
     let listeners = Arc::new(OnceLock::new());
+    let memory = Memory::of_member(drystone_config::hard_memory_limit());
+    let surveyor = crate::survey::Surveyor::new(reader.clone(), listeners.clone(), memory.clone());
     Ok(Services {
-        surveyor: Arc::new(crate::survey::Surveyor::new(reader.clone(), listeners.clone())),
+        surveyor: Arc::new(surveyor),
         authorizer: Arc::new(Authorizer::open(reader.clone())?),
         observers: Observers::open(&cluster.config, cluster.metrics.calls.clone())?,
         reconfigurer: Arc::new(Reconfigurer::new(proposer.clone())),
@@ -140,7 +142,7 @@ fn make_services(
         hub,
         audit,
         received: Arc::default(),
-        memory: Memory::of_member(drystone_config::hard_memory_limit()),
+        memory,
         scrapes: [1..=2, 1..=2].map(Pool::new),
         downloads: Arc::default(),
         failed_logins: Arc::default(),

@@ -1,17 +1,29 @@
-//! The standard gRPC health service. As in etcd it reports SERVING as long as the server responds.
+//! The standard gRPC health service. As in etcd it reports SERVING as long as the server responds, except on a
+//! member that is left behind, whose clients are better served by any other.
 
+use crate::member::cluster::Cluster;
 use drystone_api::health::{
     HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse,
     health_check_response::ServingStatus, health_server::Health,
 };
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use tokio_stream::{Stream, StreamExt};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Serves `grpc.health.v1.Health`. Only the empty service name is known, as in etcd.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct HealthService;
+#[derive(Clone, Debug)]
+pub(crate) struct HealthService(pub(crate) Arc<Cluster>);
+
+impl HealthService {
+    fn status(&self) -> ServingStatus {
+        if self.0.is_left_behind() { ServingStatus::NotServing } else { ServingStatus::Serving }
+    }
+}
 
 fn serving(status: ServingStatus) -> HealthCheckResponse {
     HealthCheckResponse { status: status as i32 }
@@ -24,7 +36,7 @@ impl Health for HealthService {
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
         if request.into_inner().service.is_empty() {
-            Ok(Response::new(serving(ServingStatus::Serving)))
+            Ok(Response::new(serving(self.status())))
         } else {
             Err(Status::not_found("unknown service"))
         }
@@ -34,7 +46,7 @@ impl Health for HealthService {
         &self,
         _: Request<HealthListRequest>,
     ) -> Result<Response<HealthListResponse>, Status> {
-        let statuses = BTreeMap::from([(String::new(), serving(ServingStatus::Serving))]);
+        let statuses = BTreeMap::from([(String::new(), serving(self.status()))]);
         Ok(Response::new(HealthListResponse { statuses }))
     }
 
@@ -44,13 +56,17 @@ impl Health for HealthService {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let status = if request.into_inner().service.is_empty() {
-            ServingStatus::Serving
-        } else {
-            ServingStatus::ServiceUnknown
+        let (service, is_known) = (self.clone(), request.into_inner().service.is_empty());
+        let stream = async_stream::stream! {
+            let mut sent = None;
+            loop {
+                let status = if is_known { service.status() } else { ServingStatus::ServiceUnknown };
+                if sent.replace(status) != Some(status) {
+                    yield Ok(serving(status));
+                }
+                tokio::time::sleep(WATCH_INTERVAL).await;
+            }
         };
-        // The status never changes, so the stream stays open without further messages.
-        let stream = tokio_stream::once(Ok(serving(status))).chain(tokio_stream::pending());
         Ok(Response::new(Box::pin(stream)))
     }
 }

@@ -88,7 +88,7 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(sized!(TransferServer::new(TenancyService::new(services))))
         .add_service(sized!(ActivityServer::new(ActivityService::new(services))))
         .add_service(sized!(AdminServer::new(AdminService::new(services))))
-        .add_service(HealthServer::new(crate::services::health::HealthService))
+        .add_service(HealthServer::new(super::health::HealthService(services.cluster.clone())))
         .prepare();
     let Services { cluster, observers, .. } = services;
     let watch = WatchService::new(services);

@@ -2,17 +2,18 @@
 
 use super::{READ_MAX, Surveyor};
 use crate::member::view::ThisMember;
+use drystone_admin::survey::WAITING_FOR_DISK;
 use drystone_api::adminpb as pb;
-use drystone_config::{AutoCompaction, Config, Listeners};
+use drystone_config::{AutoCompaction, Config};
 use drystone_go::format_duration;
 use drystone_machine::restore;
 use drystone_member::health::Health;
 use drystone_types::auth::TokenSpec;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -49,14 +50,27 @@ impl Preparation {
 
 impl Surveyor {
     pub(crate) async fn report(&self) -> pb::Report {
-        let cluster = &self.cluster;
         let read =
             async { matches!(timeout(READ_MAX, self.reader.confirm_read()).await, Ok(Ok(()))) };
-        let (is_current, files) = tokio::join!(read, self.check_files());
+        // An idle log has no sync that could hang, so `can-stop` would count on a member with a dead disk.
+        let wal = self.cluster.layout.wal().to_owned();
+        let sync = self.disk.sync.run(move || drop(File::open(wal).and_then(|it| it.sync_all())));
+        let (is_current, _, files) = tokio::join!(read, sync, self.check_files());
 
+        self.prepare_switch();
+        pb::Report { is_current, ..self.describe(files) }
+    }
+
+    /// A report that needs no other member and no sync, and so assumes that this member is current.
+    pub(crate) async fn local_report(&self) -> pb::Report {
+        pb::Report { is_current: true, ..self.describe(self.check_files().await) }
+    }
+
+    fn describe(&self, files: Option<pb::Details>) -> pb::Report {
+        let cluster = &self.cluster;
         let health = cluster.health();
         let problem = match health {
-            _ if files.is_none() => "waiting for its disk",
+            _ if files.is_none() => WAITING_FOR_DISK,
             _ if *cluster.lifecycle.closing.borrow() => "stopping",
             Health::Sound if cluster.lifecycle.is_ready() => "",
             Health::Sound => "starting",
@@ -65,8 +79,6 @@ impl Surveyor {
         };
 
         let log_end = *cluster.raft.log_end.lock();
-        let (lag, reported_at) = *cluster.backup_lag.lock();
-        self.prepare_switch();
         let (verified_restore, verify_error) = self.verification.result();
         let (prepared_rollback, prepare_error) = self.preload.result();
         let details = pb::Details {
@@ -81,11 +93,6 @@ impl Surveyor {
             store_bytes: cluster.store_size().allocated_bytes,
             quota_bytes: cluster.config.quota().bytes.unwrap_or(0),
             max_request_bytes: cluster.config.max_request_bytes as u64,
-            backup_age_seconds: cluster
-                .config
-                .backup
-                .as_ref()
-                .map(|_| (lag + cluster.now().saturating_sub(reported_at)).as_secs()),
             settings: shared_settings(&cluster.config),
             verified_restore,
             verify_error,
@@ -93,53 +100,17 @@ impl Surveyor {
             prepare_error,
             was_recovered: crate::member::restart::is_forced(),
             replacing: self.replacing.load(Ordering::Acquire),
-            ..files.unwrap_or_default()
+            ..self.with_health_facts(files.unwrap_or_default())
         };
         pb::Report {
             member_id: cluster.member.0,
             cluster_id: cluster.id.0,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            is_current,
+            is_current: false,
             problem: problem.to_owned(),
             leader: cluster.raft.leader().unwrap_or_default().0,
             details: Some(details),
         }
-    }
-
-    /// The free space and the certificates. `None` if the disk hangs.
-    async fn check_files(&self) -> Option<pb::Details> {
-        let layout = self.cluster.layout.clone();
-        let listeners = self.listeners.clone();
-        let check = move || {
-            let for_store = crate::member::snapshots::room(&layout).unwrap_or(0);
-            let for_log = drystone_datadir::space::free_bytes(layout.wal()).unwrap_or(0);
-            let lacks_inodes = [layout.member(), layout.wal()]
-                .into_iter()
-                .any(drystone_datadir::space::lacks_inodes);
-
-            let mut certificate_seconds_left = BTreeMap::new();
-            for (side, expiry) in listeners.get().map(Listeners::expiries).unwrap_or_default() {
-                let seconds = |time: Duration| time.as_secs().cast_signed();
-                let left = expiry
-                    .at
-                    .duration_since(SystemTime::now())
-                    .map_or_else(|past| -seconds(past.duration()), seconds);
-                certificate_seconds_left
-                    .insert(format!("{side} {}", expiry.of.replace('_', " ")), left);
-            }
-            pb::Details {
-                free_bytes: if lacks_inodes { 0 } else { for_store.min(for_log) },
-                store_room_bytes: for_store,
-                successor_room_bytes: crate::member::snapshots::room_beside_new_log(
-                    &layout,
-                    [0, 0],
-                )
-                .ok(),
-                certificate_seconds_left,
-                ..pb::Details::default()
-            }
-        };
-        timeout(READ_MAX, spawn_blocking(check)).await.ok()?.ok()
     }
 
     /// Starts to read back a staged restore that has fully arrived, and to load the state of a rollback.

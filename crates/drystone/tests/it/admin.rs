@@ -1,6 +1,7 @@
 //! The operator commands, on clusters from `drystone init`.
 
 mod clients;
+mod diagnosis;
 mod erase;
 mod members;
 mod recover;

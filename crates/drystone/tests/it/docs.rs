@@ -3,6 +3,7 @@
 mod masks;
 mod pages;
 
+use drystone_admin::findings::Check;
 use pages::Place;
 use std::collections::BTreeSet;
 use std::fs;
@@ -87,17 +88,30 @@ fn the_commands_of_the_page_on_configuration_work() {
 }
 
 #[test]
-fn each_alert_links_to_its_section_of_the_runbook() {
+fn the_runbook_has_one_entry_for_each_finding_and_each_alert() {
     let alerts = fs::read_to_string(pages::path("../deploy/monitoring/alerts.yaml")).unwrap();
     let runbook = fs::read_to_string(pages::path("operate/runbook.md")).unwrap();
-    let mut names = BTreeSet::new();
+    let mut names = BTreeSet::from_iter(Check::all().map(Check::name));
     for rule in alerts.split("- alert: ").skip(1) {
         let name = rule.lines().next().unwrap();
-        let link = format!("runbook_url: docs/operate/runbook.md#{}\n", name.to_lowercase());
-        assert!(rule.contains(&link), "{name} lacks {link}");
-        names.insert(name);
+        let entry = rule.split_once("runbook_url: docs/operate/runbook.md#").unwrap().1;
+        let entry = entry.lines().next().unwrap();
+        let selected = rule.split_once(",finding=").map(|(_, it)| it.split('"').nth(1).unwrap());
+        for finding in selected.into_iter().flat_map(|it| it.split('|')) {
+            assert!(Check::all().any(|it| it.is_local() && it.name() == finding), "{finding}");
+            assert!([finding, "{{ $labels.finding }}"].contains(&entry), "{name}: {entry}");
+        }
+
+        if entry == name.to_lowercase() {
+            names.insert(name);
+        } else {
+            assert!(selected.is_some() || names.contains(entry), "{name}: {entry}");
+        }
     }
-    assert_eq!(names, runbook.lines().filter_map(|line| line.strip_prefix("### ")).collect());
+
+    let mut entries = Vec::from_iter(runbook.lines().filter_map(|it| it.strip_prefix("### ")));
+    entries.sort_unstable();
+    assert_eq!(entries, Vec::from_iter(names));
 }
 
 /// People paste a block into a shell without `set -e`.

@@ -163,7 +163,7 @@ async fn survey_by_etcd_api(client: &Client) -> Result<pb::ClusterSurvey, Error>
     let header = list.header.unwrap_or_default();
     let members = list.members.into_iter().map(from_member_list).map(|mut member| async move {
         for url in &member.client_urls {
-            match report_by_etcd_api(client, url, member.is_learner).await {
+            match ask_by_etcd_api(client, url, member.is_learner).await {
                 Ok(report)
                     if (report.cluster_id, report.member_id) == (header.cluster_id, member.id) =>
                 {
@@ -185,33 +185,12 @@ async fn survey_by_etcd_api(client: &Client) -> Result<pb::ClusterSurvey, Error>
     })
 }
 
-async fn report_by_etcd_api(
+async fn ask_by_etcd_api(
     client: &Client,
     url: &str,
     is_learner: bool,
 ) -> Result<pb::Report, Error> {
     let client = client.member(url)?;
     let status = client.status(StatusRequest {}).await?;
-    let header = status.header.unwrap_or_default();
-
-    // A learner serves no linearizable read.
-    let is_current = if is_learner {
-        status.leader != 0
-    } else {
-        client.member_list(MemberListRequest { linearizable: true }).await.is_ok()
-    };
-    let problem = status
-        .errors
-        .first()
-        .map(|error| format!("reporting \"{}\"", error.trim()))
-        .unwrap_or_default();
-    Ok(pb::Report {
-        member_id: header.member_id,
-        cluster_id: header.cluster_id,
-        version: status.version,
-        is_current,
-        problem,
-        leader: status.leader,
-        details: None,
-    })
+    Ok(drystone_inspect::report_by_etcd_api(&client, status, is_learner).await)
 }

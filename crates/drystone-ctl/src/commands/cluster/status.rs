@@ -8,11 +8,13 @@ use crate::commands::inspect::columns;
 use crate::connections::Connections;
 use crate::context::{Context, Settings};
 use crate::exit::{Exit, Failure};
-use drystone_admin::findings::{Finding, Severity, backup_age_seconds, findings};
+use drystone_admin::findings::{
+    self, Check, Finding, Severity, backup_age_seconds, busiest_client,
+};
 use drystone_admin::local;
 use drystone_admin::quorum::{failures_tolerated, has_quorum};
 use drystone_admin::restore::unfinished_rollback;
-use drystone_admin::survey::{details, label, problem, voters};
+use drystone_admin::survey::{self, cluster_id, details, is_leader, label, problem, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use drystone_api::etcdserverpb::MemberListRequest;
 use drystone_go::format_bytes;
@@ -59,22 +61,28 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let best = healthiest(&responses);
     let is_denied = |(_, it): &Response| it.as_ref().is_err_and(|error| error.is_denied);
     let unknown = if responses.iter().all(is_denied) { DENIED } else { NO_RESPONSE };
-    let mut found = best.map_or_else(|| vec![(Severity::Critical, unknown.to_owned())], findings);
+    let survey = survey::combine(&Vec::from_iter(surveys(&responses)));
+    let survey = survey.as_ref();
+    let mut found =
+        survey.map_or_else(|| vec![Check::StatusUnknown.critical(unknown)], findings::findings);
     found.extend(responses.iter().filter_map(|response| check_endpoint(best, response)));
-    found.sort_by_key(|(severity, _)| std::cmp::Reverse(*severity));
+    findings::sort(&mut found);
 
-    let mut lines = best.map(summary).unwrap_or_default();
+    let mut lines = survey.map(summary).unwrap_or_default();
     lines.extend((best.is_some() && !found.is_empty()).then(String::new));
-    lines.extend(found.iter().map(|(severity, text)| format!("{severity:?}: {text}")));
-    task.finish(&lines.join("\n"), &to_json(best, &found))?;
-    Ok(Exit(found.first().map_or(0, |(severity, _)| *severity as u8)))
+    lines.extend(
+        found.iter().map(|it| format!("{:?}: {} [{}]", it.severity, it.text, it.check.name())),
+    );
+    task.finish(&lines.join("\n"), &to_json(survey, &found))?;
+    Ok(Exit(found.first().map_or(0, |worst| worst.severity as u8)))
+}
+
+fn surveys(responses: &[Response]) -> impl Iterator<Item = &ClusterSurvey> {
+    responses.iter().filter_map(|(_, survey)| survey.as_ref().ok())
 }
 
 fn healthiest(responses: &[Response]) -> Option<&ClusterSurvey> {
-    let healthy =
-        |survey: &ClusterSurvey| survey.members.iter().filter(|it| problem(it).is_none()).count();
-    let surveys = responses.iter().filter_map(|(_, survey)| survey.as_ref().ok());
-    surveys.max_by_key(|survey| (healthy(survey), survey.feature_level))
+    survey::healthiest(surveys(responses))
 }
 
 /// Fails if the endpoints belong to several clusters.
@@ -85,8 +93,8 @@ pub(super) async fn ask_one_cluster(
     let responses = ask_each(settings, endpoints).await?;
     let mut found =
         responses.iter().filter_map(|response| check_endpoint(healthiest(&responses), response));
-    match found.find(|(severity, _)| *severity == Severity::Critical) {
-        Some((_, text)) => {
+    match found.find(|it| it.check == Check::SeparateCluster) {
+        Some(Finding { text, .. }) => {
             Err(format!("all --endpoints must belong to one cluster: {text}").into())
         }
         None => Ok(responses),
@@ -168,15 +176,12 @@ fn check_endpoint(
     let other = match response {
         Ok(other) => other,
         Err(NoSurvey { error, .. }) => {
-            let is_reported = |it: &Member| {
-                problem(it).is_some() && it.client_urls.iter().any(|url| url.ends_with(endpoint))
-            };
-            return (!members.iter().any(is_reported)).then(|| {
-                (
-                    Severity::Warning,
-                    format!("{endpoint}: {}", error.trim_start_matches(&format!("{endpoint}: "))),
-                )
-            });
+            let is_there = |it: &&Member| it.client_urls.iter().any(|url| url.ends_with(endpoint));
+            let member = members.iter().find(is_there);
+            let error = error.trim_start_matches(&format!("{endpoint}: "));
+            let finding = Check::EndpointUnreachable.warning(format!("{endpoint}: {error}"));
+            let is_reported = member.is_some_and(|it| problem(it).is_some());
+            return (!is_reported).then(|| Finding { member: member.map(|it| it.id), ..finding });
         }
     };
 
@@ -197,7 +202,7 @@ fn check_endpoint(
              your clients' endpoints, or stop that server",
             cluster_id(other)
         );
-        return Some((Severity::Critical, text));
+        return Some(Check::SeparateCluster.critical(text));
     }
 
     seems_apart.then(|| {
@@ -206,23 +211,17 @@ fn check_endpoint(
              peer certificates, DNS and firewalls. Do not restart any member until this is fixed, \
              because it may be unable to reconnect"
         );
-        (Severity::Warning, text)
+        Check::LinkFailing.warning(text).about(other.surveyor)
     })
 }
 
-fn cluster_id(survey: &ClusterSurvey) -> u64 {
-    survey
-        .members
-        .iter()
-        .find_map(|member| member.report.as_ref())
-        .map_or(0, |report| report.cluster_id)
-}
-
 fn role(member: &Member) -> &'static str {
-    match &member.report {
-        _ if member.is_learner => "learner",
-        Some(report) if report.leader == member.id => "leader",
-        _ => "voter",
+    if member.is_learner {
+        "learner"
+    } else if is_leader(member) {
+        "leader"
+    } else {
+        "voter"
     }
 }
 
@@ -271,6 +270,7 @@ fn summary(survey: &ClusterSurvey) -> Vec<String> {
         format!("Failures tolerated: {}", failures_tolerated(survey)),
         format!("Continuous backup:  {backup}"),
     ];
+    lines.extend(busiest_client(survey).map(|client| format!("Busiest client:     {client}")));
 
     let restores = survey.restores.clone().unwrap_or_default();
     lines.extend(
@@ -289,10 +289,19 @@ fn summary(survey: &ClusterSurvey) -> Vec<String> {
 }
 
 fn to_json(survey: Option<&ClusterSurvey>, found: &[Finding]) -> Value {
-    let name = |severity: &Severity| format!("{severity:?}").to_lowercase();
-    let problems = Vec::from_iter(
-        found.iter().map(|(severity, text)| json!({"severity": name(severity), "message": text})),
-    );
+    let name = |severity: Severity| format!("{severity:?}").to_lowercase();
+    let describe = |it: &Finding| {
+        json!({
+            "name": it.check.name(),
+            "severity": name(it.severity),
+            "member_id": it.member.map(|id| format!("{id:x}")),
+            "message": it.text,
+        })
+    };
+    // Scripts take any entry of `problems` for a failed check.
+    let (found, notices) =
+        found.split_at(found.partition_point(|it| it.severity > Severity::Notice));
+    let [problems, notices] = [found, notices].map(|it| Vec::from_iter(it.iter().map(describe)));
     let Some(survey) = survey else { return json!({"status": "unknown", "problems": problems}) };
 
     let member = |member: &Member| {
@@ -306,6 +315,7 @@ fn to_json(survey: Option<&ClusterSurvey>, found: &[Finding]) -> Value {
             "client_urls": member.client_urls,
             "version": member.report.as_ref().map(|it| &it.version),
             "lag": lag(survey, member),
+            "last_contact_ms": survey::last_contact_ms(survey, member),
             "revision": details(member).map(|it| it.revision),
             "used_bytes": details(member).map(|it| it.used_bytes),
             "free_bytes": details(member).map(|it| it.free_bytes),
@@ -315,7 +325,7 @@ fn to_json(survey: Option<&ClusterSurvey>, found: &[Finding]) -> Value {
     let restores = survey.restores.clone().unwrap_or_default();
     let kept = restores.kept.iter().map(|it| json!({"state": it.revision, "keys": it.keys, "bytes": it.bytes, "replaced_at_ms": it.replaced_at_ms}));
     json!({
-        "status": found.first().map_or("healthy".to_owned(), |(severity, _)| name(severity)),
+        "status": found.first().map_or("healthy".to_owned(), |worst| name(worst.severity)),
         "cluster_id": format!("{:x}", cluster_id(survey)),
         "has_quorum": has_quorum(survey),
         "failures_tolerated": failures_tolerated(survey),
@@ -324,7 +334,9 @@ fn to_json(survey: Option<&ClusterSurvey>, found: &[Finding]) -> Value {
         "members": Vec::from_iter(survey.members.iter().map(member)),
         "unfinished_restore": restores.staged.as_ref().map(describe_staged),
         "previous_states": Vec::from_iter(kept),
+        "busiest_client": busiest_client(survey),
         "problems": problems,
+        "notices": notices,
     })
 }
 
@@ -355,7 +367,7 @@ mod tests {
             ("s--", "-s-", Severity::Critical),
         ] {
             let found = check_endpoint(Some(&survey(best)), &(String::new(), Ok(survey(other))));
-            assert_eq!(found.unwrap().0, expected, "{best} and {other}");
+            assert_eq!(found.unwrap().severity, expected, "{best} and {other}");
         }
     }
 }

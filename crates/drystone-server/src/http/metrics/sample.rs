@@ -3,6 +3,8 @@
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::services::Services;
+use drystone_admin::findings::{Check, failing_links, of_member};
+use drystone_api::adminpb::{Member, Report};
 use drystone_machine::tenancy::Tenancy as _;
 use drystone_member::health::Health;
 use drystone_metrics::{Registry, metric};
@@ -10,14 +12,14 @@ use drystone_observability::metrics::{peers, process};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Updates all sampled metrics. May take milliseconds, and reads small files.
-pub(super) fn sample(services: &Services) {
+pub(super) fn sample(services: &Services, report: Report) {
     let metrics = &services.cluster.metrics;
     let registry = &*metrics.registry;
     member(&services.cluster, registry);
     raft(&services.proposer, registry);
     queues(services, registry);
     keys(&services.cluster, registry);
-    cluster(&services.cluster, registry);
+    cluster(&services.cluster, report, registry);
     #[cfg(feature = "rocksdb")]
     engine(metrics, registry);
     if let Some(transport) = services.cluster.transport.get() {
@@ -187,7 +189,7 @@ fn keys(cluster: &Cluster, registry: &Registry) {
     }
 }
 
-fn cluster(cluster: &Cluster, registry: &Registry) {
+fn cluster(cluster: &Cluster, report: Report, registry: &Registry) {
     let (membership, alarms) = {
         let view = cluster.view();
         (view.membership.clone(), view.alarms.clone())
@@ -210,6 +212,20 @@ fn cluster(cluster: &Cluster, registry: &Registry) {
         keep(metric!("etcd_debugging_server_alarms"), labels, &mut now);
     }
     let local = cluster.member.to_string();
+
+    // Alerts tell a healthy member from one that is too old for this metric by its series with 0.
+    let finding = metric!("drystone_finding");
+    for check in Check::all().filter(|it| it.is_local() && *it != Check::LinkFailing) {
+        drop(registry.gauge(finding, &[check.name(), &local]));
+    }
+    for link in report.details.iter().flat_map(failing_links) {
+        let labels = vec![Check::LinkFailing.name().to_owned(), format!("{:x}", link.to)];
+        keep(finding, labels, &mut now);
+    }
+    for found in of_member(&Member { report: Some(report), ..Member::default() }) {
+        keep(finding, vec![found.check.name().to_owned(), local.clone()], &mut now);
+    }
+
     let mut voters = 0;
     let mut learners = 0;
     for member in membership.members() {

@@ -1,8 +1,8 @@
 //! What consensus publishes. Only the round that is running writes it.
 
-use drystone_member::Leadership;
+use drystone_member::{Leadership, StalledTicks};
 use drystone_types::{LogIndex, MemberId};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -19,7 +19,8 @@ pub(crate) struct RaftStatus {
     pub(crate) log_end: parking_lot::Mutex<drystone_types::Applied>,
     has_lost_entries: AtomicBool,
     needs_arbiter: AtomicBool,
-    blocked_ticks: AtomicUsize,
+    /// As of the last tick.
+    pub(crate) stalled_ticks: parking_lot::Mutex<StalledTicks>,
     rounds_with_leader: AtomicU64,
 }
 
@@ -57,11 +58,6 @@ impl RaftStatus {
     /// Whether this member leads, and each write waits for a member of priority 0.
     pub(crate) fn needs_arbiter(&self) -> bool {
         self.needs_arbiter.load(Ordering::Acquire)
-    }
-
-    /// See [`Node::blocked_ticks`](drystone_member::Node::blocked_ticks).
-    pub(crate) fn blocked_ticks(&self) -> usize {
-        self.blocked_ticks.load(Ordering::Acquire)
     }
 
     /// The number of rounds in which a proposal could leave this member.
@@ -108,10 +104,6 @@ impl RaftStatus {
 
     pub(in crate::member) fn set_needs_arbiter(&self, needs_arbiter: bool) {
         self.needs_arbiter.store(needs_arbiter, Ordering::Release);
-    }
-
-    pub(in crate::member) fn set_blocked_ticks(&self, ticks: usize) {
-        self.blocked_ticks.store(ticks, Ordering::Release);
     }
 
     pub(in crate::member) fn count_round_with_leader(&self) {

@@ -111,7 +111,7 @@ impl Rounds {
             );
             self.core.set_apply_progress(cluster.view().apply_progress.load(Ordering::Relaxed));
             cluster.raft.set_needs_arbiter(self.core.node().needs_arbiter());
-            cluster.raft.set_blocked_ticks(self.core.node().blocked_ticks());
+            *cluster.raft.stalled_ticks.lock() = self.core.node().stalled_ticks();
             *cluster.raft.log_end.lock() = self.core.node().log_end();
             if cluster.lifecycle.is_ready() {
                 self.core.serves_clients();

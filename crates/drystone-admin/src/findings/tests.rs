@@ -1,0 +1,117 @@
+use super::*;
+use crate::quorum::can_stop;
+use crate::survey::combine;
+use crate::tests::{cluster, details};
+use drystone_api::adminpb::{Details, Link, MemoryHolder};
+
+/// Such as `wal_stalled 3, no_tolerance`.
+fn names(survey: &ClusterSurvey) -> String {
+    let name = |it: Finding| match it.member {
+        Some(id) => format!("{} {id}", it.check.name()),
+        None => it.check.name().to_owned(),
+    };
+    Vec::from_iter(findings(survey).into_iter().map(name)).join(", ")
+}
+
+fn fail(survey: &mut ClusterSurvey, from: usize, to: u64, last_contact_ms: u64) {
+    let (error, last_contact_ms) = ("connection\nrefused".to_owned(), Some(last_contact_ms));
+    let link = Link { to, failing_ms: 30_000, error, last_contact_ms, ..Link::default() };
+    details(survey, from - 1).links.push(link);
+}
+
+#[test]
+fn each_fact_has_its_finding_and_none_below_its_limit() {
+    type Fact = fn(&mut Details, u64);
+    let facts: [(&str, u64, Fact); 13] = [
+        ("wal_stalled 2, no_tolerance", 2_000, |it, n| it.wal_stalled_ms = n),
+        ("apply_stalled 2", 5_000, |it, n| it.apply_stalled_ms = n),
+        ("writes_stalled 2", 5_000, |it, n| it.commit_stalled_ms = n),
+        ("wal_slow 2", 201, |it, n| it.wal_sync_ms = n),
+        ("apply_lag 2", 4_001, |it, n| it.commit_index = n),
+        ("quota_low 2", 91, |it, n| (it.used_bytes, it.quota_bytes) = (n, 100)),
+        ("disk_low 2", 1, |it, n| (it.free_bytes, it.disk_bytes) = (100 - n, 1_000)),
+        ("disk_low 2", 1, |it, n| (it.free_bytes, it.disk_bytes) = ((4 << 30) - n, 1 << 40)),
+        ("data_unconfirmed 2", 901, |it, n| it.unconfirmed_seconds = n),
+        ("backup_behind 2", 301, |it, n| it.backup_age_seconds = Some(n)),
+        ("backup_image_overdue 2", 21_601, |it, n| it.backup_image_overdue_seconds = n),
+        ("repaired 2", 1, |it, n| it.repair_age_seconds = Some(86_400 - n)),
+        ("memory_short 2", 1, |it, n| it.memory_holder = (n > 0).then(MemoryHolder::default)),
+    ];
+    for (expected, limit, set) in facts {
+        let mut survey = cluster("hhh");
+        set(details(&mut survey, 1), limit - 1);
+        assert_eq!(names(&survey), "", "{expected}");
+        set(details(&mut survey, 1), limit);
+        assert_eq!(names(&survey), expected);
+    }
+}
+
+#[test]
+fn a_hung_disk_hides_its_symptoms_but_no_other_problem() {
+    let mut survey = cluster("hhb");
+    let facts = details(&mut survey, 2);
+    (facts.wal_stalled_ms, facts.wal_sync_ms, facts.free_bytes) = (298_400, 900, 0);
+    (facts.is_left_behind, facts.is_audit_failing) = (true, true);
+
+    assert_eq!(names(&survey), "wal_stalled 3, audit_failing 3, no_tolerance");
+    let text = "m3: a WAL sync has not finished for 4m58s. Check its disk";
+    assert_eq!(findings(&survey)[0].text, text);
+    assert!(can_stop(&survey, &survey.members[1]).unwrap_err().contains("waiting for its disk"));
+}
+
+#[test]
+fn failing_links_are_blamed_on_the_member_that_they_share() {
+    for (links, expected) in [
+        (&[(1, 3), (2, 3)][..], "link_failing 3"),
+        (&[(3, 1), (3, 2)], "link_failing 3"),
+        (&[(1, 2)], "link_failing 2"),
+        (&[(1, 2), (3, 4)], "link_failing 4, link_failing 2"),
+    ] {
+        let mut survey = cluster("hhhhh");
+        links.iter().for_each(|(from, to)| fail(&mut survey, *from, *to, 0));
+        assert_eq!(names(&survey), expected);
+        assert!(findings(&survey)[0].text.contains("for 30s: connection refused"));
+    }
+}
+
+#[test]
+fn a_silent_member_that_is_still_heard_has_a_wrong_address() {
+    for (last_contact_ms, expected) in [(100, "link_failing 3"), (30_000, "member_unreachable 3")] {
+        let mut survey = cluster("hhd");
+        fail(&mut survey, 1, 3, last_contact_ms);
+        assert_eq!(names(&survey), format!("{expected}, no_tolerance"));
+    }
+}
+
+#[test]
+fn a_member_that_is_cut_off_adds_its_report_but_never_its_health() {
+    let mut majority = cluster("hhd");
+    fail(&mut majority, 1, 3, 30_000);
+    let mut alone = cluster("ddb");
+    alone.members[2].report.as_mut().unwrap().leader = 0;
+
+    let survey = combine(&[&alone, &majority]).unwrap();
+    assert_eq!(names(&survey), "link_failing 3, no_tolerance");
+    assert!(findings(&survey)[0].text.starts_with("m3 is cut off from m1."));
+    assert!(findings(&alone)[0].text.contains("If they are running, this side is cut off"));
+    assert_eq!(combine(&[&cluster("ddh"), &majority]), Some(majority));
+}
+
+#[test]
+fn recovery_is_not_advised_while_a_majority_runs() {
+    let survey = cluster("bbd");
+    assert_eq!(names(&survey), "no_quorum, member_unreachable 3");
+    assert!(!findings(&survey)[0].text.contains("recover"));
+}
+
+#[test]
+fn a_failing_backup_is_reported_once_with_the_leaders_error() {
+    for (seconds, expected) in [(30, "backup_failing 1"), (400, "backup_behind 1")] {
+        let mut survey = cluster("hhh");
+        survey.members.reverse();
+        (0..3).for_each(|at| details(&mut survey, at).backup_age_seconds = Some(seconds));
+        details(&mut survey, 2).backup_error = "403 Forbidden".to_owned();
+        assert_eq!(names(&survey), expected);
+        assert!(findings(&survey)[0].text.contains("m1 cannot write it: 403 Forbidden"));
+    }
+}

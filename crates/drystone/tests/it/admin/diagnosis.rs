@@ -1,0 +1,163 @@
+//! What the cluster says is wrong with it.
+
+use super::{BACKUP, Site};
+use drystone_api::health::health_check_response::ServingStatus;
+use drystone_api::health::{HealthCheckRequest, health_client::HealthClient};
+use drystone_process::{Process, Signal, awaited};
+use std::process::Command;
+
+impl Site {
+    /// Waits for a finding, and returns its message.
+    fn finding(&self, name: &str) -> String {
+        awaited(|| {
+            let status = self.run("ctl cluster status -w json").stdout;
+            let status: serde_json::Value = serde_json::from_slice(&status).unwrap();
+            let mut all =
+                ["problems", "notices"].into_iter().flat_map(|it| status[it].as_array()).flatten();
+            let found = all.find(|it| it["name"] == name).and_then(|it| it["message"].as_str());
+            found.map(str::to_owned).ok_or_else(|| status.to_string())
+        })
+    }
+
+    fn wait_for_metric(&self, n: u8, finding: &str) {
+        self.eventually(&format!(
+            "curl -s --noproxy '*' --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY \
+             https://{}/metrics | grep '^drystone_finding{{finding=\"{finding}\".* 1$'",
+            self.address(n)
+        ));
+    }
+
+    /// Makes every sync of a member hang, until the returned process ends.
+    fn hang_disk(&self, n: u8) -> Process {
+        let (pid, syncs) = (self.running[&n].pid(), "fsync,fdatasync");
+        let script = format!(
+            "exec strace -f -o /dev/null -p {pid} -e trace={syncs} -e inject={syncs}:delay_enter=600s"
+        );
+        let mut tracer = self.spawn(&format!("strace{n}"), &script);
+        let log = self.path(&format!("strace{n}.log"));
+        tracer.wait_until(|| std::fs::read_to_string(&log).unwrap().contains("attached"));
+        tracer
+    }
+}
+
+fn can_trace() -> bool {
+    let works = Command::new("strace").arg("true").output().is_ok_and(|it| it.status.success());
+    if !works {
+        drystone_process::skip("strace, and the right to trace");
+    }
+    works
+}
+
+#[test]
+fn a_hung_disk_is_named_everywhere_even_in_an_idle_cluster() {
+    if !can_trace() {
+        return;
+    }
+    let site = Site::started(3, "");
+    site.eventually("ctl move-leader m1 && ctl cluster status");
+
+    let mut tracer = site.hang_disk(3);
+    site.fails("ctl member can-stop m2", "m3 is waiting for its disk");
+    assert!(site.finding("wal_stalled").starts_with("m3: a WAL sync has not finished for "));
+    site.wait_for_metric(3, "wal_stalled");
+    site.eventually(
+        "drystone utl doctor --settings-dir drystone-cluster/m1 --data-dir d1 | \
+         grep '^warning *cluster: m3: a WAL sync'",
+    );
+
+    tracer.end(Signal::KILL);
+    site.eventually("ctl cluster status && ctl member can-stop m2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_leave_a_member_that_is_left_behind_but_not_a_stalled_cluster() {
+    if !can_trace() {
+        return;
+    }
+    let plain = |site: &Site| format!("http://{}:3999", site.host);
+    let mut site = Site::init(3);
+    (1..=2).for_each(|n| site.start(n, ""));
+    site.ok(&format!(
+        "sed -i 's|^listen-client-urls: .*|&,{}|' drystone-cluster/m3/drystone.yaml",
+        plain(&site)
+    ));
+    site.start(3, "");
+    site.wait_for_voters(3);
+    site.eventually("ctl move-leader m1 && ctl cluster status");
+
+    let mut health = HealthClient::connect(plain(&site)).await.unwrap();
+    let mut statuses = health.watch(HealthCheckRequest::default()).await.unwrap().into_inner();
+    let mut next_status = async || statuses.message().await.unwrap().unwrap().status();
+    assert_eq!(next_status().await, ServingStatus::Serving);
+    let mut watch =
+        site.spawn("watch", &format!("exec drystone ctl --endpoints {} watch k", site.address(3)));
+    site.eventually("ctl put k v && grep -x v watch.log");
+
+    // While nobody commits, there is no better member to go to.
+    let tracers = [2, 3].map(|n| site.hang_disk(n));
+    let _writer = site
+        .spawn("writer", "first; for n in $(seq 2000); do ctl put k w || true; sleep 0.3; done");
+    site.eventually("ctl cluster status | grep 'no write has been committed for [1-9][0-9]s'");
+    assert_eq!(watch.ended(), None);
+
+    let [mut second, mut third] = tracers;
+    second.end(Signal::KILL);
+    assert_eq!(next_status().await, ServingStatus::NotServing);
+    watch.wait_for_end();
+    assert!(watch.log().contains("no leader"), "{}", watch.log());
+
+    third.end(Signal::KILL);
+    assert_eq!(next_status().await, ServingStatus::Serving);
+}
+
+#[test]
+fn a_wrong_peer_url_is_named() {
+    let site = Site::started(3, "");
+    let url = format!("https://{}:3999", site.host);
+    site.eventually(&format!("ctl member update m3 --peer-urls {url}"));
+
+    let finding = site.finding("link_failing");
+    assert!(finding.starts_with("m3 ") && finding.contains(&url), "{finding}");
+    site.fails("ctl cluster status", "[link_failing]");
+    site.wait_for_metric(1, "link_failing");
+    site.eventually(r#"grep '"peer-name":"m3"' m1.log"#);
+}
+
+#[test]
+fn a_failing_backup_shows_its_error_until_it_works_again() {
+    let site = Site::started(1, BACKUP);
+    site.ok("mv backup away; touch backup; ctl put k v");
+    let finding = site.finding("backup_failing");
+    assert!(finding.contains("m1 cannot write it: ") && finding.contains("backup"), "{finding}");
+
+    site.ok("rm backup; mv away backup");
+    site.eventually("ctl cluster status -w json | grep '\"notices\":\\[\\]'");
+}
+
+#[test]
+fn the_busiest_client_is_named() {
+    let site = Site::started(1, "");
+    let _load = site.spawn("bench", "exec drystone bench range --keys 1 --rate 200 --duration 2m");
+    site.eventually("ctl cluster status | grep '^Busiest client: *user root at 127.*(Range, '");
+}
+
+#[test]
+fn the_command_line_explains_mistakes_in_its_own_words() {
+    let site = Site::started(1, "");
+    site.fails("ctl move-leader m7", "there is no member \"m7\". The cluster's members are m1");
+    site.fails("ctl top --command-timeout 1", "expected a duration with a unit");
+    site.fails(
+        "drystone utl backup verify --max-age 1 file:///b",
+        "expected a duration with a unit",
+    );
+    site.fails("drystone gateway strat", "the only subcommand is start");
+
+    let complete = |word: &str| {
+        site.ok(&format!(
+            "bash -c 'source <(drystone completion bash); COMP_WORDS=(drystone \"{word}\"); COMP_CWORD=1; \
+             _drystone drystone \"{word}\" drystone; echo ${{COMPREPLY[*]}}'"
+        ))
+    };
+    assert!(complete("").starts_with("ctl ") && !complete("").contains("--"));
+    assert!(complete("--data").contains("--data-dir"));
+}
