@@ -164,75 +164,105 @@ groups:
           summary: '{{ $labels.job }}: only {{ $value | humanizePercentage }} of the store on {{ $labels.instance }} is in use.'
           description: 'The store frees space automatically. If this alert persists, file compaction is not keeping up.'
           runbook_url: docs/operate/runbook.md#etcddatabasehighfragmentationratio
+  # The members decide what is wrong, and export it as drystone_finding. Rules with their own expressions need a rate,
+  # a tenant's name, or a memory of the time before a restart.
   - name: drystone
     rules:
+      - alert: drystoneFinding
+        expr: |
+          drystone_finding{job=~".*(etcd|drystone).*",finding=~"wal_stalled|apply_stalled|left_behind|writes_stalled"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }}: {{ $labels.instance }} reports {{ $labels.finding }} for member {{ $labels.member_id }}.'
+          description: 'Run drystone ctl cluster status for the cause and the next step.'
+          runbook_url: docs/operate/runbook.md#{{ $labels.finding }}
+      - alert: drystoneFinding
+        expr: |
+          drystone_finding{job=~".*(etcd|drystone).*",finding=~"link_failing|wal_slow|disk_low|quota_low"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: {{ $labels.instance }} reports {{ $labels.finding }} for member {{ $labels.member_id }}.'
+          description: 'Run drystone ctl cluster status for the cause and the next step.'
+          runbook_url: docs/operate/runbook.md#{{ $labels.finding }}
+      - alert: drystoneOlderRelease
+        expr: |
+          drystone_build_info{job=~".*(etcd|drystone).*"} unless on (job, instance) drystone_finding
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: {{ $labels.instance }} runs Drystone {{ $labels.version }}, for which most of these alerts cannot fire.'
+          description: 'Finish the upgrade, or load the alerts of that release.'
+          runbook_url: docs/operate/runbook.md#older_release
       - alert: drystoneSetAside
         expr: |
-          drystone_digest_set_aside{job=~".*(etcd|drystone).*"} == 1
+          drystone_finding{job=~".*(etcd|drystone).*",finding="quarantined"} == 1
         labels:
           severity: critical
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} is quarantined and is not serving clients, because its data differs from the majority.'
-          description: 'If this alert persists, check the member log to see why automatic repair is not working. Then stop the member, remove it from the cluster, and rejoin it with an empty data directory.'
-          runbook_url: docs/operate/runbook.md#drystonesetaside
+          description: 'If this alert persists, check the member log to see why automatic repair is not working. Then replace the member with drystone ctl member replace.'
+          runbook_url: docs/operate/runbook.md#quarantined
       - alert: drystoneLogDamaged
         expr: |
-          drystone_log_damaged{job=~".*(etcd|drystone).*"} == 1
+          drystone_finding{job=~".*(etcd|drystone).*",finding="wal_corrupted"} == 1
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: '{{ $labels.job }}: the WAL on {{ $labels.instance }} is corrupted, so the member would fail to restart.'
           description: 'Check the member log to see why automatic repair is not working. If this is the only member, save a snapshot now.'
-          runbook_url: docs/operate/runbook.md#drystonelogdamaged
+          runbook_url: docs/operate/runbook.md#wal_corrupted
       - alert: drystoneDataUnconfirmed
         expr: |
-          drystone_digest_unconfirmed_seconds{job=~".*(etcd|drystone).*"} > 900
-          unless drystone_migration_open{job=~".*(etcd|drystone).*"} == 1
+          drystone_finding{job=~".*(etcd|drystone).*",finding="data_unconfirmed"} == 1
         labels:
           severity: warning
         annotations:
           summary: '{{ $labels.job }}: the data on {{ $labels.instance }} has not been confirmed to match a majority of members for 15 minutes.'
           description: 'Start any members that are down, or finish the upgrade. If all members are running, compare their data with drystone ctl endpoint hashkv.'
-          runbook_url: docs/operate/runbook.md#drystonedataunconfirmed
+          runbook_url: docs/operate/runbook.md#data_unconfirmed
       - alert: drystoneMixedModeWithoutEtcd
         expr: |
-          drystone_migration_open{job=~".*(etcd|drystone).*"} == 1
-          and drystone_migration_etcd_members{job=~".*(etcd|drystone).*"} == 0
+          drystone_finding{job=~".*(etcd|drystone).*",finding="mixed_mode"} == 1
         for: 1h
         labels:
           severity: warning
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} is still in mixed mode, although no member runs etcd.'
           description: 'Automatic repair, fast failover, tenants and leader priorities are disabled in mixed mode. Run drystone ctl migrate finish.'
-          runbook_url: docs/operate/runbook.md#drystonemixedmodewithoutetcd
+          runbook_url: docs/operate/runbook.md#mixed_mode
       - alert: drystoneOtherHistory
         expr: |
-          drystone_members_of_other_history{job=~".*(etcd|drystone).*"} > 0
+          drystone_finding{job=~".*(etcd|drystone).*",finding="other_lineage"} == 1
         labels:
           severity: critical
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} is rejecting members that have a different cluster lineage.'
           description: 'Only some members were restored or bootstrapped again. Decide which members have the data to keep. Stop the other members, then replace or restore them.'
-          runbook_url: docs/operate/runbook.md#drystoneotherhistory
+          runbook_url: docs/operate/runbook.md#other_lineage
       - alert: drystoneRepaired
         expr: |
-          time() - (drystone_repair_seconds{job=~".*(etcd|drystone).*"} > 0) < 86400
+          drystone_finding{job=~".*(etcd|drystone).*",finding="repaired"} == 1
         labels:
           severity: warning
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} repaired corrupted data within the last day.'
           description: 'Check the disk and memory of this machine. The member log lists the corrupted files, which you can delete.'
-          runbook_url: docs/operate/runbook.md#drystonerepaired
+          runbook_url: docs/operate/runbook.md#repaired
       - alert: drystoneMembersDiffer
         expr: |
-          drystone_migration_differing_members{job=~".*(etcd|drystone).*"} > 0
+          drystone_finding{job=~".*(etcd|drystone).*",finding="members_differ"} == 1
         labels:
           severity: critical
         annotations:
           summary: '{{ $labels.job }}: the cluster is in mixed mode, and the data on {{ $labels.instance }} differs from the data on another member.'
           description: 'Do not replace any more members. Run drystone ctl migrate status.'
-          runbook_url: docs/operate/runbook.md#drystonemembersdiffer
+          runbook_url: docs/operate/runbook.md#members_differ
       - alert: drystonePrefixNearQuota
         expr: |
           max by (job, prefix, tenant) (
@@ -259,24 +289,24 @@ groups:
           runbook_url: docs/operate/runbook.md#drystonetenantinactive
       - alert: drystoneQuorumNeedsArbiter
         expr: |
-          max by (job) (avg_over_time(drystone_quorum_needs_arbiter{job=~".*(etcd|drystone).*"}[5m])) > 0.5
+          max by (job) (avg_over_time(drystone_finding{job=~".*(etcd|drystone).*",finding="needs_arbiter"}[5m])) > 0.5
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: '{{ $labels.job }}: writes depend on an arbiter to reach quorum.'
           description: 'Too few other members are up to date. Writes are slow, and one more failure may stop the cluster.'
-          runbook_url: docs/operate/runbook.md#drystonequorumneedsarbiter
+          runbook_url: docs/operate/runbook.md#needs_arbiter
       - alert: drystoneApplyLag
         expr: |
-          drystone_apply_lag_entries{job=~".*(etcd|drystone).*"} > 4000
+          drystone_finding{job=~".*(etcd|drystone).*",finding="apply_lag"} == 1
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.job }}: {{ $labels.instance }} has {{ $value | humanize }} committed entries waiting to be applied.'
+          summary: '{{ $labels.job }}: {{ $labels.instance }} has more than 4,000 committed entries waiting to be applied.'
           description: 'At 5,000 entries, new proposals are rejected. Check store latency and CPU usage.'
-          runbook_url: docs/operate/runbook.md#drystoneapplylag
+          runbook_url: docs/operate/runbook.md#apply_lag
       - alert: drystoneRequestsRefused
         expr: |
           sum by (job, instance, reason) (rate(drystone_refused_total{job=~".*(etcd|drystone).*"}[5m])) > 1
@@ -289,43 +319,43 @@ groups:
           runbook_url: docs/operate/runbook.md#drystonerequestsrefused
       - alert: drystoneStoreStopped
         expr: |
-          drystone_store_writes_stopped{job=~".*(etcd|drystone).*"} == 1
+          drystone_finding{job=~".*(etcd|drystone).*",finding="store_stopped"} == 1
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: '{{ $labels.job }}: the store on {{ $labels.instance }} is not accepting writes.'
           description: 'The data disk is full, failing or far too slow.'
-          runbook_url: docs/operate/runbook.md#drystonestorestopped
+          runbook_url: docs/operate/runbook.md#store_stopped
       - alert: drystoneAuditFailing
         expr: |
-          drystone_audit_failing{job=~".*(etcd|drystone).*"} == 1
+          drystone_finding{job=~".*(etcd|drystone).*",finding="audit_failing"} == 1
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} cannot write its audit log.'
           description: 'The disk that holds --audit-log-path is full, failing or far too slow. The cluster still accepts changes, so this audit log will have a gap.'
-          runbook_url: docs/operate/runbook.md#drystoneauditfailing
+          runbook_url: docs/operate/runbook.md#audit_failing
       - alert: drystoneAuditGap
         expr: |
-          time() - (drystone_audit_gap_seconds{job=~".*(etcd|drystone).*"} > 0) < 86400
+          drystone_finding{job=~".*(etcd|drystone).*",finding="audit_gap"} == 1
         labels:
           severity: warning
         annotations:
           summary: '{{ $labels.job }}: changes were omitted from the audit log on {{ $labels.instance }} within the last day.'
           description: 'The audit log line with the operation "gap" lists the missing entries. Recover them from the audit log of another member, or from the backup.'
-          runbook_url: docs/operate/runbook.md#drystoneauditgap
+          runbook_url: docs/operate/runbook.md#audit_gap
       - alert: drystoneBackupLag
         expr: |
-          drystone_backup_lag_seconds{job=~".*(etcd|drystone).*"} > 300
+          drystone_finding{job=~".*(etcd|drystone).*",finding="backup_behind"} == 1
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.job }}: the continuous backup is {{ $value | humanizeDuration }} behind.'
-          description: 'Newer changes cannot be restored. Check the log of {{ $labels.instance }} for the cause, and check the directory or bucket in --backup-url.'
-          runbook_url: docs/operate/runbook.md#drystonebackuplag
+          summary: '{{ $labels.job }}: the continuous backup is more than five minutes behind.'
+          description: 'Newer changes cannot be restored. Run drystone ctl cluster status for the error.'
+          runbook_url: docs/operate/runbook.md#backup_behind
       - alert: drystoneBackupFails
         expr: |
           increase(drystone_backup_failures_total{job=~".*(etcd|drystone).*"}[70m]) > 0
@@ -335,7 +365,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} is repeatedly failing to write, verify or expire continuous backup data.'
           description: 'Check the member log for the cause, and check the permissions and free space at --backup-url.'
-          runbook_url: docs/operate/runbook.md#drystonebackupfails
+          runbook_url: docs/operate/runbook.md#backup_failing
       - alert: drystoneBackupGap
         expr: |
           time() - (max_over_time(drystone_backup_gap_seconds{job=~".*(etcd|drystone).*"}[1d]) > 0) < 86400
@@ -344,16 +374,16 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} found a gap in the continuous backup within the last day.'
           description: 'Some revisions can never be restored. Run drystone utl backup verify --all to list them.'
-          runbook_url: docs/operate/runbook.md#drystonebackupgap
+          runbook_url: docs/operate/runbook.md#backup_gap
       - alert: drystoneBackupImageOverdue
         expr: |
-          drystone_backup_base_overdue_seconds{job=~".*(etcd|drystone).*"} > 6 * 3600
+          drystone_finding{job=~".*(etcd|drystone).*",finding="backup_image_overdue"} == 1
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.job }}: the next base image of the continuous backup is overdue by {{ $value | humanizeDuration }}.'
+          summary: '{{ $labels.job }}: the next base image of the continuous backup is more than six hours overdue.'
           description: 'Restores get slower until a new base image is written. Check the log of {{ $labels.instance }} for the cause.'
-          runbook_url: docs/operate/runbook.md#drystonebackupimageoverdue
+          runbook_url: docs/operate/runbook.md#backup_image_overdue
       - alert: drystoneRestartsAgainAndAgain
         expr: |
           changes(process_start_time_seconds{job=~".*(etcd|drystone).*"}[15m]) > 3
@@ -365,10 +395,10 @@ groups:
           runbook_url: docs/operate/runbook.md#drystonerestartsagainandagain
       - alert: drystoneCertificateExpiring
         expr: |
-          drystone_certificate_expiry_seconds{job=~".*(etcd|drystone).*"} < time() + 14 * 86400
+          drystone_finding{job=~".*(etcd|drystone).*",finding="certificate_expiring"} == 1
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.job }}: the {{ $labels.use }} on {{ $labels.instance }} expires at {{ $value | humanizeTimestamp }}.'
-          description: 'New connections will fail once the certificate expires. Renew it; the member does not need a restart.'
-          runbook_url: docs/operate/runbook.md#drystonecertificateexpiring
+          summary: '{{ $labels.job }}: a certificate on {{ $labels.instance }} expires within 14 days.'
+          description: 'New connections will fail once the certificate expires. Run drystone ctl cluster status to see which one, and renew it. The member does not need a restart.'
+          runbook_url: docs/operate/runbook.md#certificate_expiring
