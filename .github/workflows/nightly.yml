@@ -37,6 +37,8 @@ jobs:
             run: cargo xtask chaos operator --compare-etcd --minutes 120 --clusters 4 --keep-going
           - name: gray failures
             run: cargo xtask chaos operator --steps gray --compare-etcd --minutes 120 --clusters 1 --keep-going
+          - name: diagnosis
+            run: cargo xtask chaos operator --steps diagnosis --minutes 60 --clusters 1 --keep-going
           - name: mixed clusters
             run: cargo xtask stress mixed --release --minutes 60
           - name: upgrade

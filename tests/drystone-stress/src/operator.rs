@@ -176,7 +176,10 @@ pub fn run(
 
 fn only_faults(program: &Program, wanted: Selection) -> anyhow::Result<Selection> {
     let reason = format!("{} has no operator commands", program.path().display());
-    anyhow::ensure!(wanted != Selection::Commands, "{reason}: use --steps faults");
+    anyhow::ensure!(
+        matches!(wanted, Selection::All | Selection::Faults),
+        "{reason}: use --steps faults"
+    );
     eprintln!("operator: steps are left out: {reason}");
     Ok(Selection::Faults)
 }

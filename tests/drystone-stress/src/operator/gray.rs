@@ -3,6 +3,8 @@
 mod expensive;
 mod observer;
 
+pub(super) use expensive::saturate;
+
 use super::cluster::Operator;
 use super::network::Network;
 use super::node::Node;
@@ -52,7 +54,7 @@ impl Operator {
             Gray::Saturate => {
                 let clients =
                     Vec::from_iter(self.members().into_iter().map(|n| self.clients.of(n)));
-                expensive::saturate(&clients, &mut self.observation()?.extra_load);
+                saturate(&clients, &mut self.observation()?.extra_load);
                 Ok(())
             }
             Gray::Heal => self.heal().await,

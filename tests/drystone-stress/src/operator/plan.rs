@@ -1,10 +1,12 @@
 //! The steps of an operator, and which of them a seed gives.
 
+mod diagnosis;
 mod faults;
 mod gray;
 mod sweep;
 mod tasks;
 
+pub(super) use diagnosis::Diagnosis;
 pub(super) use faults::{Fault, chaos_rounds};
 pub(super) use gray::Gray;
 pub(super) use sweep::HOLD;
@@ -141,6 +143,7 @@ pub(super) enum Step {
     OnSecond(Order),
 
     Gray(Gray),
+    Diagnose(Diagnosis),
 
     /// Does what the manual says until all members serve, checks them, and takes a backup.
     Recover,
@@ -276,6 +279,8 @@ pub enum Selection {
     /// Combined faults of disks, links and processes, with deadlines for writes and leases. `all` does not
     /// include these.
     Gray,
+    /// One fault at a time, which `cluster status` must name. `all` does not include these.
+    Diagnosis,
 }
 
 /// A new cluster, and what is done to it. [`fmt::Display`] prints it.
@@ -292,7 +297,7 @@ impl Plan {
         let Plan { mut members, mut options, steps } = Plan::draw(seed);
         let random = StdRng::seed_from_u64(!seed);
         let mut draw = Draw { random, members, options };
-        if selection != Selection::Gray {
+        if !matches!(selection, Selection::Gray | Selection::Diagnosis) {
             draw.collisions(&mut options);
         }
         let steps = match selection {
@@ -309,6 +314,7 @@ impl Plan {
             }
             Selection::Faults => steps,
             Selection::Gray => return draw.gray_plan(),
+            Selection::Diagnosis => return draw.diagnosis_plan(seed),
         };
         Plan { members, options, steps }
     }

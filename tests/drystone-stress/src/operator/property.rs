@@ -14,6 +14,7 @@ pub(super) enum Property {
     Guards,
     Availability,
     Liveness,
+    Diagnosis,
 }
 
 impl Property {
@@ -35,6 +36,7 @@ impl fmt::Display for Property {
             Property::Guards => "unsafe commands are refused, and dry runs change nothing",
             Property::Availability => "Drystone serves wherever etcd does",
             Property::Liveness => "a healthy majority serves, and keeps its leases",
+            Property::Diagnosis => "the cluster says what is wrong with it",
         };
         write!(f, "broken is \"{text}\"")
     }

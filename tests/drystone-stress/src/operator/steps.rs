@@ -105,6 +105,7 @@ impl Operator {
             Step::Task(order) => Box::pin(self.task(order)).await,
             Step::OnSecond(order) => Box::pin(self.on_second(order)).await,
             Step::Gray(step) => Box::pin(self.gray(step)).await,
+            Step::Diagnose(what) => Box::pin(self.diagnose(what)).await,
             Step::Outrun(_) => self.fill_log(self.others(n)[0]).await,
             Step::Recover => self.recover().await,
         }

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod command_line;
+mod diagnosis;
 mod guards;
 mod invocation;
 mod membership;

@@ -71,7 +71,7 @@ impl Backlog {
 }
 
 /// Starts writers that never pause.
-pub(super) fn saturate(clients: &[Client], tasks: &mut JoinSet<()>) {
+pub(in crate::operator) fn saturate(clients: &[Client], tasks: &mut JoinSet<()>) {
     for client in clients.iter().cloned().cycle().take(WRITERS) {
         let traffic = Traffic::new(client, "saturation", WRITERS as u64, 256);
         tasks.spawn(async move {
