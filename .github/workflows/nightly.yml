@@ -74,7 +74,7 @@ jobs:
               bin=$(tests/drystone-cluster/go/build) &&
               $bin/failover -drystone target/release/drystone -etcd $bin/etcd -seed $GITHUB_RUN_NUMBER arbiter
           - name: client languages
-            # The runner already has Node.js, a JDK and Maven.
+            # The runner already has a JDK and Maven.
             packages: libgrpc++-dev nginx php-cli pkg-config python3-venv rabbitmq-server ruby-grpc
             run: >-
               cargo xtask build &&

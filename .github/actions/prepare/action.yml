@@ -1,5 +1,5 @@
 name: Prepare a runner
-description: Frees disk space, and installs micromamba so that xtask downloads its tools instead of compiling them.
+description: Frees disk space, and installs Node.js and micromamba, with which xtask downloads its tools instead of compiling them.
 
 runs:
   using: composite
@@ -14,3 +14,6 @@ runs:
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
+    - uses: actions/setup-node@v4
+      with:
+        node-version: 26

@@ -89,8 +89,8 @@ impl Program {
     pub fn drystone() -> Result<Program, ProgramError> {
         let path = std::env::var_os("DRYSTONE_BIN").map(PathBuf::from).or_else(|| {
             let exe = std::env::current_exe().ok()?;
-            // target/debug/drystone-stress, target/debug/deps/it-…, target/debug/examples/….
-            exe.ancestors().skip(1).take(2).map(|dir| dir.join("drystone")).find(|p| p.is_file())
+            // target/debug/drystone-stress, target/debug/build/CRATE/HASH/out/it-…, target/debug/examples/….
+            exe.ancestors().skip(1).take(5).map(|dir| dir.join("drystone")).find(|p| p.is_file())
         });
         match path {
             Some(path) => Program::at("Drystone", path),

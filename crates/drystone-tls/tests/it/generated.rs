@@ -32,7 +32,7 @@ fn build(program: &Path) -> bool {
     let go = || {
         let mut go = Command::new("go");
         go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/drystone-cluster/go"));
-        go.env("CGO_ENABLED", "0");
+        go.env("CGO_ENABLED", "0").env("GOEXPERIMENT", "nojsonv2");
         go
     };
     if !go().args(["list", "-m"]).output().is_ok_and(|output| output.status.success()) {
@@ -102,6 +102,10 @@ async fn generated_chains_get_the_verdict_and_user_that_etcd_gives() {
         let verdict = verify(&report, folder, stream).await;
         let (focus, is_refused) = (text(&report, "Focus"), !text(&report, "Refusal").is_empty());
         let is_right = match &verdict {
+            // etcd's releases accept such an address, but Go 1.27 cannot parse it, and so has no verdict.
+            _ if text(&report, "Refusal").contains("IPv4-mapped") => {
+                focus != STRICTER || verdict.is_err()
+            }
             _ if focus == STRICTER => !is_refused && verdict.is_err(),
             Ok(user) if text(&report, "Host").is_empty() => {
                 !is_refused && user == text(&report, "User")

@@ -9,6 +9,7 @@ package main
 import (
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -88,6 +89,14 @@ func (t *trial) verify(conn net.Conn) (string, error) {
 	secure := side(conn, config)
 	if _, err := secure.Read(make([]byte, 1)); err != nil {
 		return "", err
+	}
+	// etcd's releases are built with Go 1.26, which accepts only text in a name.
+	for _, cert := range secure.ConnectionState().PeerCertificates {
+		for _, attribute := range append(cert.Subject.Names, cert.Issuer.Names...) {
+			if _, isText := attribute.Value.(string); !isText {
+				return "", errors.New("a name has an attribute that is not text")
+			}
+		}
 	}
 	return secure.ConnectionState().VerifiedChains[0][0].Subject.CommonName, nil
 }

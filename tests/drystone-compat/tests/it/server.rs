@@ -11,9 +11,9 @@ pub(crate) fn drystone() -> PathBuf {
     if let Some(path) = std::env::var_os("DRYSTONE_BIN") {
         return path.into();
     }
-    // This test is target/debug/deps/it-….
+    // This test is target/debug/build/CRATE/HASH/out/it-….
     let test = std::env::current_exe().unwrap();
-    let path = test.ancestors().nth(2).unwrap().join("drystone");
+    let path = test.ancestors().nth(5).unwrap().join("drystone");
     let missing = "build it with `cargo build -p drystone`, or name one in DRYSTONE_BIN";
     assert!(path.is_file(), "there is no {}: {missing}", path.display());
     path
