@@ -60,10 +60,9 @@ impl Arch {
 
     /// A program of the GNU toolchain, such as `strip`.
     pub(crate) fn tool(self, name: &str) -> String {
-        if self.is_host() {
-            return name.to_owned();
-        }
-        format!("{}-{name}", self.multiarch())
+        // The default compiler may not be the distribution's, whose runtime a release ships the source of.
+        let own = format!("{}-{name}", self.multiarch());
+        if self.is_host() && !crate::process::is_there(&own) { name.to_owned() } else { own }
     }
 
     /// The program that starts a binary of this architecture on this machine.

@@ -57,8 +57,8 @@ pub(crate) fn compile(root: &Path, arch: Arch, flags: &[&str]) -> anyhow::Result
     if !arch.is_host() {
         prerequisites::build(root)?;
         sysroot = standard_library(root, arch)?.map(|path| format!("--sysroot={}", path.display()));
-        flags.push(&linker);
     }
+    flags.push(&linker);
     flags.extend(sysroot.as_deref());
 
     // `--target` also keeps the flags away from build scripts and macros.

@@ -107,7 +107,7 @@ pub(crate) fn ensure(
 /// Compiles RocksDB for an architecture unless this machine has it. Returns the [`LIB_DIR`] for a
 /// statically linked binary.
 pub(crate) fn for_static_binary(root: &Path, arch: Arch) -> anyhow::Result<PathBuf> {
-    let sources = Sources::find(root, if arch.is_host() { None } else { Some(arch) })?;
+    let sources = Sources::find(root, Some(arch))?;
     let folder = sources.folder()?;
     if !folder.is_dir() {
         compile(&sources, &folder)?;
@@ -135,7 +135,7 @@ struct Sources {
     version: String,
     rocksdb: PathBuf,
     lz4: PathBuf,
-    /// The architecture, unless it is this machine's.
+    /// The architecture of a static binary, which is built with the distribution's compiler.
     cross: Option<Arch>,
 }
 
