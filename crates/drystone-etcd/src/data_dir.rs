@@ -230,13 +230,17 @@ fn refuse_log_in_use(segment: &Path) -> Result<(), Error> {
     }
 }
 
+/// etcd writes its storage version some seconds after its cluster version, and `etcdutl migrate` lowers only the
+/// former. A member would not start with either of them too new.
 fn check_version(database: &SnapshotFile) -> Result<(), Error> {
-    let Some(version) = database.get(Table::Meta, b"storageVersion")? else { return Ok(()) };
-    let version = String::from_utf8_lossy(&version).into_owned();
-    match minor(&version) {
-        Some(..=MINOR_MAX) => Ok(()),
-        _ => Err(Error::Newer { found: version }),
+    for (table, key) in [(Table::Meta, b"storageVersion"), (Table::Cluster, b"clusterVersion")] {
+        let Some(version) = database.get(table, key)? else { continue };
+        let version = String::from_utf8_lossy(&version).into_owned();
+        if !matches!(minor(&version), Some(..=MINOR_MAX)) {
+            return Err(Error::Newer { found: version });
+        }
     }
+    Ok(())
 }
 
 /// The minor version of an etcd 3.
