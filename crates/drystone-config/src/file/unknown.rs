@@ -33,9 +33,11 @@ pub(super) fn ignore(
     let note = Note::warn("ignored an unknown key in the configuration file");
     let note = if is_known { note.with("key", path) } else { note.with("line", line.to_string()) };
     if !is_security(path, node) {
+        notes.push(note);
         // The advice names only a key of ours, which cannot be a password.
-        let is_near_miss = intended(path).is_some();
-        notes.push(if is_near_miss { note.with("advice", advice(path, origin)) } else { note });
+        if !is_known && intended(path).is_some() {
+            notes.push(Note::warn(format!("line {line} has no effect; {}", advice(path, origin))));
+        }
         return Ok(());
     }
 
