@@ -176,26 +176,26 @@ fn of_members(survey: &ClusterSurvey) -> Vec<Finding> {
     let mut found = links::findings(survey);
     found.extend(members.into_iter().flat_map(of_member));
 
-    let has = |check| found.iter().any(|it| it.check == check);
+    let all = BTreeSet::from_iter(found.iter().map(|it| (it.check, it.member)));
+    let has = |check| all.iter().any(|it| it.0 == check);
     let is_cluster_down = !has_quorum(survey) || has(Check::WritesStalled);
-    let is_behind = has(Check::BackupBehind);
-    let is_full = survey.alarms.iter().any(|it| it == "NOSPACE");
-    let cut_off = BTreeSet::from_iter(
-        found.iter().filter(|it| it.check == Check::LinkFailing).filter_map(|it| it.member),
-    );
-
     let mut shared = BTreeSet::new();
     found.retain(|finding| {
+        let also_has = |check| all.contains(&(check, finding.member));
         let member = survey.members.iter().find(|it| Some(it.id) == finding.member);
-        let only_waits = member.and_then(|it| it.report.as_ref()).is_some_and(|report| {
-            report.problem.is_empty() && (is_cluster_down || cut_off.contains(&report.member_id))
-        });
-        match finding.check {
-            Check::MemberNotServing => !only_waits,
-            Check::BackupFailing if is_behind => false,
-            Check::QuotaLow if is_full => false,
-            check => !check.is_shared() || shared.insert(check),
-        }
+        let only_waits =
+            member.and_then(|it| it.report.as_ref()).is_some_and(|it| it.problem.is_empty());
+        let is_symptom = match finding.check {
+            Check::MemberNotServing => {
+                only_waits && (is_cluster_down || also_has(Check::LinkFailing))
+            }
+            Check::LeftBehind => also_has(Check::LinkFailing),
+            Check::WalSlow => also_has(Check::WalStalled),
+            Check::BackupFailing => has(Check::BackupBehind),
+            Check::QuotaLow => survey.alarms.iter().any(|it| it == "NOSPACE"),
+            _ => false,
+        };
+        !is_symptom && (!finding.check.is_shared() || shared.insert(finding.check))
     });
     found
 }

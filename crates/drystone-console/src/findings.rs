@@ -9,6 +9,9 @@ use drystone_client::ErrorKind;
 use drystone_inspect::{Member, report_by_etcd_api};
 use futures::future::join_all;
 use maud::{Markup, html};
+use std::time::Duration;
+
+const READ_MAX: Duration = Duration::from_millis(drystone_admin::survey::RESPONSE_MS_MAX);
 
 /// What is wrong, the most severe first.
 #[derive(Default)]
@@ -48,7 +51,8 @@ impl Diagnosis {
                 Ok(reached) => {
                     let mut status = reached.status.clone();
                     status.errors.retain(|error| !error.contains("alarm:"));
-                    let report = report_by_etcd_api(&reached.client, status, member.is_learner);
+                    let report =
+                        report_by_etcd_api(&reached.client, status, member.is_learner, READ_MAX);
                     (Some(report.await), String::new())
                 }
                 Err(error) => (None, error.to_string()),

@@ -109,6 +109,10 @@ async fn dispatch(
         (Ok(flags), _) => flags,
     };
     match resolved.command().action {
+        // After `--`, a word is not looked up as a command.
+        None if let Some(arg) = flags.args.first() => {
+            Err(unknown_command(program, &resolved.path, &String::from_utf8_lossy(arg)))
+        }
         None => print(io, cli::help(program, &resolved.path)),
         Some(Action::Help) => {
             let Resolved { path, unknown, .. } = cli::resolve(&ROOT, &flags.args);
@@ -151,9 +155,6 @@ fn unknown_command(program: &str, path: &[&Command], arg: &str) -> Failure {
     let program = path[1..].iter().fold(program.to_owned(), |words, it| words + " " + it.name);
     let near = group.suggestions(arg);
     let mut after = String::new();
-    if group.name == "snapshot" {
-        after += "For restore and status, use drystone utl (etcdutl).\n";
-    }
     if !near.is_empty() {
         after += "\nDid you mean this?\n";
         for name in near {
@@ -162,6 +163,9 @@ fn unknown_command(program: &str, path: &[&Command], arg: &str) -> Failure {
         after += "\n";
     }
     after += &format!("Run '{program} --help' for usage.\n");
+    if group.name == "snapshot" {
+        after += "For restore and status, use drystone utl (etcdutl)\n";
+    }
     let message = format!("unknown command {arg:?} for {program:?}");
     Failure { after, ..Failure::new(Exit::ERROR, message) }
 }

@@ -157,10 +157,12 @@ pub async fn report_by_etcd_api(
     client: &Client,
     status: StatusResponse,
     is_learner: bool,
+    read_max: Duration,
 ) -> Report {
     // A learner serves no linearizable read.
     let read = client.member_list(MemberListRequest { linearizable: true });
-    let is_current = status.leader != 0 && (is_learner || read.await.is_ok());
+    let read = tokio::time::timeout(read_max, read);
+    let is_current = status.leader != 0 && (is_learner || matches!(read.await, Ok(Ok(_))));
 
     let header = status.header.unwrap_or_default();
     let problem = status.errors.first().map(|error| format!("reporting \"{}\"", error.trim()));

@@ -28,12 +28,16 @@ pub(crate) fn of(field: &str, value: &str) -> Option<String> {
 }
 
 #[cfg(test)]
-#[test]
-fn a_known_id_is_followed_by_its_name() {
-    name_member(0x005e_ed1d, "m3");
-    let lines = crate::testing::logged(drystone_config::LogFormat::Json, || {
-        tracing::info!(peer = %"5eed1d", leader = %"bad1d", key = %"5eed1d", "hello");
-    });
-    let fields = r#""peer":"5eed1d","peer-name":"m3","leader":"bad1d","key":"5eed1d"}"#;
-    assert!(lines[0].trim_end().ends_with(fields), "{lines:?}");
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_known_id_is_followed_by_its_name() {
+        name_member(0x005e_ed1d, "m3");
+        let lines = crate::testing::logged(drystone_config::LogFormat::Json, || {
+            tracing::info!(peer = %"5eed1d", leader = %"bad1d", key = %"5eed1d", "hello");
+        });
+        let fields = r#""peer":"5eed1d","peer-name":"m3","leader":"bad1d","key":"5eed1d"}"#;
+        assert!(lines[0].trim_end().ends_with(fields), "{lines:?}");
+    }
 }

@@ -116,12 +116,10 @@ fn blame(
     let touches =
         |edge: &Edge<'_>, member: &Member| [edge.from.id, edge.to.id].contains(&member.id);
     let mut found = Vec::new();
-    // The last of equals wins, so a single edge is blamed on the member that is called.
-    while let Some(member) = edges
-        .iter()
-        .flat_map(|edge| [edge.from, edge.to])
-        .max_by_key(|member| edges.iter().filter(|edge| touches(edge, member)).count())
-    {
+    // On a tie, it is the one that suffers. The last of equals wins, which is the one that is called.
+    while let Some(member) = edges.iter().flat_map(|edge| [edge.from, edge.to]).max_by_key(|it| {
+        (edges.iter().filter(|edge| touches(edge, it)).count(), problem(it).is_some())
+    }) {
         let own = Vec::from_iter(edges.extract_if(.., |edge| touches(edge, member)));
         let mut others = Vec::from_iter(own.iter().flat_map(|edge| [edge.from, edge.to]));
         others.retain(|it| it.id != member.id);

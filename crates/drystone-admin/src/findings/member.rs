@@ -76,7 +76,7 @@ fn check_speed(name: &str, facts: &Details, found: &mut Vec<Finding>) {
             format_ms(facts.commit_stalled_ms)
         )));
     }
-    if facts.wal_sync_ms > WAL_SYNC_MS_MAX && found.iter().all(|it| it.check != Check::WalStalled) {
+    if facts.wal_sync_ms > WAL_SYNC_MS_MAX {
         found.push(Check::WalSlow.warning(format!(
             "{name}: WAL syncs take {}. Move other workloads off its disk, or use a faster disk",
             format_ms(facts.wal_sync_ms)
@@ -119,13 +119,15 @@ fn check_resources(name: &str, facts: &Details, found: &mut Vec<Finding>) {
     }
 
     found.extend(of_quota(name, facts.used_bytes, facts.quota_bytes));
-    // A member whose disk hangs cannot measure it.
-    let is_measured = found.iter().all(|it| it.check != Check::WalStalled) || facts.disk_bytes > 0;
-    if is_measured && facts.free_bytes < (facts.disk_bytes / 10).clamp(1, DISK_BYTES_AMPLE) {
+    // A member whose disk hangs cannot measure it, and 0.4 reports only the lower of its disks.
+    let is_hung = found.iter().any(|it| it.check == Check::WalStalled);
+    let low = facts.disks.iter().filter(|it| it.free_bytes < DISK_BYTES_AMPLE.min(it.bytes / 10));
+    let full = (facts.free_bytes == 0 && !is_hung).then_some(0);
+    if let Some(free_bytes) = low.map(|it| it.free_bytes).chain(full).min() {
         found.push(Check::DiskLow.warning(format!(
             "the disk on {name} is nearly full, with {} available: check its free space and its \
              free inodes",
-            format_bytes(facts.free_bytes)
+            format_bytes(free_bytes)
         )));
     }
 

@@ -2,7 +2,7 @@ use super::*;
 use crate::quorum::can_stop;
 use crate::survey::combine;
 use crate::tests::{cluster, details};
-use drystone_api::adminpb::{Details, Link, MemoryHolder};
+use drystone_api::adminpb::{Details, Disk, Link, MemoryHolder};
 
 /// Such as `wal_stalled 3, no_tolerance`.
 fn names(survey: &ClusterSurvey) -> String {
@@ -19,6 +19,10 @@ fn fail(survey: &mut ClusterSurvey, from: usize, to: u64, last_contact_ms: u64) 
     details(survey, from - 1).links.push(link);
 }
 
+fn disks(sizes: [(u64, u64); 2]) -> Vec<Disk> {
+    sizes.map(|(free_bytes, bytes)| Disk { free_bytes, bytes }).into()
+}
+
 #[test]
 fn each_fact_has_its_finding_and_none_below_its_limit() {
     type Fact = fn(&mut Details, u64);
@@ -29,8 +33,8 @@ fn each_fact_has_its_finding_and_none_below_its_limit() {
         ("wal_slow 2", 201, |it, n| it.wal_sync_ms = n),
         ("apply_lag 2", 4_001, |it, n| it.commit_index = n),
         ("quota_low 2", 91, |it, n| (it.used_bytes, it.quota_bytes) = (n, 100)),
-        ("disk_low 2", 1, |it, n| (it.free_bytes, it.disk_bytes) = (100 - n, 1_000)),
-        ("disk_low 2", 1, |it, n| (it.free_bytes, it.disk_bytes) = ((4 << 30) - n, 1 << 40)),
+        ("disk_low 2", 1, |it, n| it.disks = disks([(50, 60), (100 - n, 1_000)])),
+        ("disk_low 2", 1, |it, n| it.disks = disks([((4 << 30) - n, 1 << 40), (50, 60)])),
         ("data_unconfirmed 2", 901, |it, n| it.unconfirmed_seconds = n),
         ("backup_behind 2", 301, |it, n| it.backup_age_seconds = Some(n)),
         ("backup_image_overdue 2", 21_601, |it, n| it.backup_image_overdue_seconds = n),
@@ -54,6 +58,8 @@ fn a_hung_disk_hides_its_symptoms_but_no_other_problem() {
     (facts.is_left_behind, facts.is_audit_failing) = (true, true);
 
     assert_eq!(names(&survey), "wal_stalled 3, audit_failing 3, no_tolerance");
+    // Syncs of a few seconds are stalled only part of the time, so alerts need the steady finding too.
+    assert!(of_member(&survey.members[2]).iter().any(|it| it.check == Check::WalSlow));
     let text = "m3: a WAL sync has not finished for 4m58s. Check its disk";
     assert_eq!(findings(&survey)[0].text, text);
     assert!(can_stop(&survey, &survey.members[1]).unwrap_err().contains("waiting for its disk"));
@@ -72,6 +78,15 @@ fn failing_links_are_blamed_on_the_member_that_they_share() {
         assert_eq!(names(&survey), expected);
         assert!(findings(&survey)[0].text.contains("for 30s: connection refused"));
     }
+}
+
+#[test]
+fn a_follower_without_a_link_to_the_leader_has_one_finding() {
+    let mut survey = cluster("hhb");
+    fail(&mut survey, 1, 3, 30_000);
+    fail(&mut survey, 3, 1, 30_000);
+    details(&mut survey, 2).is_left_behind = true;
+    assert_eq!(names(&survey), "link_failing 3, no_tolerance");
 }
 
 #[test]

@@ -180,9 +180,9 @@ pub struct Details {
     pub is_left_behind: bool,
     #[prost(bool, tag = "29")]
     pub is_store_stopped: bool,
-    /// The size of the disk that `free_bytes` describes.
-    #[prost(uint64, tag = "30")]
-    pub disk_bytes: u64,
+    /// Those of the store and of the WAL, which may be the same.
+    #[prost(message, repeated, tag = "30")]
+    pub disks: ::prost::alloc::vec::Vec<Disk>,
     #[prost(message, repeated, tag = "31")]
     pub links: ::prost::alloc::vec::Vec<Link>,
     /// In the last 15 minutes.
@@ -224,6 +224,13 @@ pub struct Details {
     pub is_audit_failing: bool,
     #[prost(uint64, optional, tag = "47")]
     pub audit_gap_age_seconds: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Disk {
+    #[prost(uint64, tag = "1")]
+    pub bytes: u64,
+    #[prost(uint64, tag = "2")]
+    pub free_bytes: u64,
 }
 /// A member's view of one peer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

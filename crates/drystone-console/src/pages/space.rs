@@ -190,16 +190,24 @@ fn areas(sizes: &[u64], area @ [x, y, width, height]: [f64; 4]) -> Vec<[f64; 4]>
 }
 
 #[cfg(test)]
-#[test]
-fn a_large_prefix_is_split_only_if_its_parts_would_be_visible() {
-    let largest = |namespaces: u64| {
-        let space =
-            |name: String, live_bytes| Space { name: name.into(), live_bytes, ..Space::default() };
-        let mut prefixes = vec![space("/pods/".into(), 900)];
-        prefixes.extend((0..namespaces).map(|n| space(format!("/pods/{n}/"), 900 / namespaces)));
-        let usage = Usage { total: space(String::new(), 1_000), prefixes, ..Usage::default() };
-        escape(&parts(&usage)[0].1.name)
-    };
-    assert_eq!(largest(3), "/pods/0/");
-    assert_eq!(largest(300), "/pods/");
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_prefix_is_split_only_if_its_parts_would_be_visible() {
+        let largest = |namespaces: u64| {
+            let space = |name: String, live_bytes| Space {
+                name: name.into(),
+                live_bytes,
+                ..Space::default()
+            };
+            let mut prefixes = vec![space("/pods/".into(), 900)];
+            prefixes
+                .extend((0..namespaces).map(|n| space(format!("/pods/{n}/"), 900 / namespaces)));
+            let usage = Usage { total: space(String::new(), 1_000), prefixes, ..Usage::default() };
+            escape(&parts(&usage)[0].1.name)
+        };
+        assert_eq!(largest(3), "/pods/0/");
+        assert_eq!(largest(300), "/pods/");
+    }
 }

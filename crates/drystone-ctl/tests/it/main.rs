@@ -238,7 +238,8 @@ async fn an_unknown_subcommand_fails_in_every_group() {
 
     let root = drystone_ctl::describe("ctl");
     for group in root.get_subcommands().filter(|it| it.has_subcommands()) {
-        for args in ["{} nonsense", "help {} nonsense"].map(|it| it.replace("{}", group.get_name()))
+        for args in ["{} nonsense", "{} -- nonsense", "help {} nonsense"]
+            .map(|it| it.replace("{}", group.get_name()))
         {
             let (code, _, err) = line(&args).await;
             assert!(code == 1 && err.contains("unknown command \"nonsense\""), "{args}: {err}");

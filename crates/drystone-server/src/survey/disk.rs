@@ -54,11 +54,12 @@ impl Surveyor {
         let check = move || {
             let for_store = room(&layout).unwrap_or(0);
             let for_log = free_bytes(layout.wal()).unwrap_or(0);
-            let (free, dir) = (for_store, layout.member()).min((for_log, layout.wal()));
+            let disks = [(layout.member(), for_store), (layout.wal(), for_log)]
+                .map(|(dir, free_bytes)| pb::Disk { bytes: disk_bytes(dir), free_bytes });
             let has_inodes = !lacks_inodes(layout.member()) && !lacks_inodes(layout.wal());
             pb::Details {
-                free_bytes: if has_inodes { free } else { 0 },
-                disk_bytes: disk_bytes(dir),
+                free_bytes: if has_inodes { for_store.min(for_log) } else { 0 },
+                disks: disks.into(),
                 store_room_bytes: for_store,
                 successor_room_bytes: room_beside_new_log(&layout, [0, 0]).ok(),
                 certificate_seconds_left: listeners.get().map(seconds_left).unwrap_or_default(),

@@ -192,5 +192,5 @@ async fn ask_by_etcd_api(
 ) -> Result<pb::Report, Error> {
     let client = client.member(url)?;
     let status = client.status(StatusRequest {}).await?;
-    Ok(drystone_inspect::report_by_etcd_api(&client, status, is_learner).await)
+    Ok(drystone_inspect::report_by_etcd_api(&client, status, is_learner, Duration::MAX).await)
 }

@@ -2,6 +2,7 @@
 
 use super::Task;
 use super::admin::{Admin, POLL_INTERVAL, explain, survey_once, try_survey};
+use super::status::{ask_one_cluster, healthiest};
 use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -57,6 +58,9 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
 
     let mut task = Task::new(context)?;
     let admin = if data_dir.is_empty() { Some(task.connect_for_change().await?) } else { None };
+    let settings = task.settings.clone();
+    let endpoints =
+        if admin.is_some() { task.context.endpoints(&settings).await? } else { Vec::new() };
 
     // Waiting is pointless in a cluster that is too small, unless it is about to get a member back.
     let began = Instant::now();
@@ -89,9 +93,15 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
             };
         };
 
-        match quorum::can_stop(&survey, member)
-            .map_err(|reason| format!("cannot stop {}: {reason}", label(member)))
+        let mut verdict = quorum::can_stop(&survey, member);
+        // Another endpoint may reach more members. `cluster status` goes by that one too.
+        if verdict.is_err()
+            && endpoints.len() > 1
+            && let Some(best) = healthiest(&ask_one_cluster(&settings, endpoints.clone()).await?)
         {
+            verdict = quorum::can_stop(best, member);
+        }
+        match verdict.map_err(|reason| format!("cannot stop {}: {reason}", label(member))) {
             Err(reason) if !is_worth_waiting(&survey) => Err(reason.into()),
             verdict => Ok(verdict.map(|()| label(member))),
         }

@@ -81,7 +81,7 @@ fn surveys(responses: &[Response]) -> impl Iterator<Item = &ClusterSurvey> {
     responses.iter().filter_map(|(_, survey)| survey.as_ref().ok())
 }
 
-fn healthiest(responses: &[Response]) -> Option<&ClusterSurvey> {
+pub(super) fn healthiest(responses: &[Response]) -> Option<&ClusterSurvey> {
     survey::healthiest(surveys(responses))
 }
 
@@ -175,11 +175,12 @@ fn check_endpoint(
     let members = best.map_or(&[][..], |best| &best.members);
     let other = match response {
         Ok(other) => other,
-        Err(NoSurvey { error, .. }) => {
+        Err(NoSurvey { error, is_denied }) => {
             let is_there = |it: &&Member| it.client_urls.iter().any(|url| url.ends_with(endpoint));
             let member = members.iter().find(is_there);
             let error = error.trim_start_matches(&format!("{endpoint}: "));
-            let finding = Check::EndpointUnreachable.warning(format!("{endpoint}: {error}"));
+            let check = if *is_denied { Check::StatusUnknown } else { Check::EndpointUnreachable };
+            let finding = check.warning(format!("{endpoint}: {error}"));
             let is_reported = member.is_some_and(|it| problem(it).is_some());
             return (!is_reported).then(|| Finding { member: member.map(|it| it.id), ..finding });
         }

@@ -119,6 +119,7 @@ fn a_wrong_peer_url_is_named() {
     let finding = site.finding("link_failing");
     assert!(finding.starts_with("m3 ") && finding.contains(&url), "{finding}");
     site.fails("ctl cluster status", "[link_failing]");
+    site.ok("ctl member can-stop m1; ctl member can-stop m2");
     site.wait_for_metric(1, "link_failing");
     site.eventually(r#"grep '"peer-name":"m3"' m1.log"#);
 }

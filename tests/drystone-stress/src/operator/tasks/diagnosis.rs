@@ -130,20 +130,24 @@ impl Operator {
 }
 
 #[cfg(test)]
-#[test]
-fn a_diagnosis_needs_the_right_member_and_cause_and_blames_nobody_else() {
-    let (hung, symptom) = (("wal_stalled", Some("m1")), ("no_tolerance", None));
-    for (found, is_right) in [
-        (&[hung, symptom][..], true),
-        (&[symptom], false),
-        (&[("member_not_serving", Some("m1"))], false),
-        (&[("wal_stalled", Some("m2"))], false),
-        (&[hung, ("link_failing", Some("m2"))], false),
-    ] {
-        assert_eq!(
-            judge(found, Fault::HungDisk, &["m1".to_owned()]).is_ok(),
-            is_right,
-            "{found:?}"
-        );
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_diagnosis_needs_the_right_member_and_cause_and_blames_nobody_else() {
+        let (hung, symptom) = (("wal_stalled", Some("m1")), ("no_tolerance", None));
+        for (found, is_right) in [
+            (&[hung, symptom][..], true),
+            (&[symptom], false),
+            (&[("member_not_serving", Some("m1"))], false),
+            (&[("wal_stalled", Some("m2"))], false),
+            (&[hung, ("link_failing", Some("m2"))], false),
+        ] {
+            assert_eq!(
+                judge(found, Fault::HungDisk, &["m1".to_owned()]).is_ok(),
+                is_right,
+                "{found:?}"
+            );
+        }
     }
 }
