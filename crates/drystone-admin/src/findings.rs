@@ -233,9 +233,13 @@ fn of_quorum(survey: &ClusterSurvey) -> Option<Finding> {
     Some(Check::OnlyVoter.warning(text).about(alone.id))
 }
 
-/// The worst that any member reports. `None` without a continuous backup.
+/// The leader's figure, because the others check the backup only now and then. `None` without a continuous backup.
 pub fn backup_age_seconds(survey: &ClusterSurvey) -> Option<u64> {
-    survey.members.iter().filter_map(|member| details(member)?.backup_age_seconds).max()
+    let ages = survey
+        .members
+        .iter()
+        .filter_map(|it| Some((is_leader(it), details(it)?.backup_age_seconds?)));
+    ages.max().map(|(_, seconds)| seconds)
 }
 
 /// Compares clients that send many small requests with those that send few large ones.

@@ -1,6 +1,6 @@
 //! Which members the cluster can do without.
 
-use crate::survey::{details, label, problem, voters};
+use crate::survey::{details, is_current, label, problem, surveyor, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 
 pub fn majority(voters: usize) -> usize {
@@ -9,11 +9,7 @@ pub fn majority(voters: usize) -> usize {
 
 /// Whether any member has just completed a linearizable read.
 pub fn has_quorum(survey: &ClusterSurvey) -> bool {
-    survey
-        .members
-        .iter()
-        .filter_map(|member| member.report.as_ref())
-        .any(|report| report.is_current)
+    survey.members.iter().any(is_current)
 }
 
 /// How many more voters can fail, whichever they are, without a loss of quorum.
@@ -25,7 +21,14 @@ pub fn failures_tolerated(survey: &ClusterSurvey) -> usize {
 
 /// Succeeds if the other voters have a quorum among themselves.
 pub fn can_stop(survey: &ClusterSurvey, member: &Member) -> Result<(), String> {
-    if member.is_learner {
+    // It may not know of a promotion or a removal. But a member that is behind is not counted on itself.
+    let behind = surveyor(survey).filter(|it| !is_current(it) && it.id != member.id);
+    if let Some(behind) = behind.filter(|_| has_quorum(survey)) {
+        Err(format!(
+            "only {} was asked, and it is not up to date. Ask another member",
+            label(behind)
+        ))
+    } else if member.is_learner {
         Ok(())
     } else {
         require_others(survey, member, majority(voters(survey).count()))

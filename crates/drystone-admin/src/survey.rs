@@ -72,13 +72,29 @@ pub fn cluster_id(survey: &ClusterSurvey) -> u64 {
     survey.members.iter().find_map(|it| it.report.as_ref()).map_or(0, |report| report.cluster_id)
 }
 
-/// The survey that sees the most healthy members. The others may come from the wrong side of a partition.
+pub fn surveyor(survey: &ClusterSurvey) -> Option<&Member> {
+    survey.members.iter().find(|member| member.id == survey.surveyor)
+}
+
+pub fn is_current(member: &Member) -> bool {
+    member.report.as_ref().is_some_and(|report| report.is_current)
+}
+
+/// The survey to go by. A member that is behind may have an old membership, etcd's API shows no links, and a member
+/// that sees few healthy ones may be on the wrong side of a partition.
 pub fn healthiest<'a>(
     surveys: impl IntoIterator<Item = &'a ClusterSurvey>,
 ) -> Option<&'a ClusterSurvey> {
-    let healthy =
-        |survey: &ClusterSurvey| survey.members.iter().filter(|it| problem(it).is_none()).count();
-    surveys.into_iter().max_by_key(|survey| (healthy(survey), survey.feature_level))
+    surveys.into_iter().max_by_key(|survey| {
+        let own = surveyor(survey);
+        let healthy = survey.members.iter().filter(|it| problem(it).is_none()).count();
+        (
+            own.is_some_and(is_current),
+            own.and_then(details).is_some(),
+            healthy,
+            survey.feature_level,
+        )
+    })
 }
 
 /// The [`healthiest`] survey, with what the members that it could not reach say about their own trouble.

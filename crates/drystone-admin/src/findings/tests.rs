@@ -102,7 +102,7 @@ fn a_silent_member_that_is_still_heard_has_a_wrong_address() {
 fn a_member_that_is_cut_off_adds_its_report_but_never_its_health() {
     let mut majority = cluster("hhd");
     fail(&mut majority, 1, 3, 30_000);
-    let mut alone = cluster("ddb");
+    let mut alone = ClusterSurvey { surveyor: 3, ..cluster("ddb") };
     alone.members[2].report.as_mut().unwrap().leader = 0;
 
     let survey = combine(&[&alone, &majority]).unwrap();
@@ -110,6 +110,22 @@ fn a_member_that_is_cut_off_adds_its_report_but_never_its_health() {
     assert!(findings(&survey)[0].text.starts_with("m3 is cut off from m1."));
     assert!(findings(&alone)[0].text.contains("If they are running, this side is cut off"));
     assert_eq!(combine(&[&cluster("ddh"), &majority]), Some(majority));
+}
+
+#[test]
+fn neither_an_old_membership_nor_etcds_view_lets_a_needed_member_stop() {
+    let current = cluster("hhbh");
+    let stale = ClusterSurvey { surveyor: 3, ..cluster("hhbl") };
+    assert!(can_stop(&current, &current.members[3]).is_err());
+    assert!(can_stop(&stale, &stale.members[3]).unwrap_err().contains("not up to date"));
+    assert_eq!(can_stop(&stale, &stale.members[2]), Ok(()));
+
+    let mut by_etcd = cluster("hhhh");
+    by_etcd.members.iter_mut().flat_map(|it| &mut it.report).for_each(|it| it.details = None);
+    for other in [&stale, &by_etcd] {
+        assert_eq!(combine(&[&current, other]).as_ref(), Some(&current));
+        assert_eq!(combine(&[other, &current]).as_ref(), Some(&current));
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::health::{Health, Presence};
 use crate::parts::{count, facts, failure, live, notice, table};
 use crate::visit::{Visit, link};
 use crate::{charts, findings};
-use drystone_admin::findings::{busiest_client, format_ms};
+use drystone_admin::findings::{backup_age_seconds, busiest_client, format_ms};
 use drystone_admin::survey::last_contact_ms;
 use drystone_go::format_bytes;
 use drystone_inspect::{Member, Result};
@@ -70,9 +70,10 @@ fn summary(health: &Health) -> Markup {
     let drystones = kinds.iter().filter(|it| **it).count();
     let members = health.members.len();
     let is_etcd = drystones == 0 && !kinds.is_empty();
+    let surveyed = health.diagnosis.survey.as_ref().and_then(backup_age_seconds);
     let backup = match (
         health.migration.values().map(|it| it.has_backup).max(),
-        health.metric("drystone_backup_lag_seconds"),
+        surveyed.map(|seconds| seconds as f64).or(health.metric("drystone_backup_lag_seconds")),
     ) {
         (Some(true), Some(lag)) => format!("{lag:.0} s behind"),
         (Some(true), None) => "on".to_owned(),

@@ -54,6 +54,7 @@ use lifecycle::Lifecycle;
 use parking_lot::{RwLock, RwLockReadGuard};
 use raft::RaftStatus;
 use rates::Rates;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -98,6 +99,8 @@ pub(crate) struct Cluster {
     pub(crate) writers: BackgroundWriters,
     pub(crate) backup: parking_lot::Mutex<crate::backup::Status>,
     behind: parking_lot::Mutex<Behind>,
+    /// Whether every member has responded to the last census of mixed mode, and none runs etcd.
+    pub(crate) can_finish_migration: AtomicBool,
     /// By the names of tenants.
     tenant_rates: DashMap<String, Arc<Rates>>,
 }
@@ -131,6 +134,7 @@ impl Cluster {
             writers: BackgroundWriters::default(),
             backup: Default::default(),
             behind: Default::default(),
+            can_finish_migration: AtomicBool::new(false),
             tenant_rates: DashMap::new(),
             view: Arc::new(RwLock::new(View::of(machine))),
             view_changed: Notify::new(),

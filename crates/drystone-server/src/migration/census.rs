@@ -6,6 +6,7 @@ use drystone_metrics::metric;
 use drystone_peer::Program;
 use futures::future::join_all;
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -13,7 +14,6 @@ const INTERVAL: Duration = Duration::from_secs(30);
 /// Keeps `drystone_migration_etcd_members` up to date, and warns when the last etcd is gone.
 pub(super) async fn count_etcd_members(cluster: &Cluster) -> Infallible {
     let gauge = cluster.metrics.registry.gauge(metric!("drystone_migration_etcd_members"), &[]);
-    let mut could_finish = false;
     loop {
         let membership = cluster.membership();
         let is_mixed = membership.is_open_to_etcd();
@@ -27,14 +27,13 @@ pub(super) async fn count_etcd_members(cluster: &Cluster) -> Infallible {
             && membership.member(cluster.member).is_some()
             && etcds == 0
             && programs.iter().all(Option::is_some);
-        if can_finish && !could_finish {
+        if !cluster.can_finish_migration.swap(can_finish, Ordering::Relaxed) && can_finish {
             tracing::warn!(
                 "no member runs etcd, but the cluster is still in mixed mode, which disables \
                  automatic repair, fast failover, tenants and leader priorities. Run \
                  `drystone ctl migrate finish` unless you plan to roll back"
             );
         }
-        could_finish = can_finish;
         tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -7,6 +7,7 @@ use drystone_api::adminpb as pb;
 use drystone_metrics::metric;
 use drystone_observability::calls::OTHER_CLIENTS;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const ELECTIONS_SPAN_MS: u64 = 15 * 60_000;
@@ -48,8 +49,7 @@ impl Surveyor {
             unconfirmed_seconds: if is_mixed { 0 } else { cluster.unconfirmed_for().as_secs() },
             has_peers_of_other_lineage: !cluster.mismatches().is_empty(),
             has_differing_peers: gauge(metric!("drystone_migration_differing_members")) > 0,
-            is_mixed_without_etcd: is_mixed
-                && gauge(metric!("drystone_migration_etcd_members")) == 0,
+            is_mixed_without_etcd: is_mixed && cluster.can_finish_migration.load(Ordering::Relaxed),
 
             backup_age_seconds: cluster.config.backup.as_ref().map(|_| backup_age.as_secs()),
             backup_error: backup.error,

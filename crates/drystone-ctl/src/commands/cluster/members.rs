@@ -72,7 +72,13 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
     };
 
     let check = || async {
+        // The same survey as for `cluster status`. If there is none, one more request shows whether to wait.
+        let responses = match ask_one_cluster(&settings, endpoints.clone()).await {
+            Ok(responses) => responses,
+            Err(failure) => return Ok(Err(failure.message)),
+        };
         let survey = match &admin {
+            Some(_) if let Some(best) = healthiest(&responses) => best.clone(),
             Some(admin) => match try_survey(&admin.client).await {
                 // A member that has just been restarted may be the only endpoint.
                 Err(error) if error.is_deadline() || error.is_transient() => {
@@ -93,15 +99,9 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
             };
         };
 
-        let mut verdict = quorum::can_stop(&survey, member);
-        // Another endpoint may reach more members. `cluster status` goes by that one too.
-        if verdict.is_err()
-            && endpoints.len() > 1
-            && let Some(best) = healthiest(&ask_one_cluster(&settings, endpoints.clone()).await?)
+        match quorum::can_stop(&survey, member)
+            .map_err(|reason| format!("cannot stop {}: {reason}", label(member)))
         {
-            verdict = quorum::can_stop(best, member);
-        }
-        match verdict.map_err(|reason| format!("cannot stop {}: {reason}", label(member))) {
             Err(reason) if !is_worth_waiting(&survey) => Err(reason.into()),
             verdict => Ok(verdict.map(|()| label(member))),
         }

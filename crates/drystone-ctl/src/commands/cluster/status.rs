@@ -138,6 +138,10 @@ pub(crate) async fn pick_endpoint(
 
 /// Each endpoint is asked, because they may not belong to one cluster.
 async fn ask_each(settings: &Settings, endpoints: Vec<String>) -> Result<Vec<Response>, Failure> {
+    if endpoints.is_empty() {
+        return Ok(Vec::new());
+    }
+
     let settings = &settings.clone().without_retries().reporting_to(Connections::default());
     // A learner takes no login, but accepts a token from another member.
     let token = &settings.client(&endpoints).await.ok().and_then(|client| client.token());
@@ -187,9 +191,9 @@ fn check_endpoint(
     };
 
     // Two majorities of one cluster always have a member in common.
-    let is_current = |it: &&Member| it.report.as_ref().is_some_and(|report| report.is_current);
     let is_shared = |it: &Member| members.iter().any(|own| own.id == it.id && own.report.is_some());
-    let seems_apart = has_quorum(other) && !other.members.iter().filter(is_current).any(is_shared);
+    let seems_apart = has_quorum(other)
+        && !other.members.iter().filter(|it| survey::is_current(it)).any(is_shared);
 
     // But a report needs a new connection, and Raft does not. So a missing report proves nothing.
     let best = best?;
