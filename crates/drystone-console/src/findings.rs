@@ -14,22 +14,18 @@ use std::time::Duration;
 const READ_MAX: Duration = Duration::from_millis(drystone_admin::survey::RESPONSE_MS_MAX);
 
 /// What is wrong, the most severe first.
-#[derive(Default)]
 pub(crate) struct Diagnosis {
-    /// `None` for etcd, and for a user without the monitor privilege.
-    pub(crate) survey: Option<ClusterSurvey>,
     pub(crate) findings: Vec<Finding>,
     /// `None` if that is unknown, or there is no quorum.
     pub(crate) failures_tolerated: Option<usize>,
 }
 
 impl Diagnosis {
-    pub(crate) async fn of(health: &Health, survey: Option<ClusterSurvey>) -> Self {
-        let mut own = match survey {
+    pub(crate) async fn of(health: &Health) -> Self {
+        let mut own = match &health.survey {
             Some(survey) => Self {
-                findings: findings(&survey),
-                failures_tolerated: has_quorum(&survey).then(|| failures_tolerated(&survey)),
-                survey: Some(survey),
+                findings: findings(survey),
+                failures_tolerated: has_quorum(survey).then(|| failures_tolerated(survey)),
             },
             None => Self::basic(health).await,
         };
@@ -93,7 +89,7 @@ impl Diagnosis {
 
         let is_known = unknown.is_empty() && has_quorum(&survey);
         let failures_tolerated = is_known.then(|| failures_tolerated(&survey));
-        Self { survey: None, findings: found, failures_tolerated }
+        Self { findings: found, failures_tolerated }
     }
 }
 

@@ -1,7 +1,6 @@
 //! What the members report.
 
-use crate::findings::Diagnosis;
-use drystone_api::adminpb::{SurveyRequest, admin_client::AdminClient};
+use drystone_api::adminpb::{ClusterSurvey, SurveyRequest, admin_client::AdminClient};
 use drystone_api::drystonepb::migration_client::MigrationClient;
 use drystone_api::drystonepb::{MigrationStatus, MigrationStatusRequest};
 use drystone_api::etcdserverpb::StatusResponse;
@@ -26,7 +25,8 @@ pub(crate) struct Health {
     pub(crate) clock_offsets_ms: BTreeMap<u64, i64>,
     /// `None` for etcd, and for a user who is not root.
     pub(crate) recent: Option<Recent>,
-    pub(crate) diagnosis: Diagnosis,
+    /// `None` for etcd, and for a user without the monitor privilege.
+    pub(crate) survey: Option<ClusterSurvey>,
 }
 
 /// Whether a member runs.
@@ -75,18 +75,16 @@ impl Health {
             timeout(ANSWER_MAX, Recent::of(&members))
         );
         let (metrics, migration): (Vec<_>, Vec<_>) = answers.into_iter().unzip();
-        let mut health = Self {
+        Ok(Self {
             metrics: metrics.into_iter().flatten().collect(),
             migration: migration.into_iter().flatten().collect(),
             clock_offsets_ms: clocks.into_iter().flatten().collect(),
             recent: recent.ok().and_then(Result::ok),
             members,
-            diagnosis: Diagnosis::default(),
-        };
-
-        let surveys = Vec::from_iter(surveys.iter().flatten().flatten());
-        health.diagnosis = Diagnosis::of(&health, drystone_admin::survey::combine(&surveys)).await;
-        Ok(health)
+            survey: drystone_admin::survey::combine(&Vec::from_iter(
+                surveys.iter().flatten().flatten(),
+            )),
+        })
     }
 
     pub(crate) fn cluster_id(&self) -> Option<u64> {

@@ -43,15 +43,6 @@ pub(crate) struct Backup {
     flushes: Mutex<Option<mpsc::Sender<oneshot::Sender<()>>>>,
 }
 
-/// What the archiver last said, and when, in the time of [`Cluster::now`].
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Status {
-    pub(crate) report: Report,
-    pub(crate) reported_at: Duration,
-    /// Why the last round failed.
-    pub(crate) error: String,
-}
-
 /// The archive of `--backup-url`, if there is one. This does not access it.
 fn open_archive(config: &drystone_config::Config) -> anyhow::Result<Option<Archive>> {
     let Some(backup) = &config.backup else { return Ok(None) };

@@ -18,7 +18,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let member =
         member.ok_or_else(|| Error::Invalid("this member does not exist in the cluster".into()))?;
     let recent = Recent::of(std::slice::from_ref(member)).await.ok();
-    let own = health.diagnosis.findings.iter().filter(|it| it.member == Some(member.id));
+    let diagnosis = findings::Diagnosis::of(&health).await;
+    let own = diagnosis.findings.iter().filter(|it| it.member == Some(member.id));
     let content = html! {
         p { strong { (member.name) } " " (role(&health, member)) " " (program(&health, member)) " " code.muted { (format!("{:x}", member.id)) } }
         @for finding in own { (findings::show(finding)) }

@@ -1,6 +1,7 @@
 //! Is it healthy?
 
 use super::{reverts, status};
+use crate::findings::Diagnosis;
 use crate::health::{Health, Presence};
 use crate::parts::{count, facts, failure, live, notice, table};
 use crate::visit::{Visit, link};
@@ -18,7 +19,13 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let Ok(cluster) = visit.inspector().cluster() else { return snapshot(visit).await };
     let content = match Health::of(cluster).await {
         Ok(health) => {
-            content(visit, &health, &reverts::recent_times_ms(visit, health.cluster_id()).await)
+            let diagnosis = Diagnosis::of(&health).await;
+            content(
+                visit,
+                &health,
+                &diagnosis,
+                &reverts::recent_times_ms(visit, health.cluster_id()).await,
+            )
         }
         Err(error) => failure(&error),
     };
@@ -35,12 +42,12 @@ async fn snapshot(visit: &Visit) -> Result<Markup> {
     })
 }
 
-fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Markup {
+fn content(visit: &Visit, health: &Health, diagnosis: &Diagnosis, reverts_ms: &[u64]) -> Markup {
     visit.session.counters.lock().add(&health.metrics);
-    status::keep(visit, health);
+    status::keep(visit, health, diagnosis);
     let counters = visit.session.counters.lock();
-    let found = &health.diagnosis.findings;
-    let busiest = health.diagnosis.survey.as_ref().and_then(busiest_client);
+    let found = &diagnosis.findings;
+    let busiest = health.survey.as_ref().and_then(busiest_client);
     let titles = [
         "Name",
         "Role",
@@ -70,7 +77,7 @@ fn summary(health: &Health) -> Markup {
     let drystones = kinds.iter().filter(|it| **it).count();
     let members = health.members.len();
     let is_etcd = drystones == 0 && !kinds.is_empty();
-    let surveyed = health.diagnosis.survey.as_ref().and_then(backup_age_seconds);
+    let surveyed = health.survey.as_ref().and_then(backup_age_seconds);
     let backup = match (
         health.migration.values().map(|it| it.has_backup).max(),
         surveyed.map(|seconds| seconds as f64).or(health.metric("drystone_backup_lag_seconds")),
@@ -119,7 +126,7 @@ pub(super) fn program(health: &Health, member: &Member) -> Markup {
 
 fn row(health: &Health, member: &Member) -> Markup {
     let status = member.reached.as_ref().ok().map(|reached| &reached.status);
-    let contact_ms = health.diagnosis.survey.as_ref().and_then(|survey| {
+    let contact_ms = health.survey.as_ref().and_then(|survey| {
         last_contact_ms(survey, survey.members.iter().find(|it| it.id == member.id)?)
     });
     html! {

@@ -1,6 +1,6 @@
 //! The top of every page: which cluster this is, and how it is. No page waits for it.
 
-use crate::findings::tone;
+use crate::findings::{Diagnosis, tone};
 use crate::health::Health;
 use crate::visit::Visit;
 use drystone_admin::findings::{Check, Severity};
@@ -29,15 +29,15 @@ pub(crate) async fn refresh(visit: &Visit) -> Markup {
         return content;
     }
     match async { Health::of(visit.inspector().cluster()?).await }.await {
-        Ok(health) => keep(visit, &health),
+        Ok(health) => keep(visit, &health, &Diagnosis::of(&health).await),
         Err(error) => {
             html! { strong { (name(visit, None)) } a.tag.bad href="./" title=(error) { "no status" } }
         }
     }
 }
 
-pub(super) fn keep(visit: &Visit, health: &Health) -> Markup {
-    let found = &health.diagnosis.findings;
+pub(super) fn keep(visit: &Visit, health: &Health, diagnosis: &Diagnosis) -> Markup {
+    let found = &diagnosis.findings;
     let (tone, words) = match found.iter().filter(|it| it.severity > Severity::Notice).count() {
         0 if found.iter().any(|it| it.check == Check::StatusUnknown) => {
             ("info", "health partly unknown".to_owned())
@@ -49,7 +49,7 @@ pub(super) fn keep(visit: &Visit, health: &Health) -> Markup {
     let content = html! {
         strong { (name(visit, health.cluster_id())) }
         a.tag.(tone) href="./" { (words) }
-        @match health.diagnosis.failures_tolerated {
+        @match diagnosis.failures_tolerated {
             Some(0) => span.muted { "tolerates no failures" },
             Some(1) => span.muted { "tolerates 1 failure" },
             Some(left) => span.muted { "tolerates " (left) " failures" },

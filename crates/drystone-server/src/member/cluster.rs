@@ -68,6 +68,15 @@ pub(crate) struct Resumed<'a> {
     pub(crate) terms: CommittedTerms,
 }
 
+/// What the archiver last said, and when, in the time of [`Cluster::now`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BackupStatus {
+    pub(crate) report: drystone_archive::Report,
+    pub(crate) reported_at: Duration,
+    /// Why the last round failed.
+    pub(crate) error: String,
+}
+
 /// What a member knows of itself and of its cluster.
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -97,7 +106,7 @@ pub(crate) struct Cluster {
     pub(crate) histories: Histories,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) writers: BackgroundWriters,
-    pub(crate) backup: parking_lot::Mutex<crate::backup::Status>,
+    pub(crate) backup: parking_lot::Mutex<BackupStatus>,
     behind: parking_lot::Mutex<Behind>,
     /// Whether every member has responded to the last census of mixed mode, and none runs etcd.
     pub(crate) can_finish_migration: AtomicBool,
