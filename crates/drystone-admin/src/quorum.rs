@@ -21,17 +21,17 @@ pub fn failures_tolerated(survey: &ClusterSurvey) -> usize {
 
 /// Succeeds if the other voters have a quorum among themselves.
 pub fn can_stop(survey: &ClusterSurvey, member: &Member) -> Result<(), String> {
+    if !member.is_learner {
+        require_others(survey, member, majority(voters(survey).count()))?;
+    }
+
     // It may not know of a promotion or a removal. But a member that is behind is not counted on itself.
-    let behind = surveyor(survey).filter(|it| !is_current(it) && it.id != member.id);
-    if let Some(behind) = behind.filter(|_| has_quorum(survey)) {
-        Err(format!(
-            "only {} was asked, and it is not up to date. Ask another member",
+    match surveyor(survey).filter(|it| !is_current(it) && it.id != member.id) {
+        Some(behind) => Err(format!(
+            "only {} responded, and it is not up to date. Ask another member",
             label(behind)
-        ))
-    } else if member.is_learner {
-        Ok(())
-    } else {
-        require_others(survey, member, majority(voters(survey).count()))
+        )),
+        None => Ok(()),
     }
 }
 
@@ -67,11 +67,11 @@ pub(crate) fn require_others(
 fn largest_group(survey: &ClusterSurvey, absent: &Member) -> usize {
     let healthy =
         || voters(survey).filter(|voter| voter.id != absent.id && problem(voter).is_none());
-    // etcd and Drystone 0.2 do not report their connections.
-    let calls =
-        |from: &Member, to: &Member| details(from).is_none_or(|it| it.reachable.contains(&to.id));
+    // etcd and Drystone 0.2 do not report their connections, so only a link between two of them is assumed.
+    let calls = |from: &Member, to: &Member| details(from).map(|it| it.reachable.contains(&to.id));
+    let is_linked = |a: &Member, b: &Member| calls(a, b).max(calls(b, a)).unwrap_or(true);
     let group = |leader: &Member| {
-        healthy().filter(|it| it.id == leader.id || calls(leader, it) || calls(it, leader)).count()
+        healthy().filter(|it| it.id == leader.id || is_linked(leader, it)).count()
     };
     healthy().map(group).max().unwrap_or(0)
 }

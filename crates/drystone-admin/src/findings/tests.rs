@@ -120,6 +120,15 @@ fn neither_an_old_membership_nor_etcds_view_lets_a_needed_member_stop() {
     assert!(can_stop(&stale, &stale.members[3]).unwrap_err().contains("not up to date"));
     assert_eq!(can_stop(&stale, &stale.members[2]), Ok(()));
 
+    let isolated = ClusterSurvey { surveyor: 3, ..cluster("ddbl") };
+    assert!(can_stop(&isolated, &isolated.members[3]).is_err());
+
+    let mut mixed = cluster("hhh");
+    mixed.members[2].report.as_mut().unwrap().details = None;
+    assert_eq!(can_stop(&mixed, &mixed.members[0]), Ok(()));
+    details(&mut mixed, 1).reachable = vec![1];
+    assert!(can_stop(&mixed, &mixed.members[0]).unwrap_err().contains("cannot reach each other"));
+
     let mut by_etcd = cluster("hhhh");
     by_etcd.members.iter_mut().flat_map(|it| &mut it.report).for_each(|it| it.details = None);
     for other in [&stale, &by_etcd] {

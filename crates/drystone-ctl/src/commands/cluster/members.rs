@@ -57,7 +57,7 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
         .transpose()?;
 
     let mut task = Task::new(context)?;
-    let admin = if data_dir.is_empty() { Some(task.connect_for_change().await?) } else { None };
+    let admin = if data_dir.is_empty() { Some(task.connect().await?) } else { None };
     let settings = task.settings.clone();
     let endpoints =
         if admin.is_some() { task.context.endpoints(&settings).await? } else { Vec::new() };
