@@ -242,7 +242,9 @@ fn signature(item: &PublicItem) -> String {
             }
             previous = Some(separator.text());
         } else {
-            text += token.text();
+            // `Infallible` is an alias of `!`, which rustdoc expands only in some places.
+            let is_never = matches!(token, Token::Primitive(name) if name == "never");
+            text += if is_never { "Infallible" } else { token.text() };
             previous = Some(token.text());
         }
     }
