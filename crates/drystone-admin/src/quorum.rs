@@ -28,7 +28,7 @@ pub fn can_stop(survey: &ClusterSurvey, member: &Member) -> Result<(), String> {
     // It may not know of a promotion or a removal. But a member that is behind is not counted on itself.
     match surveyor(survey).filter(|it| !is_current(it) && it.id != member.id) {
         Some(behind) => Err(format!(
-            "only {} responded, and it is not up to date. Ask another member",
+            "{} is not up to date, so its member list may be old. Ask a member that has a leader",
             label(behind)
         )),
         None => Ok(()),
