@@ -26,6 +26,6 @@ pub use lookups::Lookups;
 pub use names::{look_up, look_up_blocking, look_up_or_recall};
 pub use progress::{Progress, ProgressTimer, Tracked};
 pub use race::race;
-pub use tcp::{accept, connect, connect_any, limit_unsent};
+pub use tcp::{accept, connect, connect_any, limit_unacknowledged, limit_unsent};
 pub use timeout::timeout;
 pub use writes::{WriteStep, Written};

@@ -83,6 +83,15 @@ pub fn limit_unsent(stream: &TcpStream) {
     let _ = stream;
 }
 
+/// Closes the connection once the other host has acknowledged nothing for `limit`. Small writes into a connection that
+/// a firewall has cut would otherwise succeed for a quarter of an hour.
+pub fn limit_unacknowledged(stream: &TcpStream, limit: Duration) {
+    #[cfg(target_os = "linux")]
+    let _ = SockRef::from(stream).set_tcp_user_timeout(Some(limit));
+    #[cfg(not(target_os = "linux"))]
+    let _ = (stream, limit);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,6 @@
 //! Connections from and to other members.
 
-use super::listen::BoundSocket;
+use super::listen::{BoundSocket, RawConnection};
 use super::{already_logged, log_rejected};
 use anyhow::Context;
 use drystone_config::Config;
@@ -11,23 +11,36 @@ use drystone_tls::{Acceptor, Connector};
 use futures::future::BoxFuture;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Listens for other members.
 struct PeerListener {
     bound: BoundSocket,
     acceptor: Option<Acceptor>,
+    silence_max: Duration,
 }
 
 /// A listener for other members. `acceptor` is used if it has a URL with TLS.
-pub(crate) fn listening(bound: BoundSocket, acceptor: Option<&Acceptor>) -> Box<dyn Listen> {
+pub(crate) fn listening(
+    bound: BoundSocket,
+    acceptor: Option<&Acceptor>,
+    config: &Config,
+) -> Box<dyn Listen> {
     let acceptor = if bound.is_secure { acceptor.cloned() } else { None };
-    Box::new(PeerListener { bound, acceptor })
+    let silence_max = config.raft_read_timeout.max(config.raft_write_timeout);
+    Box::new(PeerListener { bound, acceptor, silence_max })
 }
 
 impl Listen for PeerListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<PendingStream>> {
         Box::pin(async move {
             let raw = self.bound.accept().await?;
+            // Messages go into a peer's stream for as long as it is open. Once it is closed, they are posted to the
+            // peer, which still works if only the peer's own connections are blocked.
+            if let RawConnection::Tcp(stream, _) = &raw {
+                drystone_net::limit_unacknowledged(stream, self.silence_max);
+            }
+
             let acceptor = self.acceptor.clone();
             let or_clear = self.bound.is_clear;
             let opening: PendingStream = Box::pin(async move {
