@@ -63,13 +63,18 @@ pub fn is_leader(member: &Member) -> bool {
 }
 
 /// The time since any other member heard from this one.
-pub fn last_contact_ms(survey: &ClusterSurvey, member: &Member) -> Option<u64> {
+pub fn last_contact_ms(survey: &ClusterSurvey, member_id: u64) -> Option<u64> {
     let links = survey.members.iter().filter_map(details).flat_map(|it| &it.links);
-    links.filter(|link| link.to == member.id).filter_map(|link| link.last_contact_ms).min()
+    links.filter(|link| link.to == member_id).filter_map(|link| link.last_contact_ms).min()
 }
 
 pub fn cluster_id(survey: &ClusterSurvey) -> u64 {
     survey.members.iter().find_map(|it| it.report.as_ref()).map_or(0, |report| report.cluster_id)
+}
+
+/// Whether it has only what etcd's API tells.
+pub fn is_basic(survey: &ClusterSurvey) -> bool {
+    survey.members.iter().all(|member| details(member).is_none())
 }
 
 pub fn surveyor(survey: &ClusterSurvey) -> Option<&Member> {
@@ -129,17 +134,6 @@ pub fn find<'a>(members: &'a [Member], text: &str) -> Result<Option<&'a Member>,
 
 pub fn not_found(members: &[Member], text: &str) -> String {
     format!("there is no member {text:?}. The cluster's members are {}", labels(members))
-}
-
-pub fn from_member_list(member: drystone_api::etcdserverpb::Member) -> Member {
-    Member {
-        id: member.id,
-        name: member.name,
-        peer_urls: member.peer_ur_ls,
-        client_urls: member.client_ur_ls,
-        is_learner: member.is_learner,
-        ..Member::default()
-    }
 }
 
 /// Whether the member responds without [`details`], as etcd and Drystone 0.2 do.

@@ -1,4 +1,4 @@
-use crate::findings::{Check, findings};
+use crate::findings::{Severity, findings};
 use crate::quorum::{can_stop, failures_tolerated};
 use crate::recover::{Promise, best_survivor};
 use crate::restore::plan::Plan;
@@ -119,13 +119,13 @@ fn findings_name_expired_certificates_and_mismatched_settings() {
     }
     details(&mut survey, 1).certificate_seconds_left.insert("peer certificate".into(), -1);
     assert_eq!(
-        findings(&survey),
+        Vec::from_iter(findings(&survey).into_iter().map(|it| (it.severity, it.text))),
         [
-            Check::CertificateExpiring
-                .critical("the peer certificate of m2 has expired: renew it")
-                .about(2),
-            Check::SettingsDiffer
-                .warning("--max-txn-ops differs between members: 128 on m1, m2; 256 on m3"),
+            (Severity::Critical, "the peer certificate of m2 has expired: renew it".into()),
+            (
+                Severity::Warning,
+                "--max-txn-ops differs between members: 128 on m1, m2; 256 on m3".into()
+            ),
         ]
     );
 }

@@ -95,3 +95,11 @@ impl Member {
         &self.peer_ur_ls
     }
 }
+
+impl From<Member> for crate::adminpb::Member {
+    fn from(member: Member) -> Self {
+        let Member { id, name, peer_ur_ls: peer_urls, client_ur_ls: client_urls, is_learner } =
+            member;
+        Self { id, name, peer_urls, client_urls, is_learner, ..Self::default() }
+    }
+}

@@ -63,7 +63,7 @@ describe("the console", { concurrency: 2 }, () => {
 
     // These fill 96 % of the quota. Below 90 % the alarm would end by itself.
     await eventually(() => assert.rejects(store.ctl("put", "a", "x".repeat(120_000)), /space exceeded/));
-    await tab.see("NOSPACE", "drystone ctl compaction");
+    await tab.see("NOSPACE", "drystone ctl du");
     await tab.audit("nospace");
     await kill(store.consoles[0]);
     await tab.see("The console is not responding");
@@ -80,7 +80,7 @@ describe("the console", { concurrency: 2 }, () => {
       assert(times.length > 1 && lines[0].some((p99) => p99 > 0) && marks.some(([, kind]) => kind === "compaction"));
     });
     await tab.open(await store.ui("--cluster-name=prod <marquee>"), "prod <marquee> healthy");
-    await tab.follow("m1", "Applied index", "Slow requests", /Clock offset from console [+-]\d+ ms/);
+    await tab.follow("m1", "Applied index", "Slow requests");
     await tab.audit("member");
     const chart = page.locator(".uplot").first();
     await eventually(async () => {

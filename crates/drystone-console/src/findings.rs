@@ -1,110 +1,72 @@
 //! Shows the findings of `cluster status`. The console has no rules of its own.
 
-use crate::health::{Health, Presence};
+use crate::health::Health;
 use crate::parts::with_commands;
-use drystone_admin::findings::{Check, Finding, Severity, findings, of_quota, sort};
-use drystone_admin::quorum::{failures_tolerated, has_quorum};
-use drystone_api::adminpb::{self as pb, ClusterSurvey};
-use drystone_client::ErrorKind;
-use drystone_inspect::{Member, report_by_etcd_api};
-use futures::future::join_all;
+use drystone_admin::findings::{self, Check, Finding, Severity, nearly_used_quota};
+use drystone_admin::quorum::{self, has_quorum};
+use drystone_admin::survey::is_basic;
 use maud::{Markup, html};
-use std::time::Duration;
 
-const READ_MAX: Duration = Duration::from_millis(drystone_admin::survey::RESPONSE_MS_MAX);
+const BASIC: &str = "only basic checks are possible. The others need the monitor privilege";
+
+/// The members that a basic survey misses, although nothing shows that they are down.
+fn unseen(health: &Health) -> Vec<u64> {
+    let silent = health.members.iter().filter(|it| it.reached.is_err() && !health.is_down(it));
+    silent.filter(|_| is_basic(&health.survey)).map(|member| member.id).collect()
+}
+
+/// `None` if that is unknown, or there is no quorum.
+pub(crate) fn failures_tolerated(health: &Health) -> Option<usize> {
+    let is_known = unseen(health).is_empty() && has_quorum(&health.survey);
+    is_known.then(|| quorum::failures_tolerated(&health.survey))
+}
 
 /// What is wrong, the most severe first.
-pub(crate) struct Diagnosis {
-    pub(crate) findings: Vec<Finding>,
-    /// `None` if that is unknown, or there is no quorum.
-    pub(crate) failures_tolerated: Option<usize>,
-}
+pub(crate) fn of(health: &Health) -> Vec<Finding> {
+    let unseen = unseen(health);
+    let mut found = findings::findings(&health.survey);
+    found.retain(|finding| match finding.check {
+        Check::OlderRelease => !is_basic(&health.survey),
+        Check::NoTolerance => unseen.is_empty(),
+        Check::NoQuorum => health.statuses().next().is_some(),
+        _ => finding.member.is_none_or(|id| !unseen.contains(&id)),
+    });
 
-impl Diagnosis {
-    pub(crate) async fn of(health: &Health) -> Self {
-        let mut own = match &health.survey {
-            Some(survey) => Self {
-                findings: findings(survey),
-                failures_tolerated: has_quorum(survey).then(|| failures_tolerated(survey)),
-            },
-            None => Self::basic(health).await,
-        };
-
-        let is_explained =
-            |member: &&Member| own.findings.iter().any(|it| it.member == Some(member.id));
-        let others = health.members.iter().filter(|it| !is_explained(it));
-        let unreachable = Vec::from_iter(others.filter_map(without_status));
-        own.findings.extend(unreachable);
-        sort(&mut own.findings);
-        own
-    }
-
-    /// The same rules, applied to what any user can learn through etcd's API.
-    async fn basic(health: &Health) -> Self {
-        let is_unknown = |it: &Member| it.reached.is_err() && health.presence(it) != Presence::Down;
-        let describe = async |member: &Member| {
-            let (report, error) = match &member.reached {
-                Ok(reached) => {
-                    let mut status = reached.status.clone();
-                    status.errors.retain(|error| !error.contains("alarm:"));
-                    let report =
-                        report_by_etcd_api(&reached.client, status, member.is_learner, READ_MAX);
-                    (Some(report.await), String::new())
-                }
-                Err(error) => (None, error.to_string()),
-            };
-            let (id, name, is_learner) = (member.id, member.name.clone(), member.is_learner);
-            let client_urls = vec![String::new()];
-            pb::Member { id, name, is_learner, client_urls, report, error, ..Default::default() }
-        };
-        let has_alarm = |name: &&str| {
-            health.statuses().any(|(_, it)| it.errors.iter().any(|error| error.contains(name)))
-        };
-        let survey = ClusterSurvey {
-            members: join_all(Vec::from_iter(health.members.iter().map(describe))).await,
-            alarms: ["NOSPACE", "CORRUPT"].into_iter().filter(has_alarm).map(Into::into).collect(),
-            ..ClusterSurvey::default()
-        };
-
-        // A member that only the console cannot see proves nothing.
-        let unknown = Vec::from_iter(health.members.iter().filter(|it| is_unknown(it)));
-        let mut found = findings(&survey);
-        found.retain(|finding| match finding.check {
-            Check::OlderRelease => false,
-            Check::NoTolerance => unknown.is_empty(),
-            Check::NoQuorum => health.statuses().next().is_some(),
-            _ => unknown.iter().all(|it| finding.member != Some(it.id)),
-        });
-        let quotas = health.statuses().filter_map(|(member, status)| {
-            let (used_bytes, quota_bytes) = health.quota_use(member.id, status)?;
-            of_quota(&member.name, used_bytes, quota_bytes).filter(|_| survey.alarms.is_empty())
-        });
-        found.extend(quotas.take(1));
-        if health.members.iter().any(|it| health.is_drystone(it.id) == Some(true)) {
-            found.push(Check::StatusUnknown.notice(
-                "only basic checks are possible. Disks, links, certificates and the backup need \
-                 the monitor privilege",
-            ));
+    let notice = |finding| Finding { severity: Severity::Notice, ..finding };
+    for member in &health.members {
+        let listed = health.survey.members.iter().find(|it| it.id == member.id);
+        match &member.reached {
+            // A basic survey has no sizes.
+            Ok(reached)
+                if is_basic(&health.survey)
+                    && found
+                        .iter()
+                        .all(|it| !matches!(it.check, Check::QuotaLow | Check::Alarm)) =>
+            {
+                let used = health.quota_use(member.id, &reached.status);
+                let quota = used.and_then(|(used, quota)| nearly_used_quota(used, quota));
+                found.extend(quota.map(|quota| Check::QuotaLow.found(listed, quota)));
+            }
+            Err(error) if found.iter().all(|it| it.member != Some(member.id)) => {
+                let check = if unseen.contains(&member.id) {
+                    Check::StatusUnknown
+                } else {
+                    Check::EndpointUnreachable
+                };
+                let observed = format!("{} is unreachable from the console. {error}", member.name);
+                found.push(notice(check.found(listed, observed)));
+            }
+            _ => {}
         }
-
-        let is_known = unknown.is_empty() && has_quorum(&survey);
-        let failures_tolerated = is_known.then(|| failures_tolerated(&survey));
-        Self { findings: found, failures_tolerated }
     }
-}
+    if is_basic(&health.survey)
+        && health.members.iter().any(|it| health.is_drystone(it.id) == Some(true))
+    {
+        found.push(notice(Check::StatusUnknown.found(None, BASIC)));
+    }
 
-fn without_status(member: &Member) -> Option<Finding> {
-    let (name, error) = (&member.name, member.reached.as_ref().err()?);
-    let finding = if error.kind() == ErrorKind::Denied {
-        Check::StatusUnknown
-            .notice(format!("{name} denied access to its status. That requires root"))
-    } else {
-        Check::EndpointUnreachable.notice(format!(
-            "{name} is unreachable from the console. To see its status and metrics, add its \
-             address to `--endpoints`. Error: {error}"
-        ))
-    };
-    Some(finding.about(member.id))
+    findings::sort(&mut found);
+    found
 }
 
 pub(crate) fn tone(severity: Severity) -> &'static str {

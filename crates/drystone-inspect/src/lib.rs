@@ -34,6 +34,7 @@ mod progress;
 mod recent;
 pub mod revert;
 mod roots;
+mod survey;
 mod temp_table;
 #[doc(hidden)]
 pub mod tenancy;
@@ -74,9 +75,7 @@ pub use {
     drystone_api::activitypb::Authorship,
     identity::Identity,
     load::{LoadWindow, Scope},
-    members::report_by_etcd_api,
     recent::{Mark, Moment, Recent},
     roots::may_be_namespace,
     time::{Zone, format_age},
-    times::CLOCK_OFFSET_MS_MAX,
 };

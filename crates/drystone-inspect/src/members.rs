@@ -3,8 +3,7 @@
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::text::escape;
-use drystone_api::adminpb::Report;
-use drystone_api::etcdserverpb::{MemberListRequest, StatusRequest, StatusResponse};
+use drystone_api::etcdserverpb::{MemberListResponse, StatusRequest, StatusResponse};
 use drystone_client::{Client, Code, Error as CallError, ErrorKind, Transport};
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -45,6 +44,10 @@ impl Cluster {
     /// If no member lists the others.
     pub async fn members(&self) -> Result<Vec<Member>> {
         let list = self.members_unless_proxy("does not expose individual members").await?;
+        Ok(self.reach_listed(&list).await)
+    }
+
+    pub(crate) async fn reach_listed(&self, list: &MemberListResponse) -> Vec<Member> {
         let cluster = list.header.unwrap_or_default().cluster_id;
         let given = self.client.config().endpoints.iter().map(|it| it.as_str().to_owned());
         let mut answers = self.ask(given.collect()).await;
@@ -65,7 +68,7 @@ impl Cluster {
             .filter_map(|(url, it)| Some((url.clone(), it.as_ref().ok()?.client.clone())))
             .collect();
         let mut members = Vec::new();
-        for member in list.members {
+        for member in &list.members {
             let error =
                 member.client_urls().iter().find_map(|url| answer_of(&answers, url)?.clone().err());
             let message = "the member is not reachable at any endpoint or client URL".to_owned();
@@ -79,7 +82,7 @@ impl Cluster {
             members.push(Member { id: member.id, name, is_learner: member.is_learner, reached });
         }
         members.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(members)
+        members
     }
 
     async fn ask(&self, endpoints: Vec<String>) -> Answers {
@@ -150,29 +153,3 @@ fn answer_of<'a>(
 
 /// By endpoint.
 type Answers = BTreeMap<String, std::result::Result<Reached, CallError>>;
-
-/// What etcd's API tells about the one member of `client`, in the form of a survey's report.
-#[doc(hidden)]
-pub async fn report_by_etcd_api(
-    client: &Client,
-    status: StatusResponse,
-    is_learner: bool,
-    read_max: Duration,
-) -> Report {
-    // A learner serves no linearizable read.
-    let read = client.member_list(MemberListRequest { linearizable: true });
-    let read = tokio::time::timeout(read_max, read);
-    let is_current = status.leader != 0 && (is_learner || matches!(read.await, Ok(Ok(_))));
-
-    let header = status.header.unwrap_or_default();
-    let problem = status.errors.first().map(|error| format!("reporting \"{}\"", error.trim()));
-    Report {
-        member_id: header.member_id,
-        cluster_id: header.cluster_id,
-        version: status.version,
-        is_current,
-        problem: problem.unwrap_or_default(),
-        leader: status.leader,
-        details: None,
-    }
-}

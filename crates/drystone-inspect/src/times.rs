@@ -13,7 +13,7 @@ use futures::future::join_all;
 use std::collections::BTreeMap;
 
 /// Clocks that differ by more count as wrong.
-pub const CLOCK_OFFSET_MS_MAX: i64 = 1_000;
+const CLOCK_OFFSET_MS_MAX: i64 = 1_000;
 
 /// When revisions were written, in milliseconds since 1970.
 #[derive(Clone, Debug, Default)]
@@ -26,8 +26,7 @@ pub struct Times {
 
 impl Member {
     /// How far its clock is certainly ahead of this machine's; negative if it is behind.
-    #[doc(hidden)]
-    pub async fn clock_offset_ms(&self) -> Option<i64> {
+    async fn clock_offset_ms(&self) -> Option<i64> {
         let client = &self.reached.as_ref().ok()?.client;
         let attempt = |transport, request| async move {
             ActivityClient::new(transport).identify(request).await

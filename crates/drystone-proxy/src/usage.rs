@@ -50,11 +50,11 @@ impl Program {
     fn group_help(&self) -> String {
         let Self { name, group_about, about, examples, .. } = *self;
         let commands = flags::help(&[("start", about)], &[]);
-        format!("{group_about}\n\nUsage: drystone {name} [command]\n\n{commands}\n{examples}\n")
+        format!("{group_about}\n\nUsage: drystone {name} <COMMAND>\n\n{commands}\n{examples}\n")
     }
 
     fn usage(&self) -> String {
-        format!("Usage: drystone {} start [flags]\n\n{}", self.name, flags::help(&[], self.flags))
+        format!("Usage: drystone {} start [OPTIONS]\n\n{}", self.name, flags::help(&[], self.flags))
     }
 }
 

@@ -156,7 +156,8 @@ impl Server {
             http: addresses(&http)?,
             probes: addresses(&probes)?,
         };
-        let peers = peers.into_iter().map(|bound| tls::listening(bound, listeners.peer.as_ref()));
+        let peers =
+            peers.into_iter().map(|bound| tls::listening(bound, listeners.peer.as_ref(), &config));
         let peers = PeerSide { listeners: peers.collect(), runtime: peer_runtime, wrap };
         // If HTTP has ports of its own, the client ports serve gRPC alone.
         let shared_port = if http.is_empty() { Traffic::All } else { Traffic::Grpc };

@@ -186,17 +186,17 @@ pub struct Details {
     #[prost(message, repeated, tag = "31")]
     pub links: ::prost::alloc::vec::Vec<Link>,
     /// In the last 15 minutes.
-    #[prost(uint32, tag = "32")]
-    pub elections: u32,
+    #[prost(uint64, tag = "32")]
+    pub elections: u64,
     /// It leads, and every write waits for a member of priority 0.
     #[prost(bool, tag = "33")]
     pub needs_arbiter: bool,
     /// Set only while it is at its memory limit for clients.
     #[prost(message, optional, tag = "34")]
     pub memory_holder: ::core::option::Option<MemoryHolder>,
-    /// In the last complete interval of ten seconds.
-    #[prost(message, optional, tag = "35")]
-    pub busiest_client: ::core::option::Option<ClientLoad>,
+    /// The busiest ones in the last complete interval of ten seconds. A client may appear more than once.
+    #[prost(message, repeated, tag = "35")]
+    pub clients: ::prost::alloc::vec::Vec<ClientLoad>,
     #[prost(bool, tag = "36")]
     pub is_quarantined: bool,
     #[prost(bool, tag = "37")]
@@ -245,11 +245,8 @@ pub struct Link {
     /// The time since bytes from the peer last arrived. Unset if none have.
     #[prost(uint64, optional, tag = "4")]
     pub last_contact_ms: ::core::option::Option<u64>,
-    /// The shortest of the latest probes.
-    #[prost(uint64, tag = "5")]
-    pub round_trip_ms: u64,
     /// The wall clocks differ by at least this much.
-    #[prost(uint64, tag = "6")]
+    #[prost(uint64, tag = "5")]
     pub clock_skew_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -262,14 +259,15 @@ pub struct MemoryHolder {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClientLoad {
-    /// Its user and host.
     #[prost(string, tag = "1")]
-    pub client: ::prost::alloc::string::String,
+    pub user: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
+    pub host: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
     pub method: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "3")]
-    pub calls_per_second: u64,
     #[prost(uint64, tag = "4")]
+    pub calls_per_second: u64,
+    #[prost(uint64, tag = "5")]
     pub bytes_per_second: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -126,18 +126,7 @@ fn intended(path: &str) -> Option<&'static Flag> {
 fn mistakes(typed: &str, name: &str) -> Option<(usize, usize)> {
     let allowed = MISTAKES_MAX.min(name.len() / CHARS_PER_MISTAKE);
     let length_difference = typed.len().abs_diff(name.len());
-    if length_difference > allowed {
-        return None;
-    }
-
-    let mut row = Vec::from_iter(0..=name.len());
-    for a in typed.bytes() {
-        let mut diagonal = row[0];
-        row[0] += 1;
-        for (at, b) in name.bytes().enumerate() {
-            let best = (diagonal + usize::from(a != b)).min(row[at] + 1).min(row[at + 1] + 1);
-            diagonal = std::mem::replace(&mut row[at + 1], best);
-        }
-    }
-    row.pop().filter(|distance| *distance <= allowed).map(|distance| (distance, length_difference))
+    // A key may be very long.
+    let distance = (length_difference <= allowed).then(|| strsim::levenshtein(typed, name))?;
+    (distance <= allowed).then_some((distance, length_difference))
 }

@@ -18,11 +18,10 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let member =
         member.ok_or_else(|| Error::Invalid("this member does not exist in the cluster".into()))?;
     let recent = Recent::of(std::slice::from_ref(member)).await.ok();
-    let diagnosis = findings::Diagnosis::of(&health).await;
-    let own = diagnosis.findings.iter().filter(|it| it.member == Some(member.id));
+    let own = findings::of(&health).into_iter().filter(|it| it.member == Some(member.id));
     let content = html! {
         p { strong { (member.name) } " " (role(&health, member)) " " (program(&health, member)) " " code.muted { (format!("{:x}", member.id)) } }
-        @for finding in own { (findings::show(finding)) }
+        @for finding in own { (findings::show(&finding)) }
         @if let Ok(reached) = &member.reached { (figures(&health, member.id, reached)) }
         @if let Some(recent) = &recent { (charts::of_recent(recent, &[])) (slow_calls(recent)) }
     };
@@ -49,7 +48,6 @@ fn figures(health: &Health, id: u64, Reached { client, status, .. }: &Reached) -
             ("Quota used", or_dash(health.quota_share(id, status).map(|share| format!("{:.1} %", 100.0 * share)))),
             ("Memory", or_dash(memory)),
             ("Watchers", or_dash(metric("etcd_debugging_mvcc_watcher_total").map(count))),
-            ("Clock offset from console", or_dash(health.clock_offsets_ms.get(&id).map(|offset_ms| format!("{offset_ms:+} ms")))),
         ]))
     }
 }

@@ -1,13 +1,12 @@
 //! Is it healthy?
 
 use super::{reverts, status};
-use crate::findings::Diagnosis;
-use crate::health::{Health, Presence};
+use crate::health::Health;
 use crate::parts::{count, facts, failure, live, notice, table};
 use crate::visit::{Visit, link};
 use crate::{charts, findings};
-use drystone_admin::findings::{backup_age_seconds, busiest_client, format_ms};
-use drystone_admin::survey::last_contact_ms;
+use drystone_admin::findings::{busiest_client, describe_backup, format_ms};
+use drystone_admin::survey::{cluster_id, is_basic, last_contact_ms};
 use drystone_go::format_bytes;
 use drystone_inspect::{Member, Result};
 use drystone_types::KeyRange;
@@ -19,13 +18,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let Ok(cluster) = visit.inspector().cluster() else { return snapshot(visit).await };
     let content = match Health::of(cluster).await {
         Ok(health) => {
-            let diagnosis = Diagnosis::of(&health).await;
-            content(
-                visit,
-                &health,
-                &diagnosis,
-                &reverts::recent_times_ms(visit, health.cluster_id()).await,
-            )
+            let reverts_ms = reverts::recent_times_ms(visit, cluster_id(&health.survey)).await;
+            content(visit, &health, &reverts_ms)
         }
         Err(error) => failure(&error),
     };
@@ -42,12 +36,11 @@ async fn snapshot(visit: &Visit) -> Result<Markup> {
     })
 }
 
-fn content(visit: &Visit, health: &Health, diagnosis: &Diagnosis, reverts_ms: &[u64]) -> Markup {
+fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Markup {
     visit.session.counters.lock().add(&health.metrics);
-    status::keep(visit, health, diagnosis);
+    status::keep(visit, health);
     let counters = visit.session.counters.lock();
-    let found = &diagnosis.findings;
-    let busiest = health.survey.as_ref().and_then(busiest_client);
+    let found = &findings::of(health);
     let titles = [
         "Name",
         "Role",
@@ -64,7 +57,7 @@ fn content(visit: &Visit, health: &Health, diagnosis: &Diagnosis, reverts_ms: &[
         @if found.is_empty() { (notice("good", "The cluster is healthy", "All members are responding and following the leader. There are no alarms.")) }
         (summary(health))
         (table("Members", &titles, "", html! { @for member in &health.members { (row(health, member)) } }))
-        @if let Some(client) = busiest { p { "Busiest client: " a href="load" { (client) } } }
+        @if let Some(client) = busiest_client(&health.survey) { p { "Busiest client: " a href="load" { (client) } } }
         @if let Some(recent) = &health.recent { (charts::of_recent(recent, reverts_ms)) }
         @else if health.metrics.is_empty() { p.muted { "Charts are unavailable because no member serves /metrics on its client URL." } }
         @else { (charts::of_counters(&counters)) }
@@ -72,41 +65,28 @@ fn content(visit: &Visit, health: &Health, diagnosis: &Diagnosis, reverts_ms: &[
 }
 
 fn summary(health: &Health) -> Markup {
-    let kinds: Vec<bool> =
-        health.members.iter().filter_map(|it| health.is_drystone(it.id)).collect();
+    let kinds = Vec::from_iter(health.members.iter().filter_map(|it| health.is_drystone(it.id)));
     let drystones = kinds.iter().filter(|it| **it).count();
-    let members = health.members.len();
     let is_etcd = drystones == 0 && !kinds.is_empty();
-    let surveyed = health.survey.as_ref().and_then(backup_age_seconds);
-    let backup = match (
-        health.migration.values().map(|it| it.has_backup).max(),
-        surveyed.map(|seconds| seconds as f64).or(health.metric("drystone_backup_lag_seconds")),
-    ) {
-        (Some(true), Some(lag)) => format!("{lag:.0} s behind"),
-        (Some(true), None) => "on".to_owned(),
-        (None, _) if !is_etcd => "unknown".to_owned(),
-        _ => "off".to_owned(),
+    let is_mixed = (!is_basic(&health.survey)).then_some(health.survey.is_mixed);
+    let migration = match is_mixed.or(health.metric("drystone_migration_open").map(|it| it > 0.0)) {
+        Some(true) => format!("{drystones} of {} replaced", health.members.len()),
+        Some(false) => "none".to_owned(),
+        None => if is_etcd { "not started" } else { "unknown" }.to_owned(),
     };
-    let is_open = health.migration.values().map(|it| it.open_to_etcd).max();
-    let migration =
-        match is_open.or(health.metric("drystone_migration_open").map(|open| open > 0.0)) {
-            Some(true) => format!("{drystones} of {members} replaced"),
-            Some(false) => "none".to_owned(),
-            None => if is_etcd { "not started" } else { "unknown" }.to_owned(),
-        };
     let revision = health.statuses().map(|(_, it)| it.revision()).max();
     facts(&[
         ("Leader", health.leader().map_or("–", |it| &it.name).to_owned()),
         ("Revision", revision.map_or("–".to_owned(), |it| it.to_string())),
         ("Keys", health.metric("etcd_debugging_mvcc_keys_total").map_or("–".to_owned(), count)),
-        ("Continuous backup", backup),
+        ("Continuous backup", describe_backup(&health.survey)),
         ("Migration", migration),
     ])
 }
 
 pub(super) fn role(health: &Health, member: &Member) -> Markup {
     html! {
-        @if health.presence(member) == Presence::Down { span.tag.bad { "down" } }
+        @if health.is_down(member) { span.tag.bad { "down" } }
         @else if health.leader().is_some_and(|leader| leader.id == member.id) { span.tag.good { "leader" } }
         @else if member.reached.is_err() { span.tag { "no status" } }
         @else if member.is_learner { span.tag { "learner" } }
@@ -117,7 +97,7 @@ pub(super) fn role(health: &Health, member: &Member) -> Markup {
 pub(super) fn program(health: &Health, member: &Member) -> Markup {
     html! {
         @match (health.is_drystone(member.id), &member.reached) {
-            (Some(true), _) => { "Drystone " (health.migration.get(&member.id).map_or("", |it| &it.version)) }
+            (Some(true), _) => { "Drystone " (health.detailed_report(member.id).map_or("", |it| &it.version)) }
             (kind, Ok(reached)) => { @if kind.is_some() { "etcd " } (reached.status.version) }
             _ => {}
         }
@@ -126,16 +106,13 @@ pub(super) fn program(health: &Health, member: &Member) -> Markup {
 
 fn row(health: &Health, member: &Member) -> Markup {
     let status = member.reached.as_ref().ok().map(|reached| &reached.status);
-    let contact_ms = health.survey.as_ref().and_then(|survey| {
-        last_contact_ms(survey, survey.members.iter().find(|it| it.id == member.id)?)
-    });
     html! {
         tr {
             td { a href=(link("member", &[("id", &format!("{:x}", member.id))])) { strong { (member.name) } } }
             td { (role(health, member)) }
             td.short { (program(health, member)) }
             td.short { code { (format!("{:x}", member.id)) } }
-            td.number { @if let Some(ms) = contact_ms { (format_ms(ms)) " ago" } }
+            td.number { @if let Some(ms) = last_contact_ms(&health.survey, member.id) { (format_ms(ms)) " ago" } }
             @if let Some(status) = status {
                 td.number { (count(health.lag(status))) }
                 @for bytes in [status.db_size_in_use, status.db_size] { td.number { (format_bytes(bytes.unsigned_abs())) } }

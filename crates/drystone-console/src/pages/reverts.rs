@@ -196,9 +196,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Markup> {
 }
 
 /// For the marks in charts.
-pub(super) async fn recent_times_ms(visit: &Visit, cluster_id: Option<u64>) -> Vec<u64> {
-    let (records, Some(cluster_id)) = (visit.settings.records.clone(), cluster_id) else {
-        return Vec::new();
-    };
+pub(super) async fn recent_times_ms(visit: &Visit, cluster_id: u64) -> Vec<u64> {
+    let records = visit.settings.records.clone();
     spawn_blocking(move || records.times_ms(cluster_id, CHART_SPAN)).await.unwrap_or_default()
 }

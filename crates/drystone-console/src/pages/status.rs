@@ -1,9 +1,10 @@
 //! The top of every page: which cluster this is, and how it is. No page waits for it.
 
-use crate::findings::{Diagnosis, tone};
+use crate::findings::{self, tone};
 use crate::health::Health;
 use crate::visit::Visit;
 use drystone_admin::findings::{Check, Severity};
+use drystone_admin::survey::cluster_id;
 use maud::{Markup, html};
 use std::time::{Duration, Instant};
 
@@ -19,9 +20,9 @@ fn kept(visit: &Visit, age_max: Duration) -> Option<Markup> {
 
 pub(crate) fn part(visit: &Visit) -> Markup {
     if visit.client().is_err() {
-        return html! { p.status { strong { (name(visit, None)) } span.tag { "snapshot" } } };
+        return html! { p.status { strong { (name(visit, 0)) } span.tag { "snapshot" } } };
     }
-    html! { p #status.status { (kept(visit, SHOWN_MAX).unwrap_or_else(|| html! { strong { (name(visit, None)) } })) } }
+    html! { p #status.status { (kept(visit, SHOWN_MAX).unwrap_or_else(|| html! { strong { (name(visit, 0)) } })) } }
 }
 
 pub(crate) async fn refresh(visit: &Visit) -> Markup {
@@ -29,15 +30,15 @@ pub(crate) async fn refresh(visit: &Visit) -> Markup {
         return content;
     }
     match async { Health::of(visit.inspector().cluster()?).await }.await {
-        Ok(health) => keep(visit, &health, &Diagnosis::of(&health).await),
+        Ok(health) => keep(visit, &health),
         Err(error) => {
-            html! { strong { (name(visit, None)) } a.tag.bad href="./" title=(error) { "no status" } }
+            html! { strong { (name(visit, 0)) } a.tag.bad href="./" title=(error) { "no status" } }
         }
     }
 }
 
-pub(super) fn keep(visit: &Visit, health: &Health, diagnosis: &Diagnosis) -> Markup {
-    let found = &diagnosis.findings;
+pub(super) fn keep(visit: &Visit, health: &Health) -> Markup {
+    let found = findings::of(health);
     let (tone, words) = match found.iter().filter(|it| it.severity > Severity::Notice).count() {
         0 if found.iter().any(|it| it.check == Check::StatusUnknown) => {
             ("info", "health partly unknown".to_owned())
@@ -47,9 +48,9 @@ pub(super) fn keep(visit: &Visit, health: &Health, diagnosis: &Diagnosis) -> Mar
         problems => (tone(found[0].severity), format!("{problems} problems")),
     };
     let content = html! {
-        strong { (name(visit, health.cluster_id())) }
+        strong { (name(visit, cluster_id(&health.survey))) }
         a.tag.(tone) href="./" { (words) }
-        @match diagnosis.failures_tolerated {
+        @match findings::failures_tolerated(health) {
             Some(0) => span.muted { "tolerates no failures" },
             Some(1) => span.muted { "tolerates 1 failure" },
             Some(left) => span.muted { "tolerates " (left) " failures" },
@@ -60,9 +61,8 @@ pub(super) fn keep(visit: &Visit, health: &Health, diagnosis: &Diagnosis) -> Mar
     content
 }
 
-fn name(visit: &Visit, id: Option<u64>) -> String {
-    match (&*visit.settings.cluster_name, id) {
-        ("", Some(id)) => format!("Cluster {id:x}"),
-        (name, _) => name.to_owned(),
-    }
+/// An ID of 0 is unknown.
+fn name(visit: &Visit, id: u64) -> String {
+    let name = &visit.settings.cluster_name;
+    if name.is_empty() && id != 0 { format!("Cluster {id:x}") } else { name.to_string() }
 }

@@ -96,25 +96,10 @@ impl Command {
         let distance_max =
             |name| if ["top", "du", "audit"].contains(&name) { 0 } else { DISTANCE_MAX };
         let near = |name: &&'static str| {
-            name.starts_with(&lower) || levenshtein(&lower, name) <= distance_max(*name)
+            name.starts_with(&lower) || strsim::levenshtein(&lower, name) <= distance_max(*name)
         };
         self.children.iter().map(|child| child.name).filter(near).collect()
     }
-}
-
-fn levenshtein(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, ca) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, cb) in b.iter().enumerate() {
-            let substituted = diagonal + usize::from(ca != *cb);
-            diagonal = row[j + 1];
-            row[j + 1] = substituted.min(row[j] + 1).min(row[j + 1] + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]
@@ -163,12 +148,5 @@ mod tests {
         assert_eq!(ROOT.suggestions("gte"), ["get"]);
         assert_eq!(ROOT.suggestions("watc"), ["watch"]);
         assert_eq!(ROOT.suggestions("zzzzzzz"), [""; 0]);
-    }
-
-    #[test]
-    fn distances() {
-        assert_eq!(levenshtein("kitten", "sitting"), 3);
-        assert_eq!(levenshtein("", "abc"), 3);
-        assert_eq!(levenshtein("abc", "abc"), 0);
     }
 }

@@ -23,7 +23,7 @@ pub(crate) fn usage(program: &str, path: &[&'static Command]) -> String {
     let mut words = vec![program];
     words.extend(path[1..].iter().map(|command| command.name));
     words.push(command.arguments);
-    words.push(if command.children.is_empty() { "[flags]" } else { "[command]" });
+    words.push(if command.children.is_empty() { "[OPTIONS]" } else { "<COMMAND>" });
     words.retain(|word| !word.is_empty());
 
     // `options` lists the global flags, but `drystone ui` has no such subcommand.

@@ -134,8 +134,7 @@ async fn member_id(client: &drystone_client::Client, text: &str) -> Result<u64, 
     }
 
     let list = client.member_list(pb::MemberListRequest::default()).await?;
-    let members =
-        Vec::from_iter(list.members.into_iter().map(drystone_admin::survey::from_member_list));
+    let members = Vec::from_iter(list.members.into_iter().map(drystone_api::adminpb::Member::from));
     match drystone_admin::survey::find(&members, text).map_err(Failure::arguments)? {
         Some(member) => Ok(member.id),
         None => {

@@ -42,24 +42,6 @@ impl Notice {
     }
 }
 
-/// See [`Node::stalled_ticks`].
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default)]
-pub struct StalledTicks {
-    pub log: usize,
-    pub apply: usize,
-    /// No leader has committed a write.
-    pub commits: usize,
-}
-
-impl StalledTicks {
-    /// For how long this member could not have completed a write.
-    #[must_use]
-    pub fn writes(self) -> usize {
-        self.log.max(self.commits)
-    }
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Watchdog {
     /// The term that the next three fields belong to.
@@ -102,15 +84,12 @@ impl<R> Node<R> {
         self.watchdog.bytes_arrived = bytes;
     }
 
-    /// What has had work and has finished none of it, and for how many ticks.
+    /// For how many ticks this member's log has been stalled, its apply side has, and no leader has committed a write.
     #[doc(hidden)]
     #[must_use]
-    pub fn stalled_ticks(&self) -> StalledTicks {
-        StalledTicks {
-            log: self.stall.log.waiting_ticks(),
-            apply: self.stall.apply.waiting_ticks(),
-            commits: self.watchdog.notice.awaited.map_or(0, |_| self.watchdog.outage_ticks),
-        }
+    pub fn stalled_ticks(&self) -> [usize; 3] {
+        let uncommitted = self.watchdog.notice.awaited.map_or(0, |_| self.watchdog.outage_ticks);
+        [self.stall.log.waiting_ticks(), self.stall.apply.waiting_ticks(), uncommitted]
     }
 
     pub(super) fn heard_notice(&mut self, notice: Notice) {

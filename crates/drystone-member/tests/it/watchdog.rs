@@ -22,12 +22,17 @@ fn ticks_until_challenge(
     })
 }
 
+/// For how many ticks no write could have completed.
+fn blocked_ticks([log, _apply, commits]: [usize; 3]) -> usize {
+    log.max(commits)
+}
+
 #[test]
 fn a_leader_says_in_its_heartbeats_which_entry_it_cannot_commit() {
     let mut bench = Bench::leader(&[ME, TWO, THREE]);
     let last_notice = |bench: &Bench| {
         let heartbeat = bench.sent.iter().rfind(|it| it.kind == MessageKind::Heartbeat).unwrap();
-        (heartbeat.index.0, heartbeat.reject_hint.0, bench.node.stalled_ticks().writes())
+        (heartbeat.index.0, heartbeat.reject_hint.0, blocked_ticks(bench.node.stalled_ticks()))
     };
     bench.acknowledge = false;
     bench.put();
@@ -47,7 +52,7 @@ fn an_election_does_not_restart_the_time_without_writes() {
     bench.acknowledge = false;
     bench.put();
     bench.ticks(5);
-    assert_eq!(bench.node.stalled_ticks().writes(), challenged + 5);
+    assert_eq!(blocked_ticks(bench.node.stalled_ticks()), challenged + 5);
 
     // After one write, only the next stall counts.
     bench.acknowledge = true;
@@ -55,7 +60,7 @@ fn an_election_does_not_restart_the_time_without_writes() {
     bench.acknowledge = false;
     bench.put();
     bench.ticks(5);
-    assert_eq!(bench.node.stalled_ticks().writes(), 5);
+    assert_eq!(blocked_ticks(bench.node.stalled_ticks()), 5);
 }
 
 #[test]

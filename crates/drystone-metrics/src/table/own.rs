@@ -84,22 +84,19 @@ pub(super) const FAMILIES: [Family; 76] = of(
             "drystone_prefix_used_bytes",
             &["prefix", "tenant"],
             "Bytes that count toward the prefix's quota: live data plus history. On a client \
-             port, it needs the \
-             monitor privilege.",
+             port, it needs the monitor privilege.",
         ),
         gauge(
             "drystone_prefix_live_bytes",
             &["prefix", "tenant"],
             "Bytes of live data under the prefix. Writes to the prefix may be rejected when this \
-             value exceeds 90% of the quota. On a client port, it needs the \
-             monitor privilege.",
+             value exceeds 90% of the quota. On a client port, it needs the monitor privilege.",
         ),
         counter(
             "drystone_tenant_delayed_calls_total",
             &["tenant", "limit"],
             "Tenant requests delayed by the `max-write-rate` or `max-read-rate` limit. On a \
-             client port, it needs the \
-             monitor privilege.",
+             client port, it needs the monitor privilege.",
         ),
         counter(
             "drystone_tenant_requests_total",
@@ -111,33 +108,32 @@ pub(super) const FAMILIES: [Family; 76] = of(
             "drystone_tenant_refused_total",
             &["tenant", "grpc_code"],
             "Tenant requests that failed with `PermissionDenied`, `ResourceExhausted`, \
-             `FailedPrecondition` or `Unavailable`. On a client port, it needs the \
-             monitor privilege.",
+             `FailedPrecondition` or `Unavailable`. On a client port, it needs the monitor \
+             privilege.",
         ),
         gauge(
             "drystone_tenant_request_bytes",
             &["tenant"],
-            "The tenant's part of drystone_client_bytes. On a client port, it needs the \
-             monitor privilege.",
+            "The tenant's part of drystone_client_bytes. On a client port, it needs the monitor \
+             privilege.",
         ),
         gauge(
             "drystone_tenant_connections",
             &["tenant"],
-            "Open connections on which the tenant has sent a request. On a client port, it needs the \
-             monitor privilege.",
+            "Open connections on which the tenant has sent a request. On a client port, it needs \
+             the monitor privilege.",
         ),
         gauge(
             "drystone_tenant_watchers",
             &["tenant"],
-            "The tenant's watchers on this member. On a client port, it needs the \
-             monitor privilege.",
+            "The tenant's watchers on this member. On a client port, it needs the monitor \
+             privilege.",
         ),
         gauge(
             "drystone_tenant_inactive",
             &["tenant", "state"],
             "1 for each tenant that is not active, labeled with the state that `tenant list` \
-             shows. On a client port, it needs the \
-             monitor privilege.",
+             shows. On a client port, it needs the monitor privilege.",
         ),
         gauge("drystone_lists_waiting", NONE, "Large range requests waiting for a reader thread."),
         gauge(

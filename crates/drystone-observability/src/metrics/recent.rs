@@ -86,10 +86,10 @@ impl Recent {
     }
 
     /// How many intervals since `start_ms` ended in another term than the one before.
-    pub fn elections_since(&self, start_ms: u64) -> usize {
+    pub fn elections_since(&self, start_ms: u64) -> u64 {
         let past = self.past.lock();
         let terms = past.intervals.iter().filter(|it| it.end_ms >= start_ms).map(|it| it.term);
-        terms.clone().zip(terms.skip(1)).filter(|(before, after)| before != after).count()
+        terms.clone().zip(terms.skip(1)).filter(|(before, after)| before != after).count() as u64
     }
 
     /// Begins the next interval. `end` has the time and the member's state.

@@ -108,8 +108,7 @@ async fn try_step(
     layout: &Layout,
 ) -> anyhow::Result<Option<Joining>> {
     let list = client.member_list(pb::MemberListRequest { linearizable: true }).await?;
-    let members =
-        Vec::from_iter(list.members.into_iter().map(drystone_admin::survey::from_member_list));
+    let members = Vec::from_iter(list.members.into_iter().map(Member::from));
     let own_urls = config.initial_advertise_peer_urls.clone();
 
     let (id, votes) =

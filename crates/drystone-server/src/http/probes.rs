@@ -101,7 +101,8 @@ impl Check {
 
 /// A slow member is still ready, until it is so slow that writes time out.
 fn check_progress(cluster: &Cluster) -> Result<(), String> {
-    let blocked = cluster.time_of_ticks(cluster.raft.stalled_ticks.lock().writes());
+    let [wal, _apply, commits] = cluster.stalls();
+    let blocked = wal.max(commits);
     if blocked <= cluster.config.request_timeout() {
         return Ok(());
     }

@@ -105,32 +105,15 @@ pub(crate) fn needs_leader(headers: &HeaderMap) -> bool {
     headers.get(REQUIRE_LEADER).is_some_and(|value| value == "true")
 }
 
-/// [`until_leaderless`] for a stream of changes, which also ends once this member is left behind. Its client would
-/// otherwise take the silence for a lack of changes.
-pub(crate) fn while_following<T: Send>(
-    cluster: Arc<Cluster>,
-    needs_leader: bool,
-    answers: impl Stream<Item = Result<T, Status>> + Send,
-) -> impl Stream<Item = Result<T, Status>> + Send {
-    forward(cluster, needs_leader, answers, Cluster::is_left_behind)
-}
-
 /// Forwards the responses of a stream. With `needs_leader` it ends with [`EtcdError::NoLeader`]
 /// after three election timeouts without a leader, so that its client switches to another member
-/// before its leases expire.
+/// before its leases expire. It also ends once `is_stale`, which is for streams whose client would
+/// take silence for a lack of changes.
 pub(crate) fn until_leaderless<T: Send>(
     cluster: Arc<Cluster>,
     needs_leader: bool,
-    answers: impl Stream<Item = Result<T, Status>> + Send,
-) -> impl Stream<Item = Result<T, Status>> + Send {
-    forward(cluster, needs_leader, answers, |_| false)
-}
-
-fn forward<T: Send>(
-    cluster: Arc<Cluster>,
-    needs_leader: bool,
-    answers: impl Stream<Item = Result<T, Status>> + Send,
     is_stale: fn(&Cluster) -> bool,
+    answers: impl Stream<Item = Result<T, Status>> + Send,
 ) -> impl Stream<Item = Result<T, Status>> + Send {
     // Pinned inside the stream, it would take its memory twice.
     let mut answers = Box::pin(answers);

@@ -3,7 +3,7 @@
 use crate::member::cluster::Cluster;
 use crate::range::paged::streamed;
 use crate::services::Services;
-use crate::services::checks::{REQUIRE_LEADER, needs_leader, while_following};
+use crate::services::checks::{REQUIRE_LEADER, needs_leader, until_leaderless};
 use crate::services::recipe::{
     CallerGone, Recipe, Recipes, delete, made_at, op, queue, run_to_completion, unknown,
 };
@@ -184,7 +184,8 @@ impl Election for ElectionService {
         let (recipe, request) = self.recipes.of(request);
         let leaders = observe(recipe, self.cluster.clone(), request.name);
         // tonic would keep a buffer of the largest value for as long as the stream is open.
-        let leaders = while_following(self.cluster.clone(), needs_leader, leaders);
+        let leaders =
+            until_leaderless(self.cluster.clone(), needs_leader, Cluster::is_left_behind, leaders);
         Ok(streamed(leaders, |leader| Ok([framed(&leader.encode_to_vec())])))
     }
 

@@ -20,13 +20,14 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct HealthService(pub(crate) Arc<Cluster>);
 
 impl HealthService {
-    fn status(&self) -> ServingStatus {
-        if self.0.is_left_behind() { ServingStatus::NotServing } else { ServingStatus::Serving }
+    fn response(&self, service: &str) -> HealthCheckResponse {
+        let status = match service {
+            "" if self.0.is_left_behind() => ServingStatus::NotServing,
+            "" => ServingStatus::Serving,
+            _ => ServingStatus::ServiceUnknown,
+        };
+        HealthCheckResponse { status: status.into() }
     }
-}
-
-fn serving(status: ServingStatus) -> HealthCheckResponse {
-    HealthCheckResponse { status: status as i32 }
 }
 
 #[tonic::async_trait]
@@ -36,7 +37,7 @@ impl Health for HealthService {
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
         if request.into_inner().service.is_empty() {
-            Ok(Response::new(serving(self.status())))
+            Ok(Response::new(self.response("")))
         } else {
             Err(Status::not_found("unknown service"))
         }
@@ -46,7 +47,7 @@ impl Health for HealthService {
         &self,
         _: Request<HealthListRequest>,
     ) -> Result<Response<HealthListResponse>, Status> {
-        let statuses = BTreeMap::from([(String::new(), serving(self.status()))]);
+        let statuses = BTreeMap::from([(String::new(), self.response(""))]);
         Ok(Response::new(HealthListResponse { statuses }))
     }
 
@@ -56,13 +57,13 @@ impl Health for HealthService {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let (service, is_known) = (self.clone(), request.into_inner().service.is_empty());
+        let (health, service) = (self.clone(), request.into_inner().service);
         let stream = async_stream::stream! {
             let mut sent = None;
             loop {
-                let status = if is_known { service.status() } else { ServingStatus::ServiceUnknown };
-                if sent.replace(status) != Some(status) {
-                    yield Ok(serving(status));
+                let response = health.response(&service);
+                if sent.replace(response) != Some(response) {
+                    yield Ok(response);
                 }
                 tokio::time::sleep(WATCH_INTERVAL).await;
             }

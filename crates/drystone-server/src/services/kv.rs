@@ -339,7 +339,7 @@ impl Kv for KvService {
         let query = convert::range(request);
         let chunks =
             crate::range::chunks::stream(self.reader.clone(), &caller, authority, query).await?;
-        let chunks = until_leaderless(self.cluster.clone(), needs_leader, chunks);
+        let chunks = until_leaderless(self.cluster.clone(), needs_leader, |_| false, chunks);
         Ok(paged::streamed(chunks, |chunk| {
             Pieces::of(chunk.range_response.unwrap_or_default(), true)
         }))

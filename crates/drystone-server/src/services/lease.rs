@@ -245,7 +245,12 @@ impl Lease for LeaseService {
         let needs_leader = needs_leader(request.metadata().as_ref());
         let (caller, requests) = split(request);
         let stream = renewals::serve(self.clone(), caller, requests);
-        Ok(Response::new(Box::pin(until_leaderless(self.cluster.clone(), needs_leader, stream))))
+        Ok(Response::new(Box::pin(until_leaderless(
+            self.cluster.clone(),
+            needs_leader,
+            |_| false,
+            stream,
+        ))))
     }
 
     async fn lease_time_to_live(

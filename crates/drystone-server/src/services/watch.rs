@@ -7,7 +7,7 @@ use crate::member::cluster::Cluster;
 use crate::member::hub::{Command, HubHandle, Piece, PieceReceiver, pieces};
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
-use crate::services::checks::{needs_leader, while_following};
+use crate::services::checks::{needs_leader, until_leaderless};
 use drystone_access::{Caller, cancel_reason};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
@@ -80,7 +80,12 @@ impl WatchService {
         let id = opened.await.map_err(|_| Status::from(EtcdError::Stopped))?;
         let open = OpenStream { service: self.clone(), id };
         let responses = serve(open, caller, request.into_inner(), responses);
-        Ok(Box::pin(while_following(self.cluster.clone(), needs_leader, responses)))
+        Ok(Box::pin(until_leaderless(
+            self.cluster.clone(),
+            needs_leader,
+            Cluster::is_left_behind,
+            responses,
+        )))
     }
 }
 

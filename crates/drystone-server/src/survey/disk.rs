@@ -8,14 +8,8 @@ use drystone_config::Listeners;
 use drystone_datadir::space::{disk_bytes, free_bytes, lacks_inodes};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
-
-#[derive(Debug, Default)]
-pub(super) struct Probes {
-    pub(super) sync: Probe<()>,
-    files: Probe<pb::Details>,
-}
 
 /// Blocking work that concurrent callers share, so that a hung disk holds only one thread.
 #[derive(Debug, Default)]
@@ -67,19 +61,16 @@ impl Surveyor {
                 ..pb::Details::default()
             }
         };
-        self.disk.files.run(check).await
+        self.file_probe.run(check).await
     }
 }
 
 fn seconds_left(listeners: &Listeners) -> BTreeMap<String, i64> {
-    let seconds = |time: Duration| time.as_secs().cast_signed();
-    let mut left = BTreeMap::new();
-    for (side, expiry) in listeners.expiries() {
-        let time = expiry.at.duration_since(SystemTime::now());
-        let time = time.map_or_else(|past| -seconds(past.duration()), seconds);
-        left.insert(format!("{side} {}", expiry.of.replace('_', " ")), time);
-    }
-    left
+    let unix = |time: SystemTime| time.duration_since(UNIX_EPOCH).map_or(0, |it| it.as_secs());
+    BTreeMap::from_iter(listeners.expiries().into_iter().map(|(side, expiry)| {
+        let left = unix(expiry.at).cast_signed() - unix(SystemTime::now()).cast_signed();
+        (format!("{side} {}", expiry.of.replace('_', " ")), left)
+    }))
 }
 
 #[cfg(test)]

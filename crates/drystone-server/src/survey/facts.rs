@@ -1,12 +1,11 @@
 //! The facts about a member's health that it has in memory. [`drystone_admin::findings`] judges them.
 
 use super::Surveyor;
-use crate::member::cluster::Cluster;
 use crate::member::times::Times;
+use drystone_api::activitypb::Interval;
 use drystone_api::adminpb as pb;
 use drystone_metrics::metric;
 use drystone_observability::calls::OTHER_CLIENTS;
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -15,34 +14,31 @@ const ELECTIONS_SPAN_MS: u64 = 15 * 60_000;
 impl Surveyor {
     pub(super) fn with_health_facts(&self, others: pb::Details) -> pb::Details {
         let cluster = &self.cluster;
-        let stalled = *cluster.raft.stalled_ticks.lock();
+        let [wal, apply, commits] = cluster.stalls();
         let backup = cluster.backup.lock().clone();
         let backup_age = backup.report.lag + cluster.now().saturating_sub(backup.reported_at);
-        let since_ms = Times::now_ms().saturating_sub(ELECTIONS_SPAN_MS);
-        let elections = cluster.metrics.calls.recent.elections_since(since_ms);
+        let recent = &cluster.metrics.calls.recent;
         let holder = self.memory.is_short().then(|| self.memory.largest_holder()).flatten();
         let is_mixed = cluster.is_open_to_etcd();
         // The audit log and the migration publish their state only as gauges.
         let gauge = |name| whole(cluster.metrics.registry.value(name));
 
         pb::Details {
-            wal_stalled_ms: ms(cluster
-                .time_of_ticks(stalled.log)
-                .max(self.disk.sync.pending_for())),
-            apply_stalled_ms: ms(cluster.time_of_ticks(stalled.apply)),
-            commit_stalled_ms: ms(cluster.time_of_ticks(stalled.commits)),
+            wal_stalled_ms: ms(wal.max(self.sync_probe.pending_for())),
+            apply_stalled_ms: ms(apply),
+            commit_stalled_ms: ms(commits),
             wal_sync_ms: cluster.metrics.log.typical_sync().map_or(0, ms),
             is_left_behind: cluster.is_left_behind(),
             #[cfg(feature = "rocksdb")]
             is_store_stopped: cluster.metrics.store.engine().is_some_and(|it| it.writes_stopped),
             links: cluster.transport.get().map(|it| it.links()).unwrap_or_default(),
-            elections: u32::try_from(elections).unwrap_or(u32::MAX),
+            elections: recent.elections_since(Times::now_ms().saturating_sub(ELECTIONS_SPAN_MS)),
             needs_arbiter: cluster.raft.needs_arbiter(),
             memory_holder: holder.map(|(client, bytes)| pb::MemoryHolder {
                 client: client.to_string(),
                 bytes: bytes as u64,
             }),
-            busiest_client: busiest_client(cluster),
+            clients: recent.last_ended().map(busiest_clients).unwrap_or_default(),
 
             is_quarantined: cluster.quarantine.get().is_some(),
             is_wal_corrupted: cluster.integrity.is_log_damaged(),
@@ -62,30 +58,17 @@ impl Surveyor {
     }
 }
 
-/// The client and method with the most load. Keys stay out, because the monitor privilege does not cover them.
-fn busiest_client(cluster: &Cluster) -> Option<pb::ClientLoad> {
-    let interval = cluster.metrics.calls.recent.last_ended()?;
-    let mut sums = BTreeMap::<_, (f64, f64)>::new();
-    for it in interval.top_calls.iter().filter(|it| it.address != OTHER_CLIENTS) {
-        let (calls, bytes) = sums.entry((&it.user, &it.address, &it.method)).or_default();
-        (*calls, *bytes) = (*calls + it.calls, *bytes + it.bytes);
-    }
-
+/// Keys stay out, because the monitor privilege does not cover them.
+fn busiest_clients(interval: Interval) -> Vec<pb::ClientLoad> {
     let span_ms = interval.end_ms.saturating_sub(interval.start_ms).max(1);
-    let loads = sums.into_iter().map(|((user, address, method), (calls, bytes))| {
-        let host = address.trim_end_matches(':');
-        pb::ClientLoad {
-            client: if user.is_empty() {
-                host.to_owned()
-            } else {
-                format!("user {user} at {host}")
-            },
-            method: method.clone(),
-            calls_per_second: whole(1e3 * calls) / span_ms,
-            bytes_per_second: whole(1e3 * bytes) / span_ms,
-        }
-    });
-    loads.max_by_key(drystone_admin::findings::weight)
+    let known = interval.top_calls.into_iter().filter(|it| it.address != OTHER_CLIENTS);
+    Vec::from_iter(known.map(|it| pb::ClientLoad {
+        user: it.user,
+        host: it.address.trim_end_matches(':').to_owned(),
+        method: it.method,
+        calls_per_second: whole(1e3 * it.calls) / span_ms,
+        bytes_per_second: whole(1e3 * it.bytes) / span_ms,
+    }))
 }
 
 /// The time since a Unix time. 0 stands for never.

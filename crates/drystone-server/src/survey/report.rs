@@ -54,19 +54,19 @@ impl Surveyor {
             async { matches!(timeout(READ_MAX, self.reader.confirm_read()).await, Ok(Ok(()))) };
         // An idle log has no sync that could hang, so `can-stop` would count on a member with a dead disk.
         let wal = self.cluster.layout.wal().to_owned();
-        let sync = self.disk.sync.run(move || drop(File::open(wal).and_then(|it| it.sync_all())));
+        let sync = self.sync_probe.run(move || drop(File::open(wal).and_then(|it| it.sync_all())));
         let (is_current, _, files) = tokio::join!(read, sync, self.check_files());
 
         self.prepare_switch();
-        pb::Report { is_current, ..self.describe(files) }
+        self.describe(is_current, files)
     }
 
     /// A report that needs no other member and no sync, and so assumes that this member is current.
     pub(crate) async fn local_report(&self) -> pb::Report {
-        pb::Report { is_current: true, ..self.describe(self.check_files().await) }
+        self.describe(true, self.check_files().await)
     }
 
-    fn describe(&self, files: Option<pb::Details>) -> pb::Report {
+    fn describe(&self, is_current: bool, files: Option<pb::Details>) -> pb::Report {
         let cluster = &self.cluster;
         let health = cluster.health();
         let problem = match health {
@@ -106,7 +106,7 @@ impl Surveyor {
             member_id: cluster.member.0,
             cluster_id: cluster.id.0,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            is_current: false,
+            is_current,
             problem: problem.to_owned(),
             leader: cluster.raft.leader().unwrap_or_default().0,
             details: Some(details),

@@ -3,7 +3,7 @@
 mod masks;
 mod pages;
 
-use drystone_admin::findings::Check;
+use drystone_admin::findings::{Check, Scope};
 use pages::Place;
 use std::collections::BTreeSet;
 use std::fs;
@@ -98,7 +98,10 @@ fn the_runbook_has_one_entry_for_each_finding_and_each_alert() {
         let entry = entry.lines().next().unwrap();
         let selected = rule.split_once(",finding=").map(|(_, it)| it.split('"').nth(1).unwrap());
         for finding in selected.into_iter().flat_map(|it| it.split('|')) {
-            assert!(Check::all().any(|it| it.is_local() && it.name() == finding), "{finding}");
+            assert!(
+                Check::all().any(|it| it.scope() != Scope::Survey && it.name() == finding),
+                "{finding}"
+            );
             assert!([finding, "{{ $labels.finding }}"].contains(&entry), "{name}: {entry}");
         }
 

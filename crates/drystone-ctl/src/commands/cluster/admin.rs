@@ -2,13 +2,13 @@
 
 use drystone_admin::restore::Target;
 use drystone_admin::source::Source;
-use drystone_admin::survey::from_member_list;
+use drystone_admin::survey::healthiest;
 use drystone_api::adminpb::{self as pb, admin_client::AdminClient};
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest, StatusRequest};
+use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
 use drystone_client::{Client, Code, Error, ErrorKind};
-use drystone_inspect::Progress;
 use drystone_inspect::tenancy::persistently;
+use drystone_inspect::{Inspector, Progress};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -152,45 +152,16 @@ pub(super) async fn survey_once(client: &Client) -> Result<pb::ClusterSurvey, St
 }
 
 pub(super) async fn try_survey(client: &Client) -> Result<pb::ClusterSurvey, Error> {
-    match call!(client, survey, pb::SurveyRequest {}).await {
-        Err(error) if error.code() == Code::Unimplemented => survey_by_etcd_api(client).await,
-        outcome => outcome,
+    let unsupported = match call!(client, survey, pb::SurveyRequest {}).await {
+        Err(error) if error.code() == Code::Unimplemented => error,
+        outcome => return outcome,
+    };
+
+    // In mixed mode, another member may run Drystone, and know the links.
+    let inspector = Inspector::of_cluster(client.clone(), None, Progress::default());
+    match async { inspector.cluster()?.surveys().await }.await {
+        Ok((_, surveys)) => healthiest(&surveys).cloned().ok_or(unsupported),
+        Err(drystone_inspect::Error::Call(error)) => Err(error),
+        Err(_) => Err(unsupported),
     }
-}
-
-async fn survey_by_etcd_api(client: &Client) -> Result<pb::ClusterSurvey, Error> {
-    let list = client.member_list(MemberListRequest::default()).await?;
-    let header = list.header.unwrap_or_default();
-    let members = list.members.into_iter().map(from_member_list).map(|mut member| async move {
-        for url in &member.client_urls {
-            match ask_by_etcd_api(client, url, member.is_learner).await {
-                Ok(report)
-                    if (report.cluster_id, report.member_id) == (header.cluster_id, member.id) =>
-                {
-                    return pb::Member { report: Some(report), error: String::new(), ..member };
-                }
-                Ok(_) => member.error = format!("a different member responded at {url}"),
-                Err(error) => member.error = error.to_string(),
-            }
-        }
-        member
-    });
-
-    let members = futures::future::join_all(members).await;
-    Ok(pb::ClusterSurvey {
-        surveyor: header.member_id,
-        members,
-        max_learners: 1,
-        ..pb::ClusterSurvey::default()
-    })
-}
-
-async fn ask_by_etcd_api(
-    client: &Client,
-    url: &str,
-    is_learner: bool,
-) -> Result<pb::Report, Error> {
-    let client = client.member(url)?;
-    let status = client.status(StatusRequest {}).await?;
-    Ok(drystone_inspect::report_by_etcd_api(&client, status, is_learner, Duration::MAX).await)
 }

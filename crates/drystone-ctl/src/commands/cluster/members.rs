@@ -59,8 +59,7 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
     let mut task = Task::new(context)?;
     let admin = if data_dir.is_empty() { Some(task.connect().await?) } else { None };
     let settings = task.settings.clone();
-    let endpoints =
-        if admin.is_some() { task.context.endpoints(&settings).await? } else { Vec::new() };
+    let endpoints = if admin.is_some() { task.context.endpoints(&settings).await? } else { vec![] };
 
     // Waiting is pointless in a cluster that is too small, unless it is about to get a member back.
     let began = Instant::now();
@@ -72,21 +71,24 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
     };
 
     let check = || async {
-        // The same survey as for `cluster status`. If there is none, one more request shows whether to wait.
-        let responses = match ask_one_cluster(&settings, endpoints.clone()).await {
-            Ok(responses) => responses,
-            Err(failure) => return Ok(Err(failure.message)),
-        };
-        let survey = match &admin {
-            Some(_) if let Some(best) = healthiest(&responses) => best.clone(),
-            Some(admin) => match try_survey(&admin.client).await {
-                // A member that has just been restarted may be the only endpoint.
-                Err(error) if error.is_deadline() || error.is_transient() => {
-                    return Ok(Err(explain(error)));
-                }
-                outcome => outcome.map_err(explain)?,
-            },
-            None => local::ask(Path::new(&data_dir), local::Request::Survey).await?,
+        let survey = if let Some(admin) = &admin {
+            let responses = match ask_one_cluster(&settings, endpoints.clone()).await {
+                Ok(responses) => responses,
+                Err(split) => return Ok(Err(split.message)),
+            };
+            // Without any survey, one more request shows whether to wait. A member that has just been restarted may
+            // be the only endpoint.
+            match healthiest(&responses) {
+                Some(best) => best.clone(),
+                None => match try_survey(&admin.client).await {
+                    Err(it) if it.is_deadline() || it.is_transient() => {
+                        return Ok(Err(explain(it)));
+                    }
+                    outcome => outcome.map_err(explain)?,
+                },
+            }
+        } else {
+            local::ask(Path::new(&data_dir), local::Request::Survey).await?
         };
         let [name] = name.clone().unwrap_or_else(|| [format!("{:x}", survey.surveyor)]);
         let Some(member) = find(&survey.members, &name)? else {

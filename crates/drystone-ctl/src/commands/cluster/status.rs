@@ -64,7 +64,7 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let survey = survey::combine(&Vec::from_iter(surveys(&responses)));
     let survey = survey.as_ref();
     let mut found =
-        survey.map_or_else(|| vec![Check::StatusUnknown.critical(unknown)], findings::findings);
+        survey.map_or_else(|| vec![Check::StatusUnknown.found(None, unknown)], findings::findings);
     found.extend(responses.iter().filter_map(|response| check_endpoint(best, response)));
     findings::sort(&mut found);
 
@@ -107,11 +107,12 @@ pub(crate) async fn pick_endpoint(
     endpoints: Vec<String>,
 ) -> Result<String, Failure> {
     let responses = ask_one_cluster(settings, endpoints).await?;
-    let is_healthy = |survey: &ClusterSurvey| {
-        voters(survey).any(|it| it.id == survey.surveyor && problem(it).is_none())
+    // The survey that an etcd endpoint gives may be another member's.
+    let is_healthy = |(endpoint, survey): &&Response| {
+        let own = survey.as_ref().ok().and_then(survey::surveyor);
+        own.is_some_and(|it| is_at(it, endpoint) && !it.is_learner && problem(it).is_none())
     };
-    if let Some((endpoint, _)) = responses.iter().find(|(_, it)| it.as_ref().is_ok_and(is_healthy))
-    {
+    if let Some((endpoint, _)) = responses.iter().find(is_healthy) {
         return Ok(endpoint.clone());
     }
 
@@ -138,10 +139,6 @@ pub(crate) async fn pick_endpoint(
 
 /// Each endpoint is asked, because they may not belong to one cluster.
 async fn ask_each(settings: &Settings, endpoints: Vec<String>) -> Result<Vec<Response>, Failure> {
-    if endpoints.is_empty() {
-        return Ok(Vec::new());
-    }
-
     let settings = &settings.clone().without_retries().reporting_to(Connections::default());
     // A learner takes no login, but accepts a token from another member.
     let token = &settings.client(&endpoints).await.ok().and_then(|client| client.token());
@@ -180,13 +177,12 @@ fn check_endpoint(
     let other = match response {
         Ok(other) => other,
         Err(NoSurvey { error, is_denied }) => {
-            let is_there = |it: &&Member| it.client_urls.iter().any(|url| url.ends_with(endpoint));
-            let member = members.iter().find(is_there);
+            let member = members.iter().find(|it| is_at(it, endpoint));
             let error = error.trim_start_matches(&format!("{endpoint}: "));
             let check = if *is_denied { Check::StatusUnknown } else { Check::EndpointUnreachable };
-            let finding = check.warning(format!("{endpoint}: {error}"));
+            let finding = check.found(member, format!("{endpoint}: {error}"));
             let is_reported = member.is_some_and(|it| problem(it).is_some());
-            return (!is_reported).then(|| Finding { member: member.map(|it| it.id), ..finding });
+            return (!is_reported).then_some(Finding { severity: Severity::Warning, ..finding });
         }
     };
 
@@ -202,31 +198,28 @@ fn check_endpoint(
     };
     let is_split = seems_apart && (disowns(best, other) || disowns(other, best));
     if is_split || cluster_id(best) != cluster_id(other) {
-        let text = format!(
-            "{endpoint} belongs to a separate cluster ({:x}) with its own data. Remove it from \
-             your clients' endpoints, or stop that server",
-            cluster_id(other)
-        );
-        return Some(Check::SeparateCluster.critical(text));
+        let id = cluster_id(other);
+        let observed =
+            format!("{endpoint} belongs to a separate cluster ({id:x}) with its own data");
+        return Some(Check::SeparateCluster.found(None, observed));
     }
 
-    seems_apart.then(|| {
-        let text = format!(
-            "{endpoint} is serving, but other members cannot open new connections to it. Check the \
-             peer certificates, DNS and firewalls. Do not restart any member until this is fixed, \
-             because it may be unable to reconnect"
-        );
-        Check::LinkFailing.warning(text).about(other.surveyor)
-    })
+    let observed = format!(
+        "at {endpoint} is serving, but other members cannot open new connections to it. Do not \
+         restart any member until this is fixed, because it may be unable to reconnect"
+    );
+    seems_apart.then(|| Check::LinkFailing.found(survey::surveyor(other), observed))
+}
+
+fn is_at(member: &Member, endpoint: &str) -> bool {
+    member.client_urls.iter().any(|url| url.ends_with(endpoint))
 }
 
 fn role(member: &Member) -> &'static str {
-    if member.is_learner {
-        "learner"
-    } else if is_leader(member) {
-        "leader"
-    } else {
-        "voter"
+    match (member.is_learner, is_leader(member)) {
+        (true, _) => "learner",
+        (_, true) => "leader",
+        _ => "voter",
     }
 }
 
@@ -263,17 +256,12 @@ fn summary(survey: &ClusterSurvey) -> Vec<String> {
     rows.insert(0, titles.map(str::to_owned).into());
 
     let healthy = voters(survey).filter(|voter| problem(voter).is_none()).count();
-    let backup = match backup_age_seconds(survey) {
-        Some(seconds) => format!("{seconds}s behind"),
-        None if survey.members.iter().any(|member| details(member).is_some()) => "off".to_owned(),
-        None => "unknown".to_owned(),
-    };
     let mut lines = vec![
         columns(&rows).trim_start_matches('\n').to_owned(),
         format!("Cluster:            {:x}", cluster_id(survey)),
         format!("Healthy voters:     {healthy} of {}", voters(survey).count()),
         format!("Failures tolerated: {}", failures_tolerated(survey)),
-        format!("Continuous backup:  {backup}"),
+        format!("Continuous backup:  {}", findings::describe_backup(survey)),
     ];
     lines.extend(busiest_client(survey).map(|client| format!("Busiest client:     {client}")));
 
@@ -320,7 +308,7 @@ fn to_json(survey: Option<&ClusterSurvey>, found: &[Finding]) -> Value {
             "client_urls": member.client_urls,
             "version": member.report.as_ref().map(|it| &it.version),
             "lag": lag(survey, member),
-            "last_contact_ms": survey::last_contact_ms(survey, member),
+            "last_contact_ms": survey::last_contact_ms(survey, member.id),
             "revision": details(member).map(|it| it.revision),
             "used_bytes": details(member).map(|it| it.used_bytes),
             "free_bytes": details(member).map(|it| it.free_bytes),

@@ -3,7 +3,7 @@
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::services::Services;
-use drystone_admin::findings::{Check, failing_links, of_member};
+use drystone_admin::findings::{Check, Scope, is_failing, of_member};
 use drystone_api::adminpb::{Member, Report};
 use drystone_machine::tenancy::Tenancy as _;
 use drystone_member::health::Health;
@@ -215,10 +215,11 @@ fn cluster(cluster: &Cluster, report: Report, registry: &Registry) {
 
     // Alerts tell a healthy member from one that is too old for this metric by its series with 0.
     let finding = metric!("drystone_finding");
-    for check in Check::all().filter(|it| it.is_local() && *it != Check::LinkFailing) {
+    for check in Check::all().filter(|it| it.scope() != Scope::Survey && *it != Check::LinkFailing)
+    {
         drop(registry.gauge(finding, &[check.name(), &local]));
     }
-    for link in report.details.iter().flat_map(failing_links) {
+    for link in report.details.iter().flat_map(|it| &it.links).filter(|it| is_failing(it)) {
         let labels = vec![Check::LinkFailing.name().to_owned(), format!("{:x}", link.to)];
         keep(finding, labels, &mut now);
     }

@@ -129,7 +129,10 @@ fn a_failing_backup_shows_its_error_until_it_works_again() {
     let site = Site::started(1, BACKUP);
     site.ok("mv backup away; touch backup; ctl put k v");
     let finding = site.finding("backup_failing");
-    assert!(finding.contains("m1 cannot write it: ") && finding.contains("backup"), "{finding}");
+    assert!(
+        finding.starts_with("the backup is failing on m1: ") && finding.contains("directory"),
+        "{finding}"
+    );
 
     site.ok("rm backup; mv away backup");
     site.eventually("ctl cluster status -w json | grep '\"notices\":\\[\\]'");
