@@ -1,4 +1,4 @@
-//! Lookups through the system's resolver, with real configuration files and name servers.
+//! Lookups and connections in a network of their own, with real configuration files and name servers.
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 
 mod name_server;
@@ -8,7 +8,9 @@ use drystone_net::{look_up, look_up_or_recall};
 use hickory_proto::op::ResponseCode;
 use name_server::{ADDRESS, MANY, NAMES, NameServer};
 use std::process::Command;
+use std::time::Duration;
 use std::{env, fs, thread};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const SERVICE: &str = "_etcd._tcp.corp.test";
 
@@ -212,4 +214,23 @@ async fn glibc_has_the_documented_quirks() {
         fs::write("hosts", format!("10.0.0.2 {entry}\n")).unwrap();
         assert_eq!(look_up("m2.test.", 0).await.is_ok(), is_found, "{entry}");
     }
+}
+
+/// Regression: a leader wrote into the stream of an etcd member whose packets no longer arrived, and never posted.
+#[tokio::test]
+async fn a_connection_whose_writes_are_not_acknowledged_is_closed() {
+    if !is_isolated() {
+        return;
+    }
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let _dialed = drystone_net::connect("127.0.0.1", port).await.unwrap();
+    let (mut accepted, _) = drystone_net::accept(&listener).await.unwrap();
+    drystone_net::limit_unacknowledged(&accepted, Duration::from_secs(1));
+
+    let cut = Command::new("ip").args(["link", "set", "lo", "down"]).status().unwrap();
+    assert!(cut.success());
+    accepted.write_all(b"heartbeat").await.unwrap();
+    let closed = tokio::time::timeout(Duration::from_secs(60), accepted.read_u8()).await;
+    closed.expect("the connection is still open").unwrap_err();
 }
