@@ -37,17 +37,19 @@ async fn until_count(kv: &Kv, prefix: &str, count: i64) {
 }
 
 macro_rules! cases {
-    ($($module:ident::$case:ident,)*) => {
-        cases!(drystone: $($module::$case,)*);
-        cases!(etcd: $($module::$case,)*);
+    ($($module:ident::$case:ident $(with $go:literal)?,)*) => {
+        cases!(drystone: $($module::$case $(with $go)?,)*);
+        cases!(etcd: $($module::$case $(with $go)?,)*);
     };
-    ($server:ident: $($module:ident::$case:ident,)*) => {
+    ($server:ident: $($module:ident::$case:ident $(with $go:literal)?,)*) => {
         mod $server {
             use super::*;
             $(
                 #[tokio::test]
                 async fn $case() {
                     let program = Program::$server().unwrap();
+                    // With an empty cache, Go's compiler alone can take longer than the limit.
+                    $(crate::clients::go_program($go.as_ref()).await;)?
                     tokio::time::timeout(HANG_MAX, $module::$case(&program)).await.unwrap();
                 }
             )*
@@ -69,7 +71,7 @@ cases! {
     connection::unread_streams_hold_up_nothing_and_lose_nothing,
     concurrency::a_transaction_takes_leases_and_conditions,
     keys::a_cache_catches_up_with_writes_that_cause_no_event,
-    naming::go_and_rust_find_each_other_and_share_a_read_write_lock,
+    naming::go_and_rust_find_each_other_and_share_a_read_write_lock with "./naming",
     naming::a_channel_takes_turns_and_leaves_instances_that_die,
     naming::an_instance_is_registered_again_after_its_lease_is_lost,
     keys::copies_follow_a_cluster_that_has_gone_back,
@@ -79,7 +81,7 @@ cases! {
     concurrency::readers_share_a_lock_and_do_not_pass_a_writer,
     concurrency::two_terms_with_one_value_differ,
     connection::tls_comes_from_memory,
-    go::go_and_rust_take_turns,
+    go::go_and_rust_take_turns with "./contend",
     keys::a_namespace_has_only_its_own_keys,
     keys::conditions_compare_their_fields,
     keys::pages_are_of_one_revision,

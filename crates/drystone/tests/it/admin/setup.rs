@@ -16,13 +16,8 @@ fn init_keeps_its_cas_and_renews_certificates_in_place() {
     site.ok("ctl cluster status; drystone init --renew --days 3");
 
     assert_eq!(secrets(), before);
-    drystone_process::awaited(|| {
-        site.run("ctl cluster status")
-            .status
-            .code()
-            .filter(|it| *it == 1)
-            .ok_or("no warning".into())
-    });
+    // In the second of the renewal, three whole days are left.
+    site.eventually("(ctl cluster status || true) | grep 'expires in 2 days'");
     site.fails("ctl cluster status", "of m1 expires in 2 days");
     site.fails("drystone init --client stranger; as stranger; ctl get k", "permission denied");
 }
