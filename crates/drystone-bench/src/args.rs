@@ -112,10 +112,12 @@ pub struct PodsArgs {
     pub watchers: u16,
     /// Watch without prev_kv, as newer API servers do.
     #[arg(long)]
+    #[doc(hidden)]
     pub no_prev_kv: bool,
     /// Read the current revision this many times per second during the update phase. From
     /// Kubernetes 1.38, every GET causes such a read.
     #[arg(long, default_value_t = 0)]
+    #[doc(hidden)]
     pub gets: u32,
     /// Compact the history of the whole store at this interval, such as 5m, keeping the most recent
     /// interval.

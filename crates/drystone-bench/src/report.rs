@@ -59,6 +59,7 @@ pub struct Updates {
     pub leases: Load,
     /// The reads of the current revision, if any were asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub gets: Option<Load>,
     /// The events of all watchers, timed from their writes. Wrong events and ended watches are errors.
     pub events: Load,
