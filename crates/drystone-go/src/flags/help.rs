@@ -7,8 +7,7 @@ use clap::{Arg, ArgAction, Command};
 #[must_use]
 pub fn help(commands: &[(&'static str, &'static str)], flags: &[Flag]) -> String {
     let commands = commands.iter().map(|(name, about)| Command::new(name).about(capitalize(about)));
-    // An unlimited width keeps each description next to its flag.
-    let command = Command::new("help").help_template("{all-args}").term_width(0);
+    let command = Command::new("help").help_template("{all-args}").term_width(100);
     let command = command.disable_help_subcommand(true).subcommands(commands);
     command.args(flags.iter().map(describe)).render_help().to_string()
 }
