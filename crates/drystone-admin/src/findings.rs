@@ -46,13 +46,12 @@ pub fn sort(found: &mut [Finding]) {
 }
 
 fn of_alarm(survey: &ClusterSurvey, name: &str) -> Finding {
-    let advice = match (name, survey.members.iter().any(runs_older_release)) {
-        ("NOSPACE", false) => {
-            "The quota is full: follow `drystone ctl du`, and the alarm will clear"
-        }
-        ("NOSPACE", true) => {
-            "The quota is full: run `drystone ctl compaction`, `defrag` and `alarm disarm`"
-        }
+    let has_etcd = survey.members.iter().any(runs_older_release);
+    let disarm = if has_etcd { ". With etcd, also run `defrag` and `alarm disarm`" } else { "" };
+    let advice = match name {
+        "NOSPACE" => &format!(
+            "The quota is full: see `drystone ctl du`, delete keys, and run `compaction REV`{disarm}"
+        ),
         _ => "Replace the member that `drystone ctl alarm list` names, then run `alarm disarm`",
     };
     Check::Alarm.found(None, format!("the {name} alarm is blocking writes. {advice}"))

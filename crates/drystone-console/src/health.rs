@@ -31,7 +31,7 @@ async fn scrape(member: &Member) -> Option<(u64, Scrape)> {
 
 impl Health {
     pub(crate) async fn of(cluster: &Cluster) -> Result<Self> {
-        let (members, surveys) = cluster.surveys().await?;
+        let (members, surveys, _) = cluster.surveys(Duration::ZERO).await?;
         let metrics = join_all(Vec::from_iter(members.iter().map(scrape)));
         let (metrics, recent) = tokio::join!(metrics, timeout(ANSWER_MAX, Recent::of(&members)));
         Ok(Self {

@@ -44,13 +44,17 @@ impl Cluster {
     /// If no member lists the others.
     pub async fn members(&self) -> Result<Vec<Member>> {
         let list = self.members_unless_proxy("does not expose individual members").await?;
-        Ok(self.reach_listed(&list).await)
+        Ok(self.reach_listed(&list, STATUS_MAX).await)
     }
 
-    pub(crate) async fn reach_listed(&self, list: &MemberListResponse) -> Vec<Member> {
+    pub(crate) async fn reach_listed(
+        &self,
+        list: &MemberListResponse,
+        patience: Duration,
+    ) -> Vec<Member> {
         let cluster = list.header.unwrap_or_default().cluster_id;
         let given = self.client.config().endpoints.iter().map(|it| it.as_str().to_owned());
-        let mut answers = self.ask(given.collect()).await;
+        let mut answers = self.ask(given.collect(), patience).await;
         let find = |answers: &Answers, id| {
             let is_it = |it: &&Reached| {
                 it.status.header.is_some_and(|it| (it.cluster_id, it.member_id) == (cluster, id))
@@ -62,7 +66,7 @@ impl Cluster {
             .flat_map(|member| &member.client_ur_ls)
             .filter(|url| answer_of(&answers, url).is_none());
         let urls = urls.cloned().collect();
-        answers.extend(self.ask(urls).await);
+        answers.extend(self.ask(urls, patience).await);
         *self.connected.lock() = answers
             .iter()
             .filter_map(|(url, it)| Some((url.clone(), it.as_ref().ok()?.client.clone())))
@@ -85,9 +89,10 @@ impl Cluster {
         members
     }
 
-    async fn ask(&self, endpoints: Vec<String>) -> Answers {
+    async fn ask(&self, endpoints: Vec<String>, patience: Duration) -> Answers {
         let ask = |endpoint: String| async move {
-            let answer = tokio::time::timeout(STATUS_MAX, self.reach(&endpoint)).await;
+            let answer =
+                tokio::time::timeout(STATUS_MAX.max(patience), self.reach(&endpoint)).await;
             (endpoint, answer.unwrap_or(Err(CallError::Deadline)))
         };
         join_all(endpoints.into_iter().map(ask)).await.into_iter().collect()

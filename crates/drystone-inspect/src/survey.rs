@@ -5,6 +5,7 @@ use crate::error::Result;
 use crate::members::{Member, Reached};
 use drystone_api::adminpb::{self as pb, admin_client::AdminClient};
 use drystone_api::etcdserverpb::{MemberListRequest, MemberListResponse};
+use drystone_client::{Code, Error as CallError};
 use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,42 +16,88 @@ const SURVEY_MAX: Duration = Duration::from_secs(4);
 /// As long as a member gives itself.
 const READ_MAX: Duration = Duration::from_secs(2);
 
+/// What the client has learned from one member.
+struct Answer {
+    survey: std::result::Result<pb::ClusterSurvey, CallError>,
+    report: pb::Report,
+    /// From a linearizable read, if there was no survey.
+    list: Option<MemberListResponse>,
+}
+
 impl Cluster {
     /// The members, and the survey of each that gives one. That takes Drystone and the monitor privilege. If none of
     /// them sees a quorum, there is also a basic survey, of what any user can learn through etcd's API.
+    ///
+    /// A basic survey assumes that the links work. If a member might have known better, its error is returned too.
+    /// Each request gets at least the time `patience`.
     #[doc(hidden)]
-    pub async fn surveys(&self) -> Result<(Vec<Member>, Vec<pb::ClusterSurvey>)> {
+    pub async fn surveys(
+        &self,
+        patience: Duration,
+    ) -> Result<(Vec<Member>, Vec<pb::ClusterSurvey>, Option<CallError>)> {
         let list = self.members_unless_proxy("does not expose individual members").await?;
-        let members = self.reach_listed(&list).await;
-        let answers = join_all(Vec::from_iter(members.iter().map(ask_for_survey))).await;
-        let mut surveys = Vec::from_iter(answers.into_iter().flatten());
+        let members = self.reach_listed(&list, patience).await;
+        let reached = members.iter().flat_map(|it| &it.reached);
+        let answers = join_all(Vec::from_iter(reached.map(|it| ask(it, patience)))).await;
+        let report_of = |id| answers.iter().map(|it| &it.report).find(|it| it.member_id == id);
 
+        let mut surveys = Vec::from_iter(answers.iter().flat_map(|it| &it.survey).cloned());
         let mut reports = surveys.iter().flat_map(|it| &it.members).flat_map(|it| &it.report);
-        if !reports.any(|report| report.is_current) {
-            surveys.push(basic_survey(list, &members).await);
+        if reports.any(|report| report.is_current) {
+            // An etcd member that a surveyor cannot reach may still answer this client. The cut link stays visible.
+            let listed = surveys.iter_mut().flat_map(|it| &mut it.members);
+            for member in listed.filter(|it| it.report.is_none() && !it.runs_apart) {
+                member.report = report_of(member.id).filter(|it| it.details.is_none()).cloned();
+            }
+            return Ok((members, surveys, None));
         }
-        Ok((members, surveys))
+
+        // The first list may be from a member that is cut off.
+        let list = answers.iter().find_map(|it| it.list.clone()).unwrap_or(list);
+        let mut basic = basic_survey(list, &members);
+        basic.members.iter_mut().for_each(|it| it.report = report_of(it.id).cloned());
+        surveys.push(basic);
+
+        let mut errors = answers.into_iter().filter_map(|it| it.survey.err());
+        Ok((members, surveys, errors.find(|it| it.code() != Code::Unimplemented)))
     }
 }
 
-async fn ask_for_survey(member: &Member) -> Option<pb::ClusterSurvey> {
-    let client = &member.reached.as_ref().ok()?.client;
+async fn ask(Reached { client, status }: &Reached, patience: Duration) -> Answer {
+    let header = status.header.unwrap_or_default();
     let attempt = |to, request| async move { AdminClient::new(to).survey(request).await };
-    timeout(SURVEY_MAX, client.read_with("admin", pb::SurveyRequest {}, attempt)).await.ok()?.ok()
+    let survey = client.read_with("admin", pb::SurveyRequest {}, attempt);
+    let survey =
+        timeout(SURVEY_MAX.max(patience), survey).await.unwrap_or(Err(CallError::Deadline));
+    let own = survey.iter().flat_map(|it| &it.members).find(|it| it.id == header.member_id);
+    if let Some(report) = own.and_then(|it| it.report.clone()) {
+        return Answer { survey, report, list: None };
+    }
+
+    let read = client.member_list(MemberListRequest { linearizable: true });
+    let list = timeout(READ_MAX.max(patience), read).await.into_iter().flatten().next();
+    let error = status.errors.iter().find(|error| !error.contains("alarm:"));
+    let report = pb::Report {
+        member_id: header.member_id,
+        cluster_id: header.cluster_id,
+        version: status.version.clone(),
+        // A learner serves no linearizable read.
+        is_current: status.leader != 0 && (status.is_learner || list.is_some()),
+        problem: error.map(|it| format!("reporting \"{}\"", it.trim())).unwrap_or_default(),
+        leader: status.leader,
+        details: None,
+    };
+    Answer { survey, report, list }
 }
 
-async fn basic_survey(list: MemberListResponse, members: &[Member]) -> pb::ClusterSurvey {
+/// A survey without reports.
+fn basic_survey(list: MemberListResponse, members: &[Member]) -> pb::ClusterSurvey {
     let mut listed = Vec::from_iter(list.members.into_iter().map(pb::Member::from));
-    let describe = async |own: &mut pb::Member| match members
-        .iter()
-        .find(|it| it.id == own.id)
-        .map(|it| &it.reached)
-    {
-        Some(Ok(reached)) => own.report = Some(basic_report(reached).await),
-        Some(Err(error)) if !own.client_urls.is_empty() => own.error = error.to_string(),
-        _ => {}
-    };
-    join_all(Vec::from_iter(listed.iter_mut().map(describe))).await;
+    for own in listed.iter_mut().filter(|it| !it.client_urls.is_empty()) {
+        let error =
+            members.iter().find(|it| it.id == own.id).and_then(|it| it.reached.as_ref().err());
+        own.error = error.map(ToString::to_string).unwrap_or_default();
+    }
 
     // An alarm is listed as `memberID:1 alarm:NOSPACE`.
     let errors = members.iter().flat_map(|it| &it.reached).flat_map(|it| &it.status.errors);
@@ -61,23 +108,5 @@ async fn basic_survey(list: MemberListResponse, members: &[Member]) -> pb::Clust
         alarms: BTreeSet::from_iter(alarms).into_iter().collect(),
         max_learners: 1,
         ..pb::ClusterSurvey::default()
-    }
-}
-
-async fn basic_report(Reached { client, status }: &Reached) -> pb::Report {
-    // A learner serves no linearizable read.
-    let read = timeout(READ_MAX, client.member_list(MemberListRequest { linearizable: true }));
-    let is_current = status.leader != 0 && (status.is_learner || matches!(read.await, Ok(Ok(_))));
-
-    let header = status.header.unwrap_or_default();
-    let error = status.errors.iter().find(|error| !error.contains("alarm:"));
-    pb::Report {
-        member_id: header.member_id,
-        cluster_id: header.cluster_id,
-        version: status.version.clone(),
-        is_current,
-        problem: error.map(|it| format!("reporting \"{}\"", it.trim())).unwrap_or_default(),
-        leader: status.leader,
-        details: None,
     }
 }

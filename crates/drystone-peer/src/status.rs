@@ -88,7 +88,8 @@ struct State {
     /// activity, it ignores the connections that the peer opens, which also work with a wrong URL.
     unreachable: Option<(Instant, String)>,
     round_trip: Option<Duration>,
-    latest_round_trip: Duration,
+    /// The newest first. A single slow probe proves nothing.
+    latest_round_trips: [Duration; 3],
     probes: u64,
     clock_difference_nanos: Option<i64>,
     log: ActivityLog,
@@ -204,7 +205,8 @@ impl Health {
             Some(old) => old * 7 / 8 + round_trip / 8,
             None => round_trip,
         });
-        state.latest_round_trip = round_trip;
+        state.latest_round_trips.rotate_right(1);
+        state.latest_round_trips[0] = round_trip;
         state.probes += 1;
         state.clock_difference_nanos = clock_difference_nanos;
     }
@@ -218,7 +220,8 @@ impl Health {
             failing_ms: state.unreachable.as_ref().map_or(0, |(since, _)| ms(since.elapsed())),
             error: state.unreachable.clone().map(|(_, error)| error).unwrap_or_default(),
             last_contact_ms: state.last_contact.map(|time| ms(time.elapsed())),
-            clock_skew_ms: ms(skew.saturating_sub(state.latest_round_trip / 2)),
+            round_trip_ms: state.latest_round_trips.into_iter().min().map_or(0, ms),
+            clock_skew_ms: ms(skew.saturating_sub(state.latest_round_trips[0] / 2)),
         }
     }
 

@@ -47,6 +47,7 @@ checks! {
     Alarm: Critical, Survey, "{}";
     MemberUnreachable: Warning, Survey, "{member} is {}";
     ClockSkew: Notice, Survey, "the clock of {member} differs from {}. Synchronize the clocks";
+    LinkSlow: Notice, Survey, "{member}: a round trip to {}. Check the network, or raise --election-timeout";
     OlderRelease: Warning, Survey,
         "only basic checks are possible for members that run etcd or an older release: {}";
     SettingsDiffer: Warning, Survey, "{}";
@@ -64,7 +65,7 @@ checks! {
         restarted, check their disks, CPUs and network";
     NeedsArbiter: Notice, Shared, "every write waits for an arbiter. Start or repair the other members";
     MemoryShort: Notice, Own, "{member} is at its memory limit for clients, and {}. Check that client";
-    DiskLow: Warning, Own, "the disk on {member} is nearly full, with {} available. Free space or inodes";
+    DiskLow: Warning, Own, "the disk on {member} is nearly full, with {} available. Delete other files, or enlarge it";
     QuotaLow: Warning, Shared, "{member} is using over 90% of its storage quota of {}. Compact the \
         history, or raise --quota-backend-bytes";
     CertificateExpiring: Warning, Own, "{}: renew it";

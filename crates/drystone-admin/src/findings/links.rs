@@ -30,6 +30,16 @@ pub(super) fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
         let observed = format!("that of {others} by {}", format_ms(link.clock_skew_ms));
         found.push(Check::ClockSkew.found(Some(member), observed));
     }
+
+    // An election needs several round trips.
+    let timeouts =
+        survey.members.iter().filter_map(|it| details(it)?.settings.get("election-timeout"));
+    let ms_max = timeouts.filter_map(|it| it.parse::<u64>().ok()).min().unwrap_or(u64::MAX) / 5;
+    let is_slow = |link: &Link| link.failing_ms == 0 && link.round_trip_ms > ms_max;
+    for (member, others, (.., link)) in blame(survey, is_slow) {
+        let observed = format!("{others} takes {}", format_ms(link.round_trip_ms));
+        found.push(Check::LinkSlow.found(Some(member), observed));
+    }
     found
 }
 
@@ -53,7 +63,10 @@ fn of_silent_member(survey: &ClusterSurvey, member: &Member) -> Finding {
 
 /// Of the bad links between members that have responded: the member that most of them share, the names of its peers,
 /// and one of those links. Then the same for the rest.
-fn blame(survey: &ClusterSurvey, is_bad: fn(&Link) -> bool) -> Vec<(&Member, String, Edge<'_>)> {
+fn blame(
+    survey: &ClusterSurvey,
+    is_bad: impl Fn(&Link) -> bool,
+) -> Vec<(&Member, String, Edge<'_>)> {
     let mut edges = Vec::<Edge<'_>>::new();
     for from in &survey.members {
         for link in details(from).into_iter().flat_map(|it| &it.links).filter(|it| is_bad(it)) {

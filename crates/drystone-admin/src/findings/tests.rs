@@ -81,6 +81,28 @@ fn failing_links_are_blamed_on_the_member_that_they_share() {
 }
 
 #[test]
+fn a_link_is_slow_beyond_a_fifth_of_the_election_timeout() {
+    for (timeout_ms, expected) in [("1000", 1), ("2000", 0)] {
+        let mut survey = cluster("hhh");
+        for from in 0..3 {
+            details(&mut survey, from)
+                .settings
+                .insert("election-timeout".into(), timeout_ms.into());
+        }
+        for from in 0..2 {
+            details(&mut survey, from).links =
+                vec![Link { to: 3, round_trip_ms: 400, ..Link::default() }];
+        }
+
+        let found = findings(&survey);
+        assert_eq!(found.len(), expected, "{found:?}");
+        assert!(
+            found.iter().all(|it| it.text.starts_with("m3: a round trip to m1, m2 takes 400ms"))
+        );
+    }
+}
+
+#[test]
 fn a_follower_without_a_link_to_the_leader_has_one_finding() {
     let mut survey = cluster("hhb");
     fail(&mut survey, 1, 3, 30_000);

@@ -248,6 +248,9 @@ pub struct Link {
     /// The wall clocks differ by at least this much.
     #[prost(uint64, tag = "5")]
     pub clock_skew_ms: u64,
+    /// The shortest of the latest probes.
+    #[prost(uint64, tag = "6")]
+    pub round_trip_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemoryHolder {

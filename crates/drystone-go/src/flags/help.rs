@@ -16,7 +16,8 @@ fn describe(flag: &Flag) -> Arg {
     // Only a switch that is on by default is of any use with a value.
     let arg = match (flag.kind, flag.shown_default()) {
         (Kind::Bool, None) => Arg::new(flag.name).long(flag.name).action(ArgAction::SetTrue),
-        _ => flag.arg().hide_possible_values(true),
+        (Kind::Bool, _) => flag.arg().hide_possible_values(true).value_name("BOOL"),
+        (kind, _) => flag.arg().hide_possible_values(true).value_name(kind.name().to_uppercase()),
     };
     arg.short(flag.short).help(capitalize(flag.about))
 }
@@ -48,7 +49,7 @@ mod tests {
             "",
             "Options:",
             "      --interval <DURATION>  Time between two reads [default: 1m0s]",
-            "  -t, --tls[=<tls>]          gRPC over TLS [default: true]",
+            "  -t, --tls[=<BOOL>]         gRPC over TLS [default: true]",
             "      --debug                Log more",
             "  -h, --help                 Print help",
         ];

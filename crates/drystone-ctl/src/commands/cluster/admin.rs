@@ -159,9 +159,12 @@ pub(super) async fn try_survey(client: &Client) -> Result<pb::ClusterSurvey, Err
 
     // In mixed mode, another member may run Drystone, and know the links.
     let inspector = Inspector::of_cluster(client.clone(), None, Progress::default());
-    match async { inspector.cluster()?.surveys().await }.await {
-        Ok((_, surveys)) => healthiest(&surveys).cloned().ok_or(unsupported),
-        Err(drystone_inspect::Error::Call(error)) => Err(error),
-        Err(_) => Err(unsupported),
+    let patience = client.config().timeouts.call.unwrap_or(Duration::MAX);
+    match async { inspector.cluster()?.surveys(patience).await }.await {
+        Ok((_, surveys, None)) => healthiest(&surveys).cloned().ok_or(unsupported),
+        Ok((.., Some(error))) | Err(drystone_inspect::Error::Call(error)) => Err(error),
+        Err(other) => {
+            Err(Error::Server { code: Code::InvalidArgument, message: other.to_string() })
+        }
     }
 }
