@@ -57,7 +57,8 @@ pub struct Bench {
 }
 
 /// The kind of load on the server.
-#[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
+#[derive(Clone, Debug, PartialEq, Eq, Subcommand, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
 pub enum Work {
     /// Write keys.
@@ -269,17 +270,7 @@ pub struct Common {
 impl Work {
     /// The name on the command line.
     pub fn name(&self) -> &'static str {
-        match self {
-            Work::Put => "put",
-            Work::Range => "range",
-            Work::Txn => "txn",
-            Work::List => "list",
-            Work::Page { .. } => "page",
-            Work::Count => "count",
-            Work::Watch(_) => "watch",
-            Work::Mix(_) => "mix",
-            Work::Pods(_) => "pods",
-        }
+        self.into()
     }
 
     /// Whether the keys must exist before the load.

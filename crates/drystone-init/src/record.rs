@@ -53,17 +53,8 @@ pub(crate) struct Entry {
     revoked: Option<OffsetDateTime>,
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    (0..text.len()).step_by(2).map(byte).collect()
-}
-
 fn key_id(public_key: &[u8]) -> String {
-    hex(&public_key[public_key.len().saturating_sub(KEY_ID_BYTES)..])
+    hex::encode(&public_key[public_key.len().saturating_sub(KEY_ID_BYTES)..])
 }
 
 impl Entry {
@@ -91,7 +82,7 @@ impl Entry {
             Vec::from_iter(line.split_whitespace()).try_into().ok()?;
         Some(Self {
             side: Side::BOTH.into_iter().find(|it| it.name() == side)?,
-            serial: from_hex(serial)?,
+            serial: hex::decode(serial).ok()?,
             holder: holder.to_owned(),
             user: user.to_owned(),
             key: key.to_owned(),
@@ -126,7 +117,8 @@ impl fmt::Display for Entry {
         let expires = self.expires.unix_timestamp();
         let revoked = self.revoked.map_or(NONE.to_owned(), |at| at.unix_timestamp().to_string());
         let side = self.side.name();
-        write!(f, "{side} {} {holder} {user} {key} {origin} {expires} {revoked}", hex(&self.serial))
+        let serial = hex::encode(&self.serial);
+        write!(f, "{side} {serial} {holder} {user} {key} {origin} {expires} {revoked}")
     }
 }
 

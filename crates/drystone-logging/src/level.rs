@@ -1,7 +1,8 @@
 //! Log levels with etcd's names.
 
 /// Levels in ascending order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub(crate) enum Level {
     Debug,
     Info,
@@ -28,14 +29,7 @@ impl Level {
     }
 
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Debug => "debug",
-            Self::Info => "info",
-            Self::Warn => "warn",
-            Self::Error => "error",
-            Self::Panic => "panic",
-            Self::Fatal => "fatal",
-        }
+        self.into()
     }
 
     /// The priority in systemd's journal, as in etcd.

@@ -111,11 +111,7 @@ fn caller(out: &mut String, file: &str, line: u32) -> Range<usize> {
 }
 
 fn cut(value: &str) -> &str {
-    let mut end = value.len().min(TEXT_BYTES_MAX);
-    while !value.is_char_boundary(end) {
-        end -= 1;
-    }
-    &value[..end]
+    &value[..value.floor_char_boundary(TEXT_BYTES_MAX)]
 }
 
 fn text(out: &mut String, value: &str) {

@@ -40,7 +40,8 @@ use drystone_types::{ConfState, MemberId};
 use std::collections::BTreeMap;
 
 /// The state of a member's data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Health {
     /// No damage is known. It serves and votes.
     Sound,
@@ -109,16 +110,7 @@ impl Health {
     /// The word for the state in the manual, the log and the metrics.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Sound => "sound",
-            Self::Degraded => "degraded",
-            Self::Quarantined => "quarantined",
-            Self::Damaged => "damaged",
-            Self::Repairing => "repairing",
-            Self::CatchingUp => "catching-up",
-            Self::Lost(_) => "lost",
-            Self::Rejoining => "rejoining",
-        }
+        self.into()
     }
 }
 

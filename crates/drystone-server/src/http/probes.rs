@@ -17,7 +17,8 @@ use std::fmt::Write as _;
 use tonic::body::Body;
 
 /// A single health check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 enum Check {
     /// No CORRUPT alarm is active, and this member is neither quarantined nor in the minority of a fork.
     DataCorruption,
@@ -59,14 +60,7 @@ pub(crate) const READYZ: Checks = Checks {
 
 impl Check {
     fn name(self) -> &'static str {
-        match self {
-            Self::DataCorruption => "data_corruption",
-            Self::SerializableRead => "serializable_read",
-            Self::LinearizableRead => "linearizable_read",
-            Self::NonLearner => "non_learner",
-            Self::PeerConnections => "peer_connections",
-            Self::WriteProgress => "write_progress",
-        }
+        self.into()
     }
 
     /// Runs the check; the error is the reason of the failure.

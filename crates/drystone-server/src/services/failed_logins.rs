@@ -43,8 +43,7 @@ impl Period {
             return true;
         }
 
-        let end = (0..=NAME_BYTES_MAX).rfind(|at| name.is_char_boundary(*at)).unwrap_or_default();
-        let name = &name[..end];
+        let name = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
         let host = |origin: &Origin| origin.address.as_ref().map(SocketAddr::ip);
         let is_same = |it: &Summary| it.name == name && host(&it.origin) == host(origin);
         match self.summaries.iter().position(is_same) {

@@ -42,16 +42,11 @@ impl Log {
         let time = |text: &String| read_time("--from-time", text);
         let from_ms = self.from_time.as_ref().map(time).transpose()?.unwrap_or(0);
         let prefix = match &self.values_of {
-            Some(hex) => Some(from_hex(hex).context("--values-of takes hexadecimal digits")?),
+            Some(text) => Some(hex::decode(text).context("--values-of takes hexadecimal digits")?),
             None => self.prefix.clone().map(OsString::into_vec),
         };
         Ok(Filter { from_revision: self.from_revision.unwrap_or(0), from_ms, prefix })
     }
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let pairs = (0..text.len()).step_by(2).map(|at| text.get(at..at + 2));
-    pairs.map(|pair| u8::from_str_radix(pair?, 16).ok()).collect()
 }
 
 /// A base image of a timeline.

@@ -147,10 +147,6 @@ impl Target for Admin {
 }
 
 /// One attempt, which also works for etcd and Drystone 0.2: an upgrade begins with those.
-pub(super) async fn survey_once(client: &Client) -> Result<pb::ClusterSurvey, String> {
-    try_survey(client).await.map_err(explain)
-}
-
 pub(super) async fn try_survey(client: &Client) -> Result<pb::ClusterSurvey, Error> {
     let unsupported = match call!(client, survey, pb::SurveyRequest {}).await {
         Err(error) if error.code() == Code::Unimplemented => error,

@@ -1,7 +1,7 @@
 //! `member can-stop` and `member replace`.
 
 use super::Task;
-use super::admin::{Admin, POLL_INTERVAL, explain, survey_once, try_survey};
+use super::admin::{Admin, POLL_INTERVAL, explain, try_survey};
 use super::status::{ask_one_cluster, healthiest};
 use crate::commands::exact_args;
 use crate::context::Context;
@@ -10,6 +10,7 @@ use drystone_admin::replace::{Step, join_flags, next_step, resolve, will_vote};
 use drystone_admin::survey::{find, has_urls, label, not_found, problem};
 use drystone_admin::{local, quorum};
 use drystone_api::adminpb::{ClusterSurvey, Member, ReplaceRequest};
+use futures::TryFutureExt as _;
 use serde_json::json;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -133,7 +134,7 @@ pub(crate) async fn replace(context: &mut Context<'_>) -> Result<Exit, Failure> 
 
     let mut task = Task::new(context)?;
     let mut admin = task.connect_for_change().await?;
-    let survey = task.wait(survey_once(&admin.client)).await?;
+    let survey = task.wait(try_survey(&admin.client).map_err(explain)).await?;
     let old = resolve(&survey, &name)?;
     let name = label(old);
     let cannot = |reason| format!("cannot replace {name}: {reason}");
@@ -212,7 +213,7 @@ fn how_to_start(survey: &ClusterSurvey, name: &str, peer_urls: &[String]) -> Str
 }
 
 async fn has_arrived(admin: &Admin, id: u64) -> Attempt<()> {
-    Ok(survey_once(&admin.client).await.and_then(|survey| {
+    Ok(try_survey(&admin.client).await.map_err(explain).and_then(|survey| {
         let new = survey
             .members
             .iter()
