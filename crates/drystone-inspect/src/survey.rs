@@ -39,24 +39,17 @@ impl Cluster {
         let members = self.reach_listed(&list, patience).await;
         let reached = members.iter().flat_map(|it| &it.reached);
         let answers = join_all(Vec::from_iter(reached.map(|it| ask(it, patience)))).await;
-        let report_of = |id| answers.iter().map(|it| &it.report).find(|it| it.member_id == id);
 
         let mut surveys = Vec::from_iter(answers.iter().flat_map(|it| &it.survey).cloned());
         let mut reports = surveys.iter().flat_map(|it| &it.members).flat_map(|it| &it.report);
         if reports.any(|report| report.is_current) {
-            // An etcd member that a surveyor cannot reach may still answer this client. The cut link stays visible.
-            let listed = surveys.iter_mut().flat_map(|it| &mut it.members);
-            for member in listed.filter(|it| it.report.is_none() && !it.runs_apart) {
-                member.report = report_of(member.id).filter(|it| it.details.is_none()).cloned();
-            }
             return Ok((members, surveys, None));
         }
 
-        // The first list may be from a member that is cut off.
-        let list = answers.iter().find_map(|it| it.list.clone()).unwrap_or(list);
-        let mut basic = basic_survey(list, &members);
-        basic.members.iter_mut().for_each(|it| it.report = report_of(it.id).cloned());
-        surveys.push(basic);
+        // The first list may be from a member that is cut off, and a short one from a member that has forced a new cluster.
+        let current = answers.iter().filter_map(|it| it.list.clone());
+        let list = current.max_by_key(|it| it.members.len()).unwrap_or(list);
+        surveys.push(basic_survey(list, &members, &answers));
 
         let mut errors = answers.into_iter().filter_map(|it| it.survey.err());
         Ok((members, surveys, errors.find(|it| it.code() != Code::Unimplemented)))
@@ -90,13 +83,24 @@ async fn ask(Reached { client, status }: &Reached, patience: Duration) -> Answer
     Answer { survey, report, list }
 }
 
-/// A survey without reports.
-fn basic_survey(list: MemberListResponse, members: &[Member]) -> pb::ClusterSurvey {
-    let mut listed = Vec::from_iter(list.members.into_iter().map(pb::Member::from));
-    for own in listed.iter_mut().filter(|it| !it.client_urls.is_empty()) {
-        let error =
-            members.iter().find(|it| it.id == own.id).and_then(|it| it.reached.as_ref().err());
-        own.error = error.map(ToString::to_string).unwrap_or_default();
+fn basic_survey(
+    list: MemberListResponse,
+    members: &[Member],
+    answers: &[Answer],
+) -> pb::ClusterSurvey {
+    let mut listed = Vec::from_iter(list.members.iter().cloned().map(pb::Member::from));
+    for own in &mut listed {
+        let answer = answers.iter().find(|it| it.report.member_id == own.id);
+        let reached = members.iter().find(|it| it.id == own.id).map(|it| &it.reached);
+        own.runs_apart = answer
+            .and_then(|it| it.list.as_ref())
+            .is_some_and(|it| it.members.len() != list.members.len());
+        own.report = answer.filter(|_| !own.runs_apart).map(|it| it.report.clone());
+        own.error = match reached {
+            Some(Err(error)) if !own.client_urls.is_empty() => error.to_string(),
+            _ if own.runs_apart => "the member is running, but lists other members".to_owned(),
+            _ => String::new(),
+        };
     }
 
     // An alarm is listed as `memberID:1 alarm:NOSPACE`.

@@ -7,7 +7,9 @@ use clap::{Arg, ArgAction, Command};
 #[must_use]
 pub fn help(commands: &[(&'static str, &'static str)], flags: &[Flag]) -> String {
     let commands = commands.iter().map(|(name, about)| Command::new(name).about(capitalize(about)));
-    let command = Command::new("help").help_template("{all-args}").term_width(100);
+    // clap moves the descriptions below their flags if those take more than 40% of the width.
+    let width = if flags.iter().any(|flag| flag.name.len() > 25) { 125 } else { 100 };
+    let command = Command::new("help").help_template("{all-args}").term_width(width);
     let command = command.disable_help_subcommand(true).subcommands(commands);
     command.args(flags.iter().map(describe)).render_help().to_string()
 }
