@@ -3,7 +3,8 @@
 use crate::Bounds;
 
 /// What a family's numbers are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Kind {
     /// A number that only grows.
     Counter,
@@ -19,12 +20,7 @@ impl Kind {
     /// The type name in the `# TYPE` line.
     #[must_use]
     pub fn type_name(self) -> &'static str {
-        match self {
-            Self::Counter => "counter",
-            Self::Gauge => "gauge",
-            Self::Histogram => "histogram",
-            Self::Summary => "summary",
-        }
+        self.into()
     }
 }
 

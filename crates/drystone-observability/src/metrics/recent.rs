@@ -88,7 +88,9 @@ impl Recent {
     /// How many intervals since `start_ms` ended in another term than the one before.
     pub fn elections_since(&self, start_ms: u64) -> u64 {
         let past = self.past.lock();
-        let terms = past.intervals.iter().filter(|it| it.end_ms >= start_ms).map(|it| it.term);
+        // A member that is starting has no leader's term yet. A new cluster's first election is no sign of trouble.
+        let is_counted = |it: &&Interval| it.end_ms >= start_ms && it.term > 1;
+        let terms = past.intervals.iter().filter(is_counted).map(|it| it.term);
         terms.clone().zip(terms.skip(1)).filter(|(before, after)| before != after).count() as u64
     }
 
@@ -130,6 +132,16 @@ impl Recent {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Regression: a new cluster reported frequent elections after its first rolling restart.
+    #[test]
+    fn neither_the_first_election_nor_a_start_counts() {
+        let recent = Recent::default();
+        for (n, term) in (1..).zip([0, 1, 2, 2, 3, 0, 3, 4, 5]) {
+            recent.end_interval(Interval { end_ms: n * INTERVAL_MS, term, ..Interval::default() });
+        }
+        assert_eq!(recent.elections_since(0), 3);
+    }
 
     #[test]
     fn an_hour_is_kept_and_each_call_is_in_one_interval() {
