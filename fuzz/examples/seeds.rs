@@ -44,8 +44,8 @@ fn archive() -> std::io::Result<()> {
 }
 
 fn values() -> std::io::Result<()> {
-    write("values", "pod", include_bytes!("../../crates/drystone-values/testdata/pod.pb"))?;
-    write("values", "yaml", include_bytes!("../../crates/drystone-values/testdata/pod.yaml"))?;
+    write("values", "pod", include_bytes!("../../crates/tools/drystone-values/testdata/pod.pb"))?;
+    write("values", "yaml", include_bytes!("../../crates/tools/drystone-values/testdata/pod.yaml"))?;
     write("values", "json", br#"{"kind":"Secret","data":{"a":"b"},"type":["a://b:c@d",1.0]}"#)
 }
 

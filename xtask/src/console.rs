@@ -5,7 +5,7 @@ use crate::{etcd, prerequisites, up};
 use std::fs;
 use std::path::Path;
 
-const PACKAGE: &str = "crates/drystone-console/browser";
+const PACKAGE: &str = "crates/tools/drystone-console/browser";
 
 /// Arguments of `cargo xtask console`.
 #[derive(clap::Args)]

@@ -147,7 +147,7 @@ fn bundled_libraries(packages: &[Package]) -> anyhow::Result<Vec<Component>> {
 /// The npm packages that `browser/bundle.js` has built into the console's assets.
 fn console_libraries(root: &Path) -> anyhow::Result<Vec<Component>> {
     let read = |path: &str| {
-        let path = root.join("crates/drystone-console").join(path);
+        let path = root.join("crates/tools/drystone-console").join(path);
         std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
     };
     let lock: serde_json::Value = serde_json::from_str(&read("browser/package-lock.json")?)?;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const ETCD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.7");
+const ETCD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../operations/drystone-etcd/testdata/3.7");
 
 /// A file system in memory. Dropping it unmounts it.
 pub(crate) struct Disk(PathBuf);

@@ -1,5 +1,5 @@
 // Generates certificate chains and presents each twice: to etcd's TLS settings, and to Drystone's.
-// See crates/drystone-tls/tests/it/generated.rs, which runs it as `chains FIRST END` in an empty
+// See crates/platform/drystone-tls/tests/it/generated.rs, which runs it as `chains FIRST END` in an empty
 // folder and listens there on drystone.sock.
 //
 // For each seed it writes the files of the verifying side, prints a report as one line of JSON, and

@@ -24,7 +24,7 @@ import (
 )
 
 var (
-	output = flag.String("o", "../../../crates/drystone-bench/src/pods/objects.pb.gz", "the file to write")
+	output = flag.String("o", "../../../crates/tools/drystone-bench/src/pods/objects.pb.gz", "the file to write")
 	api    = kube.Server{Port: 31302}
 )
 
@@ -46,7 +46,7 @@ func main() {
 	log.Printf("wrote %d bytes to %s", file.Len(), path)
 }
 
-// run returns the message Objects of crates/drystone-bench/src/pods/objects.rs.
+// run returns the message Objects of crates/tools/drystone-bench/src/pods/objects.rs.
 func run() (objects []byte) {
 	defer process.KillAll()
 	workloads := readWorkloads()

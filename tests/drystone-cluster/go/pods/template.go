@@ -3,7 +3,7 @@
 package main
 
 // Finds the places in a stored object that differ between objects.
-// crates/drystone-bench/src/pods/objects.rs describes the messages, scopes and forms.
+// crates/tools/drystone-bench/src/pods/objects.rs describes the messages, scopes and forms.
 
 import (
 	"bytes"

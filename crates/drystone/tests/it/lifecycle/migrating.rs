@@ -60,7 +60,7 @@ fn a_conversion_succeeds_once_each_obstacle_is_removed_as_advised() {
 #[test]
 fn a_directory_of_etcd_3_4_is_imported_as_advised() {
     let mut site = Site::new();
-    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.4");
+    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../operations/drystone-etcd/testdata/3.4");
     site.copy(etcd, "m0");
     site.is_advised(0, &[0], &[], "`drystone utl import`");
     site.remove("m0");

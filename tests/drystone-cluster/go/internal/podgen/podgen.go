@@ -31,7 +31,7 @@ const (
 const WritesPerPod = int(Terminating) + 2
 
 // TemplatesPath is relative to the root of this module.
-const TemplatesPath = "../../../crates/drystone-bench/src/pods/objects.pb.gz"
+const TemplatesPath = "../../../crates/tools/drystone-bench/src/pods/objects.pb.gz"
 
 const (
 	Prefix   = "/registry/pods/"
