@@ -1,10 +1,11 @@
 //! The layers of the workspace: which crate may depend on which, and who uses it.
 
+mod folders;
 mod network;
 mod page;
 
 use anyhow::{Context, bail};
-use cargo_metadata::{DependencyKind, MetadataCommand};
+use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -26,9 +27,9 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (4, "member", &["drystone-member"]),
     (4, "audit trail", &["drystone-audit"]),
     (4, "backup and import", &["drystone-archive", "drystone-etcd"]),
+    (4, "storage engine", &["drystone-rocks"]),
     (3, "replicated state", &["drystone-machine"]),
     (3, "replication for other programs", &["drystone-raft-wal"]),
-    (3, "storage engine", &["drystone-rocks"]),
     (3, "transfer", &["drystone-peer", "drystone-snapshot", "drystone-transfer"]),
     (
         2,
@@ -163,9 +164,20 @@ const LINTED: [&str; 9] = [
 struct Crate {
     name: String,
     description: String,
-    /// Whether it is in `crates/`.
-    is_product: bool,
+    /// Its directory, from the root of the repository.
+    dir: String,
     dependencies: Vec<(String, Need)>,
+}
+
+impl Crate {
+    fn is_product(&self) -> bool {
+        self.dir.starts_with("crates/")
+    }
+
+    /// The folder of `crates/` that an internal crate is in.
+    fn folder(&self) -> Option<&str> {
+        Some(self.dir.strip_prefix("crates/")?.split_once('/')?.0)
+    }
 }
 
 /// When a dependency is compiled.
@@ -181,16 +193,20 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     let crates = crates(root)?;
     let mut errors: Vec<_> = crates.iter().flat_map(|it| violations(it, &crates)).collect();
     errors.extend(unused_rows(&crates));
+    errors.extend(folders::violations(&crates));
     if !errors.is_empty() {
         bail!("dependencies differ from xtask/src/layers.rs:\n  {}", errors.join("\n  "));
     }
     if fs::read_to_string(root.join(page::PATH)).ok() != Some(page::text(&crates)) {
         bail!("{} is outdated: run `cargo xtask fix`", page::PATH);
     }
-    check_lint_settings(root)?;
-    network::check(root)?;
+
+    let product = crates.iter().filter(|it| it.is_product());
+    let dirs = Vec::from_iter(product.map(|it| root.join(&it.dir)));
+    check_lint_settings(&dirs)?;
+    network::check(&dirs)?;
     eprintln!("layers: {} crates, no forbidden dependency", crates.len());
-    crate::modules::run(root)
+    crate::modules::run(&dirs)
 }
 
 /// Writes the page of crates.
@@ -205,7 +221,10 @@ fn crates(root: &Path) -> anyhow::Result<Vec<Crate>> {
         .no_deps()
         .exec()
         .context("cannot read the workspace")?;
-    let product = metadata.workspace_root.join("crates");
+    let dir = |package: &Package| {
+        let manifest = package.manifest_path.strip_prefix(&metadata.workspace_root).ok()?;
+        Some(manifest.parent()?.to_string())
+    };
     let dependency = |it: cargo_metadata::Dependency| match it.kind {
         DependencyKind::Development => (it.name, Need::InTests),
         _ if it.optional => (it.name, Need::Optional),
@@ -213,8 +232,8 @@ fn crates(root: &Path) -> anyhow::Result<Vec<Crate>> {
     };
     let crates = metadata.packages.into_iter().map(|package| Crate {
         name: package.name.to_string(),
+        dir: dir(&package).unwrap_or_default(),
         description: package.description.unwrap_or_default(),
-        is_product: package.manifest_path.starts_with(&product),
         dependencies: package.dependencies.into_iter().map(dependency).collect(),
     });
     Ok(crates.collect())
@@ -238,12 +257,12 @@ fn violations(from: &Crate, crates: &[Crate]) -> Vec<String> {
         if let Some(other) = rank(to).filter(|other| *other >= own) {
             errors.push(format!("{name} (rank {own}) must not depend on {to} (rank {other})"));
         }
-        if !from.is_product {
+        if !from.is_product() {
             continue;
         }
         let may_use_tests = *need == Need::InTests
             || *need == Need::Optional && SIMULATION.contains(&(name, to.as_str()));
-        if !may_use_tests && find(crates, to).is_some_and(|to| !to.is_product) {
+        if !may_use_tests && find(crates, to).is_some_and(|to| !to.is_product()) {
             errors.push(format!("{name} may have {to} only as a dev-dependency"));
         }
         if EXTERNAL.iter().any(|(external, users)| external == to && !users.contains(&name)) {
@@ -268,10 +287,11 @@ fn unused_rows(crates: &[Crate]) -> Vec<String> {
 }
 
 /// Fails if the core crates have different settings for clippy, which cannot include a common file.
-fn check_lint_settings(root: &Path) -> anyhow::Result<()> {
+fn check_lint_settings(dirs: &[PathBuf]) -> anyhow::Result<()> {
     let mut first: Option<(PathBuf, String)> = None;
     for name in LINTED {
-        let path = root.join("crates").join(name).join("clippy.toml");
+        let dir = dirs.iter().find(|dir| dir.ends_with(name));
+        let path = dir.with_context(|| format!("no such crate: {name}"))?.join("clippy.toml");
         let text =
             fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let (reference, expected) = first.get_or_insert_with(|| (path.clone(), text.clone()));
@@ -290,7 +310,8 @@ mod tests {
     fn package(name: &str, is_product: bool, dependencies: &[(&str, Need)]) -> Crate {
         let dependencies =
             dependencies.iter().map(|(to, need)| ((*to).to_owned(), *need)).collect();
-        Crate { name: name.to_owned(), description: "Text".to_owned(), is_product, dependencies }
+        let dir = format!("{}/{name}", if is_product { "crates" } else { "tests" });
+        Crate { name: name.to_owned(), description: "Text".to_owned(), dir, dependencies }
     }
 
     fn errors(from: &str, to: &str, need: Need) -> Vec<String> {

@@ -5,11 +5,11 @@
 
 mod source;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use source::Source;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
 
 /// The crate whose folders must not import each other either.
 const SERVER: &str = "drystone-server";
@@ -18,15 +18,14 @@ const SERVER: &str = "drystone-server";
 type Module = Vec<String>;
 
 /// Each file or folder, with those that it imports.
-type Graph = BTreeMap<String, BTreeSet<String>>;
+pub(crate) type Graph = BTreeMap<String, BTreeSet<String>>;
 
 /// Fails if files of a crate, or folders of the server, import each other in a cycle.
-pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
+pub(crate) fn run(crates: &[PathBuf]) -> anyhow::Result<()> {
     let mut errors = Vec::new();
-    for entry in fs::read_dir(root.join("crates")).context("cannot read crates/")? {
-        let entry = entry?;
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let sources = entry.path().join("src");
+    for dir in crates {
+        let name = dir.file_name().unwrap_or_default().to_string_lossy();
+        let sources = dir.join("src");
         let files = Files::read(|file| fs::read_to_string(sources.join(file)).ok());
         let mut found = Vec::new();
         if name == SERVER {
@@ -42,7 +41,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
             errors.join("\n  ")
         );
     }
-    eprintln!("modules: no import cycle");
+    eprintln!("modules: no import cycle in {} crates", crates.len());
     Ok(())
 }
 
@@ -122,7 +121,7 @@ fn child_of(module: &Module, name: &str) -> Module {
 }
 
 /// The shortest cycle through each node, without its rotations.
-fn cycles(graph: &Graph) -> Vec<String> {
+pub(crate) fn cycles(graph: &Graph) -> Vec<String> {
     let mut found = BTreeSet::new();
     for start in graph.keys() {
         let Some(mut cycle) = shortest_cycle(graph, start) else { continue };

@@ -103,8 +103,7 @@ fn additions(listed: &Items, current: &Current) -> Items {
 /// Whether users get the item from a library of theirs. Items of `tests/` come here only as its re-exports.
 fn is_offered(path: &str) -> bool {
     let name = path.split("::").next().unwrap_or(path).replace('_', "-");
-    LIBRARIES.contains(&name.as_str())
-        || !crate::repository_root().join("crates").join(name).exists()
+    LIBRARIES.contains(&name.as_str()) || crate::repository_root().join("tests").join(name).exists()
 }
 
 /// An implementation of a trait cannot be hidden if it is derived, and is not promised.

@@ -3,7 +3,7 @@
 //! A mark that stays at zero is a blind spot of the plans, and a fault behind it would not be found.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// Marks that no plan reaches as runs are built now, each with the reason. They are blind spots
@@ -13,17 +13,34 @@ pub const OUT_OF_REACH: &[(&str, &str)] = &[(
     "the hub takes a view after it received the events that the view contains",
 )];
 
+/// The name and the directory of each crate in `crates/` and `tests/` of the repository at `root`.
+///
+/// # Errors
+/// If a directory cannot be read.
+pub fn crates(root: &Path) -> io::Result<Vec<(String, PathBuf)>> {
+    let mut crates = Vec::new();
+    let mut folders = vec![root.join("crates"), root.join("tests")];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder)? {
+            let entry = entry?;
+            if entry.path().join("Cargo.toml").exists() {
+                crates.push((entry.file_name().to_string_lossy().into_owned(), entry.path()));
+            } else if entry.file_type()?.is_dir() {
+                folders.push(entry.path());
+            }
+        }
+    }
+    Ok(crates)
+}
+
 /// The names that the sources of the repository at `root` give to the macro `mark` or `mutant`. Each name comes with
 /// the crate of each use.
 ///
 /// # Errors
 /// If the sources cannot be read, or a use has no literal name.
 pub fn in_sources(root: &Path, macro_name: &str) -> io::Result<BTreeMap<String, Vec<String>>> {
-    let mut pending = Vec::new();
-    for entry in fs::read_dir(root.join("crates"))?.chain(fs::read_dir(root.join("tests"))?) {
-        let entry = entry?;
-        pending.push((entry.file_name().to_string_lossy().into_owned(), entry.path().join("src")));
-    }
+    let sources = crates(root)?.into_iter().map(|(name, dir)| (name, dir.join("src")));
+    let mut pending = Vec::from_iter(sources);
     // Its documentation shows what the macros do.
     pending.retain(|(of_crate, _)| of_crate != "drystone-probe");
 

@@ -2,9 +2,9 @@
 //!
 //! clippy's `disallowed-methods` would also apply to tests and examples, which need plain sockets.
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 const FORBIDDEN: [&str; 7] = [
     "TcpStream::connect",
@@ -16,12 +16,9 @@ const FORBIDDEN: [&str; 7] = [
     "TokioResolver",
 ];
 
-pub(super) fn check(root: &Path) -> anyhow::Result<()> {
-    let mut paths: Vec<PathBuf> = Vec::new();
-    for entry in fs::read_dir(root.join("crates")).context("cannot read crates/")? {
-        paths.push(entry?.path().join("src"));
-    }
-    paths.retain(|path| path.is_dir() && !path.ends_with("drystone-net/src"));
+pub(super) fn check(crates: &[PathBuf]) -> anyhow::Result<()> {
+    let mut paths = Vec::from_iter(crates.iter().map(|dir| dir.join("src")));
+    paths.retain(|path| !path.ends_with("drystone-net/src"));
 
     let mut errors = Vec::new();
     while let Some(path) = paths.pop() {

@@ -16,10 +16,7 @@ fn root() -> PathBuf {
 /// Names of tests, each with its crate.
 fn tests() -> BTreeSet<(String, String)> {
     let mut tests = BTreeSet::new();
-    let folders = ["crates", "tests"].map(|folder| fs::read_dir(root().join(folder)).unwrap());
-    for of_crate in folders.into_iter().flatten() {
-        let path = of_crate.unwrap().path();
-        let name = path.file_name().unwrap().to_str().unwrap().to_owned();
+    for (name, path) in drystone_sim::marks::crates(&root()).unwrap() {
         let mut open = vec![path.join("src"), path.join("tests")];
         while let Some(path) = open.pop() {
             if path.is_dir() {
