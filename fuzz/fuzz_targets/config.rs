@@ -3,7 +3,7 @@
 #![no_main]
 
 use drystone_config::initial_auth::InitialAuth;
-use drystone_config::{parse, report};
+use drystone_config::{parse_process, report};
 use libfuzzer_sys::fuzz_target;
 use std::fs::File;
 use std::os::fd::AsRawFd;
@@ -33,7 +33,7 @@ fuzz_target!(|data: &[u8]| {
     FILE.set_len(0).expect("the file is emptied");
     FILE.write_all_at(&text, 0).expect("the file is written");
     let arguments = || [format!("--config-file=/proc/self/fd/{}", FILE.as_raw_fd())];
-    let accepted = parse(arguments(), []).is_ok();
+    let accepted = parse_process(arguments(), []).is_ok();
     let (_, code) = report(arguments(), []);
     assert!(accepted || code != 0, "config check accepts what the server refuses");
 });

@@ -17,8 +17,12 @@ pub(crate) struct AuditStart {
     pub(crate) has_new_history: bool,
 }
 
-/// A start calls this early too, so that a wrong path changes no data.
-pub(crate) fn open_file(config: &AuditConfig) -> anyhow::Result<TrailFile> {
+/// A start calls this first, so that a wrong path changes no data.
+pub(crate) fn check_file(settings: &drystone_config::Settings) -> anyhow::Result<()> {
+    settings.extra.audit.iter().try_for_each(|config| open_file(config).map(drop))
+}
+
+fn open_file(config: &AuditConfig) -> anyhow::Result<TrailFile> {
     TrailFile::open(&config.path).with_context(|| cannot_use(config))
 }
 

@@ -79,7 +79,8 @@ pub(crate) async fn ensure(proposer: &Proposer, passwords: &Passwords, path: &st
 
 async fn apply(proposer: &Proposer, passwords: &Passwords, path: &str) -> anyhow::Result<()> {
     let cluster = &proposer.cluster;
-    let file = tokio::task::block_in_place(|| load(path, &cluster.config))?;
+    let (owned_path, member) = (path.to_owned(), cluster.clone());
+    let file = tokio::task::spawn_blocking(move || load(&owned_path, &member.config)).await??;
     file.warnings().for_each(|warning| tracing::warn!(path, warning, "check --initial-auth-file"));
     if !file.tenants.is_empty() {
         crate::membership::level::raise_now(proposer).await;

@@ -1,7 +1,7 @@
 //! A Drystone member as a process: configuration, startup, threads, and the gRPC and HTTP services.
 //!
 //! # What it is
-//! [`parse`] reads etcd's flags and `ETCD_*` variables into a validated [`Config`]. [`Server`]
+//! [`Settings::parse`] reads and validates etcd's flags and `ETCD_*` variables. [`Server`]
 //! opens the member in the data directory or creates a new one, runs it, and stops it. [`run`] does
 //! all of this as a complete program.
 //!
@@ -16,14 +16,12 @@
 //! # Example
 //! ```no_run
 //! # async fn example() -> anyhow::Result<()> {
-//! use drystone_server::{Parsed, Server, parse};
+//! use drystone_server::{Server, Settings};
 //!
-//! let args = ["--name=a".to_owned(), "--data-dir=/var/lib/drystone".to_owned()];
-//! if let Ok(Parsed::Run { config, .. }) = parse(args, std::env::vars()) {
-//!     let server = Server::start(*config).await?;
-//!     tokio::signal::ctrl_c().await?;
-//!     server.stop().await;
-//! }
+//! let settings = Settings::parse(["--name=a", "--data-dir=/var/lib/drystone"], std::env::vars())?;
+//! let server = Server::builder(settings).start().await?;
+//! tokio::signal::ctrl_c().await?;
+//! server.stop().await;
 //! # Ok(())
 //! # }
 //! ```
@@ -62,6 +60,8 @@ pub use self::http::set_allocator_report;
 pub use check_files::check_files;
 #[doc(hidden)]
 pub use deprecated::*;
+#[doc(inline)]
+pub use drystone_config::Settings;
 /// The configuration, as [`drystone_config`] reads it.
 pub use drystone_config::{
     AutoCompaction, Bootstrap, ClusterState, Config, ETCD_VERSION, Feature, LogFormat, LogOutput,
@@ -81,4 +81,4 @@ pub use initial_auth::load as load_initial_auth;
 pub use member::shrink::set_allocator_release;
 pub use observe::{Load, Observer};
 pub use process::run;
-pub use serve::{Server, WrapStream};
+pub use serve::{Server, ServerBuilder, WrapStream};

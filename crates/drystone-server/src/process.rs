@@ -6,9 +6,8 @@
 //! served.
 
 use crate::bootstrap::successor::{ASK_TIMEOUT, QUICK_TIMEOUT};
-use crate::membership::priority::follow_flag;
 use crate::{Server, bootstrap, repair};
-use drystone_config::{Config, Parsed, ProcessConfig, parse_process, variables, write_text};
+use drystone_config::{Config, Invocation, Note, Settings, parse_process, variables, write_text};
 use drystone_datadir::space::with_inode_advice;
 use drystone_go::process::{die_by, notify_ready, signal};
 use drystone_logging as logging;
@@ -71,9 +70,9 @@ impl Signals {
 pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     let args: Vec<String> = args.into_iter().collect();
     let shown = drystone_config::without_secrets(&args);
-    let (config, notes, process) = match parse_process(args, variables()) {
-        Ok((Parsed::Run { config, notes }, process)) => (*config, notes, process),
-        Ok((Parsed::Print(text), _)) => {
+    let settings = match parse_process(args, variables()) {
+        Ok(Invocation::Run(settings)) => *settings,
+        Ok(Invocation::Print(text)) => {
             write_text(std::io::stderr(), &text.stderr);
             write_text(std::io::stdout(), &text.stdout);
             return ExitCode::SUCCESS;
@@ -87,19 +86,17 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
             return ExitCode::from(error.code);
         }
     };
-    if let Err(error) = logging::start(&config) {
+    if let Err(error) = logging::start(settings.config()) {
         logging::start_plain();
         tracing::warn!(%error, "failed to verify flags");
         logging::flush();
         return ExitCode::FAILURE;
     }
     tracing::info!(args = ?shown, "Running: ");
-    for note in notes {
-        note.log();
-    }
+    settings.notes().iter().for_each(Note::log);
     drystone_limits::admission::raise_descriptors();
     match runtimes() {
-        Ok(runtimes) => run_server(config, process, runtimes),
+        Ok(runtimes) => run_server(&settings, runtimes),
         Err(error) => {
             eprintln!("cannot start the runtime: {error}");
             ExitCode::FAILURE
@@ -141,10 +138,10 @@ fn require_threads(count: usize) -> std::io::Result<()> {
 }
 
 /// Runs a server until its end. Does not return when a signal ended it.
-fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) -> ExitCode {
+fn run_server(settings: &Settings, runtimes: [Runtime; 2]) -> ExitCode {
+    let config = settings.config();
     let [clients, peers] = &runtimes;
-    let mut ended =
-        clients.block_on(run_until_stopped(config.clone(), process, peers.handle().clone()));
+    let mut ended = clients.block_on(run_until_stopped(settings.clone(), peers.handle().clone()));
     // Opening or hashing a store cannot be interrupted, and nothing is lost when it is aborted.
     for runtime in runtimes {
         runtime.shutdown_timeout(RUNTIME_END_MAX);
@@ -155,7 +152,7 @@ fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) ->
         Ok(StopReason::Removed | StopReason::Superseded | StopReason::Replaced) | Err(_)
     ) {
         let timeout = if ended.is_ok() { ASK_TIMEOUT } else { QUICK_TIMEOUT };
-        match make_way_for_successor(&config, timeout) {
+        match make_way_for_successor(config, timeout) {
             Ok(true) => ended = Ok(StopReason::Replaced),
             Ok(false) => {}
             Err(error) => tracing::error!(
@@ -198,33 +195,31 @@ fn make_way_for_successor(config: &Config, timeout: Duration) -> anyhow::Result<
 }
 
 async fn run_until_stopped(
-    mut config: Config,
-    process: ProcessConfig,
+    mut settings: Settings,
     peer_runtime: Handle,
 ) -> anyhow::Result<StopReason> {
     if let Some(limit_bytes) = drystone_config::memory_limit().map_err(anyhow::Error::msg)? {
         let percent = drystone_config::scaled(100);
         tracing::info!(limit_bytes, percent, "sized caches and buffers for the memory limit");
     }
-    if config.lock_memory {
+    if settings.config().lock_memory {
         bootstrap::memory_lock::lock()?;
     }
-    config.force_new_cluster |= crate::member::restart::is_forced();
+    settings.config_mut().force_new_cluster |= crate::member::restart::is_forced();
     let mut signals = Signals::new()?;
     // A start may wait for other members: a signal ends it at once.
     let server = tokio::select! {
-        server = start(&config, &process, &peer_runtime) => server?,
+        server = start(&settings, &peer_runtime) => server?,
         signal = signals.next() => return Ok(StopReason::Signal(signal)),
     };
     let ended = tokio::select! {
         never = notify_when_ready(&server) => match never {},
-        never = follow_flag(server.proposer(), process.leader_priority) => match never {},
         signal = signals.next() => {
             let name = if signal == SignalKind::terminate() { "terminated" } else { "interrupt" };
             tracing::info!(signal = name, "received signal; shutting down");
             StopReason::Signal(signal)
         }
-        () = repair::running::until_wanted(server.cluster(), process.repair, async || server.hand_over().await) => StopReason::Repair,
+        () = repair::running::until_wanted(server.cluster(), settings.extra.repair, async || server.hand_over().await) => StopReason::Repair,
         () = server.cluster().lifecycle.wait_until_superseded() => StopReason::Superseded,
         () = bootstrap::successor::until_replaced(server.cluster()) => StopReason::Replaced,
         () = server.surveyor().serve_locally_until_recovery() => StopReason::Recover,
@@ -254,26 +249,18 @@ async fn run_until_stopped(
     Ok(ended)
 }
 
-async fn start(config: &Config, process: &ProcessConfig, peers: &Handle) -> anyhow::Result<Server> {
+async fn start(settings: &Settings, peers: &Handle) -> anyhow::Result<Server> {
+    let (config, repair) = (settings.config(), settings.extra.repair);
     let start = || {
-        let unwrapped = std::sync::Arc::new(|it| it);
         let registry = drystone_metrics::Registry::new();
-        Server::bind_and_start(
-            config.clone(),
-            process.clone(),
-            None,
-            registry,
-            peers.clone(),
-            unwrapped,
-        )
+        Server::builder(settings.clone()).bind_and_start(registry, peers.clone())
     };
-    if let Some(audit) = &process.audit {
-        crate::audit::open_file(audit)?;
-    }
-    repair::start::before_start(config, process.repair).await?;
+
+    crate::audit::check_file(settings)?;
+    repair::start::before_start(config, repair).await?;
     match start().await {
         Ok(server) => return Ok(server),
-        Err(error) => repair::start::after_failure(config, process.repair, error).await?,
+        Err(error) => repair::start::after_failure(config, repair, error).await?,
     }
     Ok(start().await?)
 }

@@ -8,6 +8,6 @@ pub(crate) mod proof;
 mod records;
 mod room;
 pub(crate) mod running;
-mod scan;
+pub(crate) mod scan;
 pub(crate) mod start;
 mod survey;

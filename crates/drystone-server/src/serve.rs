@@ -1,10 +1,12 @@
 //! A running member: starts its threads, serves its listeners, and stops both again.
 
+mod builder;
 mod keys;
 mod launch;
 mod publish;
 mod wrap;
 
+pub use builder::ServerBuilder;
 pub use wrap::WrapStream;
 
 use crate::audit::AuditStart;
@@ -18,26 +20,27 @@ use crate::member::auto_compact::{auto_compact, compact_tenants};
 use crate::member::directory::{guard_files, watch_for_moves, yield_to_removal};
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
+use crate::membership::priority::follow_flag;
 use crate::membership::{level, removal, version};
 use crate::milestones::{self, Started};
 use crate::observe::Observer;
+use crate::repair::scan;
 use crate::services::Services;
 use crate::services::tenancy::holds;
-use crate::tls::{self, BoundSocket, ListenAddress};
+use crate::tls::{self, ListenAddress};
 use anyhow::Context;
-use drystone_config::{Config, ProcessConfig};
+use drystone_config::{Config, Extra, Settings};
 use drystone_datadir::Layout;
 use drystone_datadir::Storage;
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::{Accept, Connection};
-use drystone_metrics::Registry;
 use drystone_observability::metrics::Metrics;
 use drystone_observability::metrics::peers::follow_peers;
 use drystone_peer::{Listen, Transport};
 use keys::follow_keys;
 use launch::{Network, Threads, launch};
 use publish::publish_and_serve;
-use std::convert::identity;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,18 +94,20 @@ struct Listener<A> {
 struct PeerSide {
     listeners: Vec<Box<dyn Listen>>,
     runtime: Handle,
-    wrap: WrapStream,
 }
 
 impl Server {
-    /// Opens or bootstraps the member and starts its threads. Peers are served immediately, and
-    /// clients as soon as the member is published to the cluster. Returns when all listeners are
-    /// bound.
+    /// Prepares a server with all of its settings. [`ServerBuilder::start`] starts it.
+    pub fn builder(settings: Settings) -> ServerBuilder {
+        ServerBuilder::new(settings)
+    }
+
+    /// [`ServerBuilder::start`] with only the settings in a [`Config`].
     ///
     /// # Errors
     /// When something cannot be opened or bound.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
-        Self::start_wrapped(config, None, Arc::new(identity)).await
+        Self::builder(config.into()).start().await
     }
 
     /// [`Server::start`] with the log and the store in `storage`.
@@ -110,11 +115,10 @@ impl Server {
     /// # Errors
     /// Those of [`Server::start`].
     pub async fn start_with(config: Config, storage: Arc<dyn Storage>) -> anyhow::Result<Self> {
-        Self::start_wrapped(config, Some(storage), Arc::new(identity)).await
+        Self::builder(config.into()).storage(storage).start().await
     }
 
-    /// [`Server::start`] or [`Server::start_with`], for tests that inject faults. Once the member has opened
-    /// its data, each connection to or from a peer passes through `wrap`.
+    /// [`Server::start`] or [`Server::start_with`], with [`ServerBuilder::wrap`].
     ///
     /// # Errors
     /// Those of [`Server::start`].
@@ -123,74 +127,10 @@ impl Server {
         storage: Option<Arc<dyn Storage>>,
         wrap: WrapStream,
     ) -> anyhow::Result<Self> {
-        let registry = Registry::forwarding(&config.name);
-        let process = ProcessConfig::default();
-        Ok(Self::bind_and_start(config, process, storage, registry, Handle::current(), wrap)
-            .await?)
+        ServerBuilder { storage, ..Self::builder(config.into()) }.wrap(wrap).start().await
     }
 
-    /// The traffic between members runs on `peer_runtime`, that of clients on the current one.
-    pub(crate) async fn bind_and_start(
-        mut config: Config,
-        process: ProcessConfig,
-        storage: Option<Arc<dyn Storage>>,
-        registry: Registry,
-        peer_runtime: Handle,
-        wrap: WrapStream,
-    ) -> Result<Self, StartError> {
-        tls::prepare(&mut config)?;
-        let listeners = drystone_config::Listeners::open(&config)?;
-        milestones::configuring_listeners(&config);
-        let reuse_port = config.reuse_port;
-        let peers = {
-            let _context = peer_runtime.enter();
-            tls::bind(&config.listen_peer_urls, "--listen-peer-urls", reuse_port)?
-        };
-        let clients = tls::bind(&config.listen_client_urls, "--listen-client-urls", reuse_port)?;
-        let http_urls = &config.listen_client_http_urls;
-        let http = tls::bind(http_urls, "--listen-client-http-urls", reuse_port)?;
-        let probes = tls::bind(&config.listen_metrics_urls, "--listen-metrics-urls", reuse_port)?;
-
-        let addresses = Addresses {
-            clients: addresses(&clients)?,
-            http: addresses(&http)?,
-            probes: addresses(&probes)?,
-        };
-        let peers =
-            peers.into_iter().map(|bound| tls::listening(bound, listeners.peer.as_ref(), &config));
-        let peers = PeerSide { listeners: peers.collect(), runtime: peer_runtime, wrap };
-        // If HTTP has ports of its own, the client ports serve gRPC alone.
-        let shared_port = if http.is_empty() { Traffic::All } else { Traffic::Grpc };
-        let client = |traffic, bound: BoundSocket| Listener {
-            traffic,
-            at: Some(bound.at()),
-            incoming: tls::accepted(bound, listeners.client.as_ref()),
-        };
-        let clients = clients.into_iter().map(|bound| client(shared_port, bound));
-        let http = http.into_iter().map(|bound| client(Traffic::Http, bound));
-        let probe = |bound: BoundSocket| Box::pin(tls::accepted(bound, listeners.probes.as_ref()));
-        let mut probes: Vec<_> = probes.into_iter().map(probe).collect();
-
-        // Opening a large store takes a while, and probes must be answered meanwhile.
-        let metrics = Metrics::in_registry(registry, config.metrics_extensive);
-        let starting = Self::start_at(
-            config,
-            process,
-            storage,
-            metrics.clone(),
-            peers,
-            clients.chain(http).collect(),
-        );
-        let mut server = crate::http::while_loading(&mut probes, &metrics, starting).await?;
-        server.serve_probes(probes);
-        server.addresses = addresses;
-        let _ = server.services.listeners.set(listeners);
-        milestones::serving(&server.services.cluster.config, server.services.cluster.member);
-        Ok(server)
-    }
-
-    /// Like [`Server::start`], but accepts connections from the given sources instead of the
-    /// configured URLs: `peers` for other members, `clients` for clients.
+    /// [`ServerBuilder::start_over`] with only the settings in a [`Config`].
     ///
     /// # Errors
     /// When something cannot be opened.
@@ -199,30 +139,23 @@ impl Server {
         peers: Vec<Box<dyn Listen>>,
         clients: Vec<A>,
     ) -> anyhow::Result<Self> {
-        let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
-        let clients = clients.into_iter().map(listener).collect();
-        let metrics =
-            Metrics::in_registry(Registry::forwarding(&config.name), config.metrics_extensive);
-        let peers =
-            PeerSide { listeners: peers, runtime: Handle::current(), wrap: Arc::new(identity) };
-        Ok(Self::start_at(config, ProcessConfig::default(), None, metrics, peers, clients).await?)
+        Self::builder(config.into()).start_over(peers, clients).await
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(
-        mut config: Config,
-        process: ProcessConfig,
-        storage: Option<Arc<dyn Storage>>,
+        ServerBuilder { settings, storage, wrap }: ServerBuilder,
         metrics: Arc<Metrics>,
-        PeerSide { listeners: mut peers, runtime: peer_runtime, wrap }: PeerSide,
+        PeerSide { listeners: mut peers, runtime: peer_runtime }: PeerSide,
         clients: Vec<Listener<A>>,
     ) -> Result<Self, StartError> {
+        let (mut config, extra) = (settings.config().clone(), settings.extra);
         let admission = Admission::open(&config)?;
         let mut layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
         layout.storage = storage;
         let seed: u64 = rand::random();
         let Opened { mut parts, initialized, others } =
-            open::open(&mut config, &process, &layout, &metrics, &mut peers, seed).await?;
-        if process.unsafe_no_fsync {
+            open::open(&mut config, &extra, &layout, &metrics, &mut peers, seed).await?;
+        if extra.unsafe_no_fsync {
             parts.skip_syncs_if_alone();
         }
 
@@ -233,7 +166,7 @@ impl Server {
         let dialer = Arc::new(Wrapped(tls::dialer(&config)?, wrap.clone()));
         let is_founder = !initialized && others.is_empty();
         let audit = AuditStart {
-            config: process.audit,
+            config: extra.audit.clone(),
             has_new_history: is_founder || config.force_new_cluster,
         };
         let network = Network { runtime: &peer_runtime, dialer };
@@ -291,11 +224,11 @@ impl Server {
             clients,
             admission,
             recheck,
-            process.initial_auth_file,
+            extra.initial_auth_file.clone(),
             stop,
         );
         server.client_task = Some(tokio::spawn(serving));
-        server.start_background_tasks();
+        server.start_background_tasks(&extra);
         Ok(server)
     }
 
@@ -314,15 +247,11 @@ impl Server {
         }
     }
 
-    pub(crate) fn proposer(&self) -> &crate::member::proposer::Proposer {
-        &self.services.proposer
-    }
-
     pub(crate) fn surveyor(&self) -> &crate::survey::Surveyor {
         &self.services.surveyor
     }
 
-    fn start_background_tasks(&mut self) {
+    fn start_background_tasks(&mut self, extra: &Extra) {
         let Services { cluster, proposer, authorizer, accounts, memory, .. } = &*self.services;
         let stop = || self.stop.subscribe();
         let followed = cluster.clone();
@@ -361,8 +290,25 @@ impl Server {
             tokio::spawn(compact_tenants(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
         ];
-
         self.tasks.extend(tasks);
+
+        if let Some(priority) = extra.leader_priority {
+            self.spawn_until_closing(follow_flag(self.services.proposer.clone(), priority));
+        }
+        if !extra.repair.scan_interval.is_zero() {
+            let cluster = self.services.cluster.clone();
+            self.spawn_until_closing(scan::periodically(cluster, extra.repair.scan_interval));
+        }
+    }
+
+    fn spawn_until_closing(&mut self, work: impl Future<Output = Infallible> + Send + 'static) {
+        let mut closing = self.services.cluster.lifecycle.closing.subscribe();
+        self.tasks.push(tokio::spawn(async move {
+            tokio::select! {
+                never = work => match never {},
+                _ = closing.wait_for(|is_closing| *is_closing) => {}
+            }
+        }));
     }
 
     /// Serves health checks and metrics from now on, before the member is ready and until it has
@@ -572,10 +518,4 @@ async fn end(tasks: impl Iterator<Item = tokio::task::JoinHandle<()>>, limit: Du
             abort.abort();
         }
     }
-}
-
-/// The addresses of TCP listeners; Unix sockets have none.
-fn addresses(listeners: &[BoundSocket]) -> anyhow::Result<Vec<SocketAddr>> {
-    let addresses = listeners.iter().filter_map(|bound| bound.address().transpose());
-    Ok(addresses.collect::<Result<_, _>>()?)
 }

@@ -2,9 +2,9 @@
 
 use crate::member::{Member, Port};
 use crate::memory::Memory;
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, ensure};
 use drystone_client::{Client, Config};
-use drystone_server::{Parsed, Server, Storage};
+use drystone_server::{Server, Settings, Storage};
 use futures::FutureExt as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -46,7 +46,8 @@ impl Builder {
     }
 
     /// Adds a flag to every member, such as `--max-txn-ops=1000`. Names, URLs and directories are
-    /// already set. `ETCD_*` environment variables are ignored.
+    /// already set. `ETCD_*` environment variables are ignored. With several members, each appends
+    /// its name to `--audit-log-path`, as in `audit.log.m0`.
     pub fn flag(mut self, flag: impl Into<String>) -> Self {
         self.flags.push(flag.into());
         self
@@ -93,12 +94,13 @@ impl Builder {
             "--bcrypt-cost=4".to_owned(),
         ];
         let flags = own.into_iter().chain(self.flags.iter().cloned());
-        let parsed = drystone_server::parse(flags, []).map_err(|error| anyhow!(error.message))?;
-        let Parsed::Run { config, .. } = parsed else {
-            bail!("the flags {:?} do not start a server", self.flags);
-        };
+        let mut settings = Settings::parse(flags, [])?;
+        if let Some(audit) = settings.extra.audit.as_mut().filter(|_| self.members > 1) {
+            audit.path.add_extension(format!("m{n}"));
+        }
+
         let storage = self.is_in_memory.then(|| Arc::new(Memory::new()) as Arc<dyn Storage>);
-        Ok(Member::new(*config, storage))
+        Ok(Member::new(settings, storage))
     }
 }
 

@@ -1,7 +1,7 @@
 //! One member with a runtime of its own. Nothing here may be called on another runtime's thread.
 
 use crate::link::Link;
-use drystone_server::{Config, Server, Storage};
+use drystone_server::{Server, Settings, Storage};
 use std::net::Ipv4Addr;
 use std::sync::{Arc, mpsc};
 use tokio::net::TcpSocket;
@@ -26,7 +26,7 @@ impl Port {
 
 #[derive(Debug)]
 pub(crate) struct Member {
-    config: Config,
+    settings: Settings,
     /// `None` for the disk.
     storage: Option<Arc<dyn Storage>>,
     pub(crate) link: Link,
@@ -36,8 +36,8 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub(crate) fn new(config: Config, storage: Option<Arc<dyn Storage>>) -> Member {
-        Member { config, storage, link: Link::default(), pause: None, running: None }
+    pub(crate) fn new(settings: Settings, storage: Option<Arc<dyn Storage>>) -> Member {
+        Member { settings, storage, link: Link::default(), pause: None, running: None }
     }
 
     /// The server, if it runs and its peers can reach it.
@@ -49,9 +49,11 @@ impl Member {
         self.kill();
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-        let start =
-            Server::start_wrapped(self.config.clone(), self.storage.clone(), self.link.wrap());
-        let server = runtime.block_on(start)?;
+        let mut builder = Server::builder(self.settings.clone()).wrap(self.link.wrap());
+        if let Some(storage) = &self.storage {
+            builder = builder.storage(storage.clone());
+        }
+        let server = runtime.block_on(builder.start())?;
         self.running = Some((runtime, server));
         Ok(())
     }

@@ -106,9 +106,8 @@ fn report(outcome: anyhow::Result<()>) -> ExitCode {
 fn config(mut args: Vec<OsString>) -> ExitCode {
     if args.first().is_some_and(|arg| arg == "check") {
         return with_text(args.split_off(1), |args| {
-            let process =
-                drystone_config::parse_process(args.clone(), drystone_config::variables());
-            let auth_file = process.ok().and_then(|(_, process)| process.initial_auth_file);
+            let settings = drystone_config::Settings::parse(&args, drystone_config::variables());
+            let auth_file = settings.ok().and_then(|settings| settings.extra.initial_auth_file);
             drystone_config::check_config_with(args, |config| {
                 warn_about_missing_files(config);
                 let auth = auth_file

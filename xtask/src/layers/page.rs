@@ -20,7 +20,8 @@ fn section<'a>(heading: &str, text: &str, crates: impl Iterator<Item = &'a Crate
     let mut crates = Vec::from_iter(crates);
     crates.sort_by_key(|it| (Reverse(rank(&it.name)), &it.name));
 
-    let mut page = format!("\n## {heading}\n\n{text}\n\n| crate | purpose | rank |\n|---|---|---|\n");
+    let mut page =
+        format!("\n## {heading}\n\n{text}\n\n| crate | purpose | rank |\n|---|---|---|\n");
     for Crate { name, description, dir, .. } in crates {
         let link = dir.strip_prefix("crates/").map_or_else(|| format!("../{dir}"), str::to_owned);
         page += &format!("| [{name}]({link}) | {description} | {} |\n", rank(name).unwrap_or(0));

@@ -36,7 +36,7 @@ pub(crate) struct Opened {
 /// Why this member must not start, and what to do.
 pub(crate) async fn open(
     config: &mut Config,
-    process: &drystone_config::ProcessConfig,
+    extra: &drystone_config::Extra,
     layout: &Layout,
     metrics: &Arc<Metrics>,
     peers: &mut [Box<dyn Listen>],
@@ -77,7 +77,7 @@ pub(crate) async fn open(
     let found = found.context("startup was interrupted")?;
     let mode = match found.map_err(|error| advise_on_damage(error, config, layout))? {
         Found::Member(parts) => {
-            if process.join.is_none() {
+            if extra.join.is_none() {
                 warn_of_flags(config, &parts);
             } else if parts.expected.members().count() == 1 && layout.rejoining()?.is_none() {
                 tracing::warn!(
@@ -91,7 +91,7 @@ pub(crate) async fn open(
         Found::Nothing => {
             let check = crate::backup::check_archive(config.backup.clone());
             let mode = async {
-                match &process.join {
+                match &extra.join {
                     Some(join) => enroll(config, join, layout).await.map(StartMode::Joiner),
                     None => start_mode(config, layout, peers).await,
                 }
@@ -112,7 +112,7 @@ pub(crate) async fn open(
     };
 
     // No other start needs the file, so it can be deleted with its passwords.
-    if let (StartMode::Founder, Some(path)) = (&mode, &process.initial_auth_file) {
+    if let (StartMode::Founder, Some(path)) = (&mode, &extra.initial_auth_file) {
         crate::initial_auth::load(path, config)?;
     }
 

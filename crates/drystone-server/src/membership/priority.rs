@@ -7,6 +7,7 @@ use drystone_machine::command::ClusterChange;
 use drystone_machine::{FeatureLevel, Membership, SetPriority};
 use drystone_types::LeaderPriority;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a member looks whether the cluster has the value of its flag.
@@ -43,7 +44,7 @@ pub(crate) async fn propose(
 
 /// Gives this member the priority of its flag, whenever the cluster has seen another value of the flag last. That
 /// is so for a new member, after a change of the flag, and after the cluster was open to etcd.
-pub(crate) async fn follow_flag(proposer: &Proposer, flag: LeaderPriority) -> Infallible {
+pub(crate) async fn follow_flag(proposer: Arc<Proposer>, flag: LeaderPriority) -> Infallible {
     let cluster = &proposer.cluster;
     // The sender lives in the `Cluster`.
     let _ = cluster.lifecycle.ready.subscribe().wait_for(|ready| *ready).await;
@@ -60,7 +61,7 @@ pub(crate) async fn follow_flag(proposer: &Proposer, flag: LeaderPriority) -> In
         } else {
             let priority = flag.get().into();
             let set = SetPriority { member: cluster.member.0, priority, is_flag: true };
-            match propose(proposer, &Authority::of_this_member(), set).await {
+            match propose(&proposer, &Authority::of_this_member(), set).await {
                 Ok(()) => tracing::info!(priority, "applied --leader-priority"),
                 Err(error) => {
                     tracing::debug!(%error, "failed to apply --leader-priority; retrying")

@@ -1,7 +1,7 @@
 //! What a running member does before and after a repair.
 
+use super::records;
 use super::survey::{ANSWER_MAX, Survey, explain, is_allowed};
-use super::{records, scan};
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use drystone_config::RepairConfig;
@@ -17,7 +17,7 @@ const PROOF_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// How often a member logs the same reason why it is not repaired.
 const LOG_PAUSE: Duration = Duration::from_secs(60);
 
-/// Looks for damage. Returns when the member is to stop, and to restart for its repair.
+/// Returns when the member is to stop, and to restart for its repair.
 pub(crate) async fn until_wanted(
     cluster: &Arc<Cluster>,
     repair: RepairConfig,
@@ -30,10 +30,8 @@ pub(crate) async fn until_wanted(
         layout: &cluster.layout,
         own: cluster.identity(),
     };
-    let scans = !repair.scan_interval.is_zero();
     tokio::select! {
         () = until_proved(cluster, &survey, hand_over), if is_allowed(&cluster.config, repair) => {}
-        never = scan::periodically(cluster, repair.scan_interval), if scans => match never {},
         never = records::keep(cluster) => match never {},
         never = find_peers(cluster, &survey) => match never {},
     }

@@ -6,10 +6,11 @@ use crate::member::timers::Timer;
 use drystone_backend::{Backend, Table};
 use drystone_types::text::with_sources;
 use drystone_types::{LogIndex, Revision};
-use drystone_wal::{Error, FsDisk, Wal};
+use drystone_wal::{Error, Wal};
 use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -20,7 +21,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Damage in the log goes away with its segment.
 const DAMAGED_INTERVAL: Duration = Duration::from_secs(60);
 
-pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infallible {
+pub(crate) async fn periodically(cluster: Arc<Cluster>, interval: Duration) -> Infallible {
+    let cluster = &*cluster;
     loop {
         let is_damaged = cluster.integrity.is_log_damaged();
         let interval = if is_damaged { interval.min(DAMAGED_INTERVAL) } else { interval };
@@ -108,8 +110,8 @@ pub(super) async fn scan_log(cluster: &Cluster) -> bool {
 /// The damage in the log, if there is any. `None` if that is unknown, because it could not be read.
 async fn log_damage(cluster: &Cluster) -> Option<Option<String>> {
     let dir = cluster.layout.wal().to_owned();
-    let own = cluster.identity();
-    let read = spawn_blocking(move || Wal::inspect(&FsDisk, &dir, own, LogIndex(u64::MAX)));
+    let (disk, own) = (cluster.layout.log_disk(), cluster.identity());
+    let read = spawn_blocking(move || Wal::inspect(&*disk, &dir, own, LogIndex(u64::MAX)));
     match read.await.ok()? {
         // Only the end reads differently each time, where the log is being written.
         Ok(_) | Err(Error::Unsteady { .. }) => Some(None),

@@ -20,6 +20,7 @@ mod refusals;
 mod renewals;
 mod rounds;
 mod secure;
+mod settings;
 mod space;
 mod stopping;
 mod tenants;

@@ -3,6 +3,7 @@
 //! own: a flag without a row fails.
 
 mod effects;
+mod embedded;
 mod etcd;
 mod listeners;
 mod refusals;

@@ -27,7 +27,8 @@ use std::process::{Command, Output, Stdio};
 
 const DRYSTONE: &str = env!("CARGO_BIN_EXE_drystone");
 /// Data directories of etcd, by version.
-const ETCD_TESTDATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../operations/drystone-etcd/testdata");
+const ETCD_TESTDATA: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../operations/drystone-etcd/testdata");
 
 /// A `PATH` in which `drystone` is the binary under test.
 fn path_with_drystone() -> String {

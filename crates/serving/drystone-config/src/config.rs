@@ -28,7 +28,7 @@ pub enum AutoCompaction {
 }
 
 /// What a server does about damaged data. A repair restarts the process, so a server inside another
-/// program has none.
+/// program only scans.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct RepairConfig {
@@ -49,24 +49,8 @@ pub struct AuditConfig {
     pub backups_max: u64,
 }
 
-/// Settings that only a server with a process of its own has.
-#[derive(Clone, Debug, Default)]
-pub struct ProcessConfig {
-    /// What it does about damaged data.
-    pub repair: RepairConfig,
-    /// `None` if the audit trail is off.
-    pub audit: Option<AuditConfig>,
-    /// The value of `--leader-priority`.
-    pub leader_priority: drystone_types::LeaderPriority,
-    /// The value of `--unsafe-no-fsync`.
-    pub unsafe_no_fsync: bool,
-    /// `None` without `--join`.
-    pub join: Option<crate::join::JoinConfig>,
-    /// The value of `--initial-auth-file`.
-    pub initial_auth_file: Option<String>,
-}
-
-/// All settings of a server.
+/// The settings that a server had in its first releases. Programs may name every field, so this struct cannot grow:
+/// newer settings are in `Settings`.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Name of this member.

@@ -16,6 +16,19 @@ pub(crate) enum Fate {
     Refused(&'static str),
 }
 
+/// What a server needs for a flag to take effect. Each includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Needs {
+    /// The flag has a field in `Config`.
+    Config,
+    /// The flag has a field in `settings::Extra`, as every new one does.
+    Settings,
+    /// The program calls `start_logging`.
+    Logging,
+    /// The flag affects the whole process.
+    Process,
+}
+
 /// One flag.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Flag {
@@ -23,15 +36,22 @@ pub(crate) struct Flag {
     pub(crate) kind: Kind,
     pub(crate) default: &'static str,
     pub(crate) fate: Fate,
+    pub(crate) needs: Needs,
     pub(crate) help: &'static str,
 }
 
+impl Flag {
+    const fn needs(self, needs: Needs) -> Self {
+        Self { needs, ..self }
+    }
+}
+
 const fn used(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, fate: Fate::Used, help }
+    Flag { name, kind, default, fate: Fate::Used, needs: Needs::Config, help }
 }
 
 const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'static str) -> Flag {
-    Flag { name, kind, default, fate: Fate::NoEffect(reason), help: "no effect" }
+    Flag { fate: Fate::NoEffect(reason), ..used(name, kind, default, "no effect") }
 }
 
 const fn refused(
@@ -40,7 +60,7 @@ const fn refused(
     default: &'static str,
     reason: &'static str,
 ) -> Flag {
-    Flag { name, kind, default, fate: Fate::Refused(reason), help: "not supported" }
+    Flag { fate: Fate::Refused(reason), ..used(name, kind, default, "not supported") }
 }
 
 const NO_BBOLT: &str = "Drystone does not use bbolt";
@@ -154,14 +174,16 @@ const STORAGE: &[Flag] = &[
         Kind::Bool,
         "false",
         "Lock the process's memory so that it is never swapped out",
-    ),
+    )
+    .needs(Needs::Process),
     used(
         "unsafe-no-fsync",
         Kind::Bool,
         "false",
         "Disable fsync while the cluster has only one member; a power loss can then destroy its \
          data",
-    ),
+    )
+    .needs(Needs::Settings),
     used(
         "force-new-cluster",
         Kind::Bool,
@@ -526,7 +548,8 @@ const SECURITY: &[Flag] = &[
         "",
         "Path to a YAML file that lists the users, roles and tenants to create before the first \
          client is served",
-    ),
+    )
+    .needs(Needs::Settings),
     used(
         "auth-token",
         Kind::Text,
@@ -556,22 +579,25 @@ const LOGS: &[Flag] = &[
         Kind::Text,
         "default",
         "Comma-separated log destinations: stderr, stdout, systemd/journal or file paths",
-    ),
+    )
+    .needs(Needs::Logging),
     used(
         "log-level",
         Kind::LogLevel,
         "info",
         "Log level: debug, info, warn, error, panic or fatal",
-    ),
-    used("log-format", Kind::Text, "json", "Log format: json or console"),
-    used("enable-log-rotation", Kind::Bool, "false", "Rotate the log file"),
+    )
+    .needs(Needs::Logging),
+    used("log-format", Kind::Text, "json", "Log format: json or console").needs(Needs::Logging),
+    used("enable-log-rotation", Kind::Bool, "false", "Rotate the log file").needs(Needs::Logging),
     used(
         "log-rotation-config-json",
         Kind::Text,
         ROTATION,
         "Log rotation settings: maximum file size in MB, maximum age in days, and number of old \
          files to keep",
-    ),
+    )
+    .needs(Needs::Logging),
     used(
         "enable-distributed-tracing",
         Kind::Bool,
@@ -677,23 +703,28 @@ const OWN: &[Flag] = &[
         Kind::Text,
         "",
         "Client URLs of a running cluster to join; ignored once this member has data",
-    ),
-    used("join-user", Kind::Text, "", "User name for --join; the user must have the root role"),
-    used("join-password", Kind::Text, "", "Password for --join-user"),
+    )
+    .needs(Needs::Settings),
+    used("join-user", Kind::Text, "", "User name for --join; the user must have the root role")
+        .needs(Needs::Settings),
+    used("join-password", Kind::Text, "", "Password for --join-user").needs(Needs::Settings),
     used(
         "join-cert-file",
         Kind::Text,
         "",
         "Path to the client certificate for --join (default: --cert-file)",
-    ),
-    used("join-key-file", Kind::Text, "", "Path to the private key for --join-cert-file"),
+    )
+    .needs(Needs::Settings),
+    used("join-key-file", Kind::Text, "", "Path to the private key for --join-cert-file")
+        .needs(Needs::Settings),
     used(
         "join-trusted-ca-file",
         Kind::Text,
         "",
         "Path to the CA certificates used to verify the --join servers (default: \
          --trusted-ca-file)",
-    ),
+    )
+    .needs(Needs::Settings),
     used(
         "auto-join",
         Kind::Bool,
@@ -707,19 +738,22 @@ const OWN: &[Flag] = &[
         "Leader priority, from 0 to 100; the healthy member with the highest priority becomes the \
          leader. A member with priority 0 is an arbiter, which votes and stores data but avoids \
          leadership",
-    ),
+    )
+    .needs(Needs::Settings),
     used(
         "auto-repair",
         Kind::Bool,
         "true",
         "Automatically replace corrupted data on this member with a copy from the other members",
-    ),
+    )
+    .needs(Needs::Process),
     used(
         "damage-scan-interval",
         Kind::Duration,
         "6h",
         "Pause between corruption scans of the WAL and the store; 0 disables scanning",
-    ),
+    )
+    .needs(Needs::Settings),
     used(
         "drystone-max-connections-per-address",
         Kind::Uint,
@@ -752,19 +786,22 @@ const OWN: &[Flag] = &[
         Kind::Text,
         "",
         "Enable the audit log, which records all changes, and write it to this file",
-    ),
+    )
+    .needs(Needs::Settings),
     used(
         "audit-log-maxsize",
         Kind::Uint,
         "100",
         "Size in megabytes at which the audit log is rotated; 0 disables rotation",
-    ),
+    )
+    .needs(Needs::Settings),
     used(
         "audit-log-maxbackup",
         Kind::Uint,
         "10",
         "Number of rotated audit log files to keep; 0 keeps all files",
-    ),
+    )
+    .needs(Needs::Settings),
     used(
         "value-cache-bytes",
         Kind::Size,

@@ -2,8 +2,9 @@
 //! configuration file) into a validated [`Config`].
 //!
 //! # What it is
-//! [`parse()`] reads a command line and an environment the way etcd does. It returns a [`Config`],
-//! text to print (`--help`, `--version`), or a [`UsageError`] with etcd's message and exit code.
+//! `Settings::parse` reads a command line and an environment the way etcd does. It returns all
+//! settings of a server, or a [`UsageError`] with etcd's message and exit code. [`parse()`] returns
+//! only the part of them that is in a [`Config`], or the text of `--help` or `--version`.
 //! One flag table (`flags.rs`) drives the command line, the environment variables, the file keys,
 //! `--help`, and the description for man pages and shell completion ([`describe()`]). [`report()`]
 //! implements `drystone config check`, which prints each setting with its source and reports any
@@ -41,6 +42,7 @@
 //!   rejected with etcd's message and exit code. `docs/reference/configuration.md` lists the
 //!   exceptions.
 //! * A security setting is honored or refused, unless etcd ignores it in the same place.
+//! * A flag that cannot take effect, because of how the server is started, is refused or noted.
 //! * No secret appears in a note, an error or a report.
 //! * No input causes a panic, and the memory used to parse a configuration file is bounded.
 
@@ -71,6 +73,7 @@ mod parse;
 mod report;
 mod secrets;
 mod security;
+mod settings;
 mod settings_dir;
 mod spans;
 mod tls;
@@ -82,7 +85,7 @@ mod yaml;
 pub use backup::Backup;
 pub use bootstrap::{Bootstrap, RegistryConfig, SrvConfig, parse_initial_cluster};
 #[doc(hidden)]
-pub use config::{AuditConfig, ProcessConfig};
+pub use config::AuditConfig;
 pub use config::{AutoCompaction, ClusterState, Config, RepairConfig};
 pub use describe::describe;
 pub use environment::variables;
@@ -99,10 +102,12 @@ pub use memory::{memory_limit, scaled};
 pub use note::{Note, NoteLevel};
 pub use numbers::{format_nanoseconds, parse_bool, parse_nanoseconds};
 #[doc(hidden)]
-pub use parse::parse_process;
+pub use parse::{Invocation, parse_process};
 pub use parse::{Parsed, Printout, parse, parse_with_repair};
 pub use report::{check_config, check_config_with, report};
 pub use secrets::{is_secret, without_secrets};
+#[doc(hidden)]
+pub use settings::{Extra, Settings};
 pub use spans::Tracing;
 pub use tls::TlsConfig;
 pub use urls::{bind_address, check_urls, parse_urls, split_host_port};

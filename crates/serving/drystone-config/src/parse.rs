@@ -1,14 +1,15 @@
-//! From a command line and environment variables to a checked [`Config`].
+//! From a command line and environment variables to checked [`Settings`].
 
 use super::args::{self, Request};
-use super::flags::variable;
+use super::flags::{Needs, variable};
 use super::gates::{COMPACT_HASH_CHECK, INITIAL_CORRUPT_CHECK};
 use super::note::Note;
 use super::numbers::parse_duration;
+use super::settings::{Extra, Settings};
 use super::urls::{default_host, parts};
 use super::usage::UsageError;
 use super::values::Values;
-use super::{AuditConfig, AutoCompaction, ClusterState, Config, ProcessConfig, RepairConfig, log};
+use super::{AutoCompaction, ClusterState, Config, RepairConfig, log};
 use super::{bootstrap, checks, config_file, environment, help};
 use drystone_types::auth::{COST_MAX, COST_MIN, TokenSpec};
 use std::collections::BTreeMap;
@@ -57,14 +58,42 @@ impl fmt::Display for Printout {
     }
 }
 
-/// Reads a command line (without the program's name) and the environment.
-///
-/// The syntax is that of Go's `flag` package: `-f v`, `--f v`, `-f=v` and `--f=v` are the same, and
-/// the value of a boolean is never a separate argument. The variable `ETCD_A_B` sets the flag
-/// `--a-b`; setting both is an error.
+/// What a command line requests, with all settings.
+#[derive(Debug)]
+pub enum Invocation {
+    /// Start a server.
+    Run(Box<Settings>),
+    /// Print this and exit with code 0.
+    Print(Printout),
+}
+
+impl Settings {
+    /// Reads a command line (without the program's name) and the environment, for a server inside another program.
+    ///
+    /// The syntax is that of Go's `flag` package: `-f v`, `--f v`, `-f=v` and `--f=v` are the same, and
+    /// the value of a boolean is never a separate argument. The variable `ETCD_A_B` sets the flag
+    /// `--a-b`; setting both is an error. Pass `[]` as the environment to ignore variables.
+    ///
+    /// # Errors
+    /// [`UsageError`] names the flag or variable, its value, and valid values. `--help` and `--version` are errors too.
+    pub fn parse(
+        arguments: impl IntoIterator<Item = impl Into<String>>,
+        environment: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Self, UsageError> {
+        match read(arguments.into_iter().map(Into::into), environment, Needs::Settings)? {
+            Invocation::Run(settings) => Ok(*settings),
+            Invocation::Print(_) => {
+                Err(UsageError::config("--help and --version do not start a server; remove them"))
+            }
+        }
+    }
+}
+
+/// Like `Settings::parse`, but returns only a [`Config`], or the text of `--help` or `--version`.
 ///
 /// # Errors
-/// [`UsageError`] names the flag or variable, its value, and valid values.
+/// [`UsageError`] names the flag or variable, its value, and valid values. A flag that a `Config` cannot hold is an
+/// error if it concerns security, auditing or membership, as `--initial-auth-file` does. Otherwise it causes a note.
 pub fn parse(
     arguments: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
@@ -72,7 +101,7 @@ pub fn parse(
     parse_with_repair(arguments, environment).map(|(parsed, _)| parsed)
 }
 
-/// [`parse`] for a server that has its process to itself.
+/// [`parse`], which also returns the flags for repairs.
 ///
 /// # Errors
 /// Those of [`parse`].
@@ -80,63 +109,48 @@ pub fn parse_with_repair(
     arguments: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<(Parsed, RepairConfig), UsageError> {
-    parse_process(arguments, environment).map(|(parsed, process)| (parsed, process.repair))
+    Ok(match read(arguments, environment, Needs::Config)? {
+        Invocation::Print(printout) => (Parsed::Print(printout), RepairConfig::default()),
+        Invocation::Run(settings) => {
+            let Settings { config, notes, extra } = *settings;
+            (Parsed::Run { config: Box::new(config), notes }, extra.repair)
+        }
+    })
 }
 
-/// [`parse_with_repair`] with all settings of the process.
+/// Reads the settings of a server that has its process to itself.
 ///
 /// # Errors
-/// Those of [`parse`].
+/// [`UsageError`] names the flag or variable, its value, and valid values.
 pub fn parse_process(
     arguments: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
-) -> Result<(Parsed, ProcessConfig), UsageError> {
-    let print = |printout| Ok((Parsed::Print(printout), ProcessConfig::default()));
-    let mut notes = Vec::new();
-    let environment: BTreeMap<String, String> = environment.into_iter().collect();
-    let values = match gather(arguments, &environment, &mut notes) {
-        Ok(Request::Help) => {
-            let stdout = help::flags();
-            return print(Printout { stderr: help::USAGE.to_owned(), stdout });
-        }
-        Ok(Request::Version) => {
-            let printout = Printout { stderr: String::new(), stdout: help::version() };
-            return print(printout);
-        }
-        Ok(Request::Run(values)) => values,
-        Err(error) => return Err(error.after(notes)),
-    };
-    let repair = RepairConfig {
-        is_automatic: values.bool("auto-repair"),
-        scan_interval: values.duration("damage-scan-interval"),
-    };
-    let audit_path = Some(values.text("audit-log-path")).filter(|path| !path.is_empty());
-    let audit = audit_path.map(|path| AuditConfig {
-        path: path.into(),
-        file_bytes_max: values.uint("audit-log-maxsize").saturating_mul(1 << 20),
-        backups_max: values.uint("audit-log-maxbackup"),
-    });
-    match build(&values, &mut notes) {
-        Ok(config) => {
-            let process = ProcessConfig {
-                repair,
-                audit,
-                leader_priority: leader_priority(&values)?,
-                unsafe_no_fsync: values.bool("unsafe-no-fsync"),
-                join: crate::join::join(&values)?,
-                initial_auth_file: Some(values.text("initial-auth-file").to_owned())
-                    .filter(|path| !path.is_empty()),
-            };
-            Ok((Parsed::Run { config: Box::new(config), notes }, process))
-        }
-        Err(error) => Err(error.after(notes)),
-    }
+) -> Result<Invocation, UsageError> {
+    read(arguments, environment, Needs::Process)
 }
 
-fn leader_priority(values: &Values) -> Result<drystone_types::LeaderPriority, UsageError> {
-    let text = values.text("leader-priority");
-    text.parse()
-        .map_err(|error| UsageError::config(format!("invalid --leader-priority {text:?}: {error}")))
+/// `has` is what the server will have. Flags that need more are refused or noted.
+fn read(
+    arguments: impl IntoIterator<Item = String>,
+    environment: impl IntoIterator<Item = (String, String)>,
+    has: Needs,
+) -> Result<Invocation, UsageError> {
+    let print =
+        |stderr: &str, stdout| Invocation::Print(Printout { stderr: stderr.into(), stdout });
+    let mut notes = Vec::new();
+    let gathered = gather(arguments, &environment.into_iter().collect(), &mut notes);
+
+    let invocation = gathered.and_then(|request| match request {
+        Request::Help => Ok(print(help::USAGE, help::flags())),
+        Request::Version => Ok(print("", help::version())),
+        Request::Run(values) => {
+            let config = build(&values, &mut notes)?;
+            let extra = Extra::read(&values)?;
+            checks::unmet_needs(&values, has, &mut notes)?;
+            Ok(Invocation::Run(Box::new(Settings { config, notes: notes.clone(), extra })))
+        }
+    });
+    invocation.map_err(|error| error.after(notes))
 }
 
 /// Reads the command line and, to start a server, gathers the settings: from the configuration file
@@ -188,8 +202,7 @@ pub(super) fn build(values: &Values, notes: &mut Vec<Note>) -> Result<Config, Us
 
 fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> {
     // These are not part of a `Config`, but `config check` must refuse them too.
-    leader_priority(values)?;
-    crate::join::join(values)?;
+    Extra::read(values)?;
     let name = values.text("name").to_owned();
     let gates = checks::gates(values, notes)?;
     checks::check(values, &gates, notes)?;

@@ -13,6 +13,8 @@ enum Channel {
     Usage,
     /// In the log: an invalid configuration.
     Log,
+    /// In the log, twice, as etcd reports missing advertised URLs.
+    AdvertiseUnset,
     /// On stderr.
     Plain,
     /// In the log, with the variable that conflicts with a flag.
@@ -32,10 +34,6 @@ pub struct UsageError {
     /// Notes from before the error.
     notes: Vec<Note>,
 }
-
-/// etcd logs this error twice.
-const ADVERTISE_UNSET: &str =
-    "--advertise-client-urls is required when --listen-client-urls is set explicitly";
 
 impl UsageError {
     fn new(message: impl AsRef<str>, code: u8, channel: Channel) -> Self {
@@ -67,7 +65,9 @@ impl UsageError {
     }
 
     pub(super) fn advertise_unset() -> Self {
-        Self::config(ADVERTISE_UNSET)
+        let message =
+            "--advertise-client-urls is required when --listen-client-urls is set explicitly";
+        Self::new(message, 1, Channel::AdvertiseUnset)
     }
 
     pub(super) fn with_hint(mut self, hint: String) -> Self {
@@ -83,7 +83,7 @@ impl UsageError {
     /// Whether the error is reported in the log, so that a log must be opened first.
     #[must_use]
     pub fn goes_to_the_log(&self) -> bool {
-        matches!(self.channel, Channel::Log | Channel::Shadowed(_))
+        !matches!(self.channel, Channel::Usage | Channel::Plain)
     }
 
     /// Reports the error on stderr or in the log, as etcd does.
@@ -99,9 +99,9 @@ impl UsageError {
             Channel::Shadowed(variable) => {
                 tracing::error!("environment-variable" = variable, "{}", self.message);
             }
-            Channel::Log => {
+            Channel::Log | Channel::AdvertiseUnset => {
                 tracing::warn!(error = self.message, hint = self.hint, "failed to verify flags");
-                if self.message == ADVERTISE_UNSET {
+                if self.channel == Channel::AdvertiseUnset {
                     let error = &self.message;
                     tracing::warn!(error, "advertise client URLs are not set");
                 }
@@ -119,6 +119,8 @@ impl fmt::Display for UsageError {
         }
     }
 }
+
+impl std::error::Error for UsageError {}
 
 /// Writes a text to stdout or stderr. Errors are ignored, so that a reader that closes the pipe
 /// early (`drystone --help | head`) does not change the exit code.

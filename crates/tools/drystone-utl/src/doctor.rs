@@ -10,7 +10,7 @@ use crate::print::{Format, lines};
 use clap::Args;
 use drystone_admin::findings::{Severity, findings};
 use drystone_admin::local;
-use drystone_config::{Config, NoteLevel, Parsed, parse_process};
+use drystone_config::{Config, Invocation, NoteLevel, parse_process};
 use drystone_datadir::DataDir;
 use drystone_types::LogIndex;
 use serde_json::json;
@@ -52,18 +52,19 @@ impl Finding {
 
 pub(crate) fn run(args: &Doctor, format: Format) -> anyhow::Result<()> {
     let environment = drystone_archive::Archive::environment();
-    let (config, notes, process) = match parse_process(args.flags.clone(), environment) {
-        Ok((Parsed::Run { config, notes }, process)) => (config, notes, process),
-        Ok((Parsed::Print(_), _)) => {
+    let settings = match parse_process(args.flags.clone(), environment) {
+        Ok(Invocation::Run(settings)) => settings,
+        Ok(Invocation::Print(_)) => {
             return Err(Failure::arguments(
                 "doctor expects the flags that the server will be started with",
             ));
         }
         Err(error) => return Err(Failure::arguments(&error.message)),
     };
-    let warnings = notes.into_iter().filter(|note| note.level == NoteLevel::Warn);
+    let config = settings.config();
+    let warnings = settings.notes().iter().filter(|note| note.level == NoteLevel::Warn);
     let mut findings: Vec<Finding> =
-        warnings.map(|note| Finding::new("configuration", State::Warning, note.message)).collect();
+        warnings.map(|note| Finding::new("configuration", State::Warning, &note.message)).collect();
     if findings.is_empty() {
         findings.push(Finding::new(
             "configuration",
@@ -71,12 +72,12 @@ pub(crate) fn run(args: &Doctor, format: Format) -> anyhow::Result<()> {
             "no deprecated or risky settings",
         ));
     }
-    findings.push(data(&config));
-    findings.extend(machine::check(&config, &args.flags)?);
-    findings.extend(service::check(&config, &process));
-    findings.extend(certificates(&config, SystemTime::now()));
-    findings.extend(backup::check(&config));
-    findings.extend(cluster(&config)?);
+    findings.push(data(config));
+    findings.extend(machine::check(config, &args.flags)?);
+    findings.extend(service::check(&settings));
+    findings.extend(certificates(config, SystemTime::now()));
+    findings.extend(backup::check(config));
+    findings.extend(cluster(config)?);
     lines(&findings.iter().map(|finding| finding.render(format)).collect::<String>())?;
     let problems = findings.iter().filter(|finding| finding.state == State::Problem).count();
     if problems > 0 {

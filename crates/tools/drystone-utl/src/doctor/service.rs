@@ -1,20 +1,21 @@
 //! Whether the packaged systemd unit may write where the settings point. The doctor runs outside its sandbox.
 
 use super::{Finding, State};
-use drystone_config::{Config, LogOutput, ProcessConfig};
+use drystone_config::{LogOutput, Settings};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const PROPERTIES: &str = "ProtectSystem,ReadWritePaths,StateDirectory,LogsDirectory";
 
 /// `None` on a machine without that unit.
-pub(super) fn check(config: &Config, process: &ProcessConfig) -> Option<Finding> {
+pub(super) fn check(settings: &Settings) -> Option<Finding> {
     let shown =
         Command::new("systemctl").args(["show", "drystone", "-p", PROPERTIES]).output().ok()?;
-    judge(&String::from_utf8_lossy(&shown.stdout), &written_paths(config, process))
+    judge(&String::from_utf8_lossy(&shown.stdout), &written_paths(settings))
 }
 
-fn written_paths(config: &Config, process: &ProcessConfig) -> Vec<PathBuf> {
+fn written_paths(settings: &Settings) -> Vec<PathBuf> {
+    let config = settings.config();
     let logs =
         config.log_outputs.iter().chain(&config.access_log).filter_map(|output| match output {
             LogOutput::File(path) => Some(path.clone()),
@@ -23,7 +24,7 @@ fn written_paths(config: &Config, process: &ProcessConfig) -> Vec<PathBuf> {
 
     let mut paths = vec![config.data_dir.clone()];
     paths.extend(config.wal_dir.clone());
-    paths.extend(process.audit.as_ref().map(|audit| audit.path.clone()));
+    paths.extend(settings.extra.audit.as_ref().map(|audit| audit.path.clone()));
     paths.extend(
         config.backup.as_ref().and_then(|it| it.url.strip_prefix("file://")).map(PathBuf::from),
     );

@@ -173,7 +173,8 @@ async fn azure_has_identities_applications_and_signatures() {
 
 #[tokio::test]
 async fn a_service_account_of_google_signs_its_own_token() {
-    let pem = concat!(env!("CARGO_MANIFEST_DIR"), "/../../drystone-auth/testdata/jwt/rsa-pkcs8.pem");
+    let pem =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../drystone-auth/testdata/jwt/rsa-pkcs8.pem");
     let key = serde_json::json!({
         "type": "service_account",
         "private_key": std::fs::read_to_string(pem).unwrap(),

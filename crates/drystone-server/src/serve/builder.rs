@@ -1,0 +1,150 @@
+//! The one way in which a server starts, whether it is the binary or a part of another program.
+
+use super::{Addresses, Listener, PeerSide, Server, WrapStream};
+use crate::bootstrap::error::StartError;
+use crate::http::Traffic;
+use crate::milestones;
+use crate::tls::{self, BoundSocket};
+use drystone_config::{Note, Settings};
+use drystone_datadir::Storage;
+use drystone_limits::connection::{Accept, Connection};
+use drystone_metrics::Registry;
+use drystone_observability::metrics::Metrics;
+use drystone_peer::Listen;
+use std::convert::identity;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::runtime::Handle;
+
+/// A server that is about to start. [`Server::builder`] returns it.
+#[must_use]
+pub struct ServerBuilder {
+    pub(super) settings: Settings,
+    pub(super) storage: Option<Arc<dyn Storage>>,
+    pub(super) wrap: WrapStream,
+}
+
+impl ServerBuilder {
+    pub(super) fn new(settings: Settings) -> Self {
+        Self { settings, storage: None, wrap: Arc::new(identity) }
+    }
+
+    /// Keeps the log and the store in `storage`, instead of in files and RocksDB.
+    pub fn storage(self, storage: Arc<dyn Storage>) -> Self {
+        Self { storage: Some(storage), ..self }
+    }
+
+    /// For tests that inject faults. Once the member has opened its data, each connection to or from a peer passes
+    /// through `wrap`.
+    pub fn wrap(self, wrap: WrapStream) -> Self {
+        Self { wrap, ..self }
+    }
+
+    /// Opens or bootstraps the member and starts its threads. Peers are served immediately, and clients as soon as
+    /// the member is [ready](Server::ready). Returns when all listeners are bound.
+    ///
+    /// # Errors
+    /// When something cannot be opened or bound.
+    pub async fn start(self) -> anyhow::Result<Server> {
+        let registry = self.prepare()?;
+        Ok(self.bind_and_start(registry, Handle::current()).await?)
+    }
+
+    /// Like [`ServerBuilder::start`], but accepts connections from the given sources instead of the configured URLs:
+    /// `peers` for other members, `clients` for clients. If those connections need TLS, the sources must provide it.
+    ///
+    /// # Errors
+    /// When something cannot be opened.
+    pub async fn start_over<A: Accept<C>, C: Connection>(
+        self,
+        peers: Vec<Box<dyn Listen>>,
+        clients: Vec<A>,
+    ) -> anyhow::Result<Server> {
+        let config = self.settings.config();
+        let mut urls = config.listen_client_urls.iter().chain(&config.listen_peer_urls);
+        if let Some(url) = urls.find(|url| drystone_config::is_secure(url)) {
+            tracing::warn!(
+                url,
+                "this server adds no TLS to the connections that the program passes in"
+            );
+        }
+
+        let metrics = Metrics::in_registry(self.prepare()?, config.metrics_extensive);
+        let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
+        let clients = clients.into_iter().map(listener).collect();
+        let peers = PeerSide { listeners: peers, runtime: Handle::current() };
+        Ok(Server::start_at(self, metrics, peers, clients).await?)
+    }
+
+    /// The binary takes these steps itself, because they must come before a repair.
+    fn prepare(&self) -> anyhow::Result<Registry> {
+        self.settings.notes().iter().for_each(Note::log);
+        crate::audit::check_file(&self.settings)?;
+        Ok(Registry::forwarding(&self.settings.config().name))
+    }
+
+    /// The traffic between members runs on `peer_runtime`, that of clients on the current one.
+    pub(crate) async fn bind_and_start(
+        mut self,
+        registry: Registry,
+        peer_runtime: Handle,
+    ) -> Result<Server, StartError> {
+        tls::prepare(self.settings.config_mut())?;
+        let config = self.settings.config();
+        let listeners = drystone_config::Listeners::open(config)?;
+        milestones::configuring_listeners(config);
+        let reuse_port = config.reuse_port;
+        let peers = {
+            let _context = peer_runtime.enter();
+            tls::bind(&config.listen_peer_urls, "--listen-peer-urls", reuse_port)?
+        };
+        let clients = tls::bind(&config.listen_client_urls, "--listen-client-urls", reuse_port)?;
+        let http_urls = &config.listen_client_http_urls;
+        let http = tls::bind(http_urls, "--listen-client-http-urls", reuse_port)?;
+        let probes = tls::bind(&config.listen_metrics_urls, "--listen-metrics-urls", reuse_port)?;
+
+        let addresses = Addresses {
+            clients: addresses(&clients)?,
+            http: addresses(&http)?,
+            probes: addresses(&probes)?,
+        };
+        let peers =
+            peers.into_iter().map(|bound| tls::listening(bound, listeners.peer.as_ref(), config));
+        let peers = PeerSide { listeners: peers.collect(), runtime: peer_runtime };
+        // If HTTP has ports of its own, the client ports serve gRPC alone.
+        let shared_port = if http.is_empty() { Traffic::All } else { Traffic::Grpc };
+        let client = |traffic, bound: BoundSocket| Listener {
+            traffic,
+            at: Some(bound.at()),
+            incoming: tls::accepted(bound, listeners.client.as_ref()),
+        };
+        let clients = clients.into_iter().map(|bound| client(shared_port, bound));
+        let http = http.into_iter().map(|bound| client(Traffic::Http, bound));
+        let probe = |bound: BoundSocket| Box::pin(tls::accepted(bound, listeners.probes.as_ref()));
+        let mut probes: Vec<_> = probes.into_iter().map(probe).collect();
+
+        // Opening a large store takes a while, and probes must be answered meanwhile.
+        let metrics = Metrics::in_registry(registry, config.metrics_extensive);
+        let starting =
+            Server::start_at(self, metrics.clone(), peers, clients.chain(http).collect());
+        let mut server = crate::http::while_loading(&mut probes, &metrics, starting).await?;
+        server.serve_probes(probes);
+        server.addresses = addresses;
+        let _ = server.services.listeners.set(listeners);
+        milestones::serving(&server.services.cluster.config, server.services.cluster.member);
+        Ok(server)
+    }
+}
+
+impl fmt::Debug for ServerBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ServerBuilder").field("settings", &self.settings).finish_non_exhaustive()
+    }
+}
+
+/// The addresses of TCP listeners; Unix sockets have none.
+fn addresses(listeners: &[BoundSocket]) -> anyhow::Result<Vec<SocketAddr>> {
+    let addresses = listeners.iter().filter_map(|bound| bound.address().transpose());
+    Ok(addresses.collect::<Result<_, _>>()?)
+}
