@@ -21,7 +21,7 @@ pub struct Config {
     /// The number of entries after which a snapshot is taken. The default is 10,000.
     pub snapshot_entries: u64,
     /// The total size of entries, in bytes, after which a snapshot is also taken. The default is 64
-    /// MiB. Up to twice this amount is kept in memory.
+    /// MiB. Up to twice this amount is kept in memory, or four times while a member with its state on disk is behind.
     pub snapshot_bytes: usize,
     /// The disk that holds the files. Tests can use `SimDisk`.
     pub disk: Arc<dyn Disk>,

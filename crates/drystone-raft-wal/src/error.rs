@@ -36,6 +36,21 @@ pub enum Error {
     /// The error of [`StateMachine::restore`](crate::StateMachine::restore).
     #[error("the state machine cannot restore its snapshot")]
     Restore(#[source] io::Error),
+    /// The error of a method of [`DiskState`](crate::DiskState).
+    #[error("the state machine cannot use its files")]
+    DiskState(#[source] io::Error),
+    /// The state machine's files and the log do not belong together.
+    #[error(
+        "the state machine does not fit the log in {}: {reason}. Check its settings, or replace \
+         this member",
+        path.display()
+    )]
+    Mismatch {
+        /// The replica's directory.
+        path: PathBuf,
+        /// What is wrong with the state machine.
+        reason: &'static str,
+    },
     /// Raft rejected a snapshot for a peer.
     #[error(transparent)]
     Offer(#[from] drystone_raft::SnapshotError),

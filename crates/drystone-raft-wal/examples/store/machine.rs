@@ -1,13 +1,15 @@
 //! The replicated state: keys and leases, both in one backend.
 
 use super::Result;
+use super::disk::{self, Disk};
 use super::network::Client;
 use super::watches::Watches;
 use drystone_lease::Lessor;
-use drystone_mvcc::backend::{Backend as _, Batch, MemBackend};
+use drystone_mvcc::backend::{Backend, Batch, MemBackend};
 use drystone_mvcc::types::{KeyRange, LeaseId, Term};
 use drystone_mvcc::{KeyValue, LeaseChange, Leases, Put, RangeQuery, Store};
-use drystone_raft_wal::{Bytes, Entry, StateMachine};
+use drystone_raft_wal::raft::ConfChange;
+use drystone_raft_wal::{Applied, Bytes, DiskState, Entry, Pieces, StateMachine};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -17,18 +19,19 @@ use std::time::{Duration, Instant};
 const ELECTION_TIME: Duration = Duration::from_secs(1);
 /// How many leases or revisions one round of background work handles.
 const STEP: usize = 1_000;
+const VALUE_CACHE_BYTES: usize = 16 << 20;
 
 /// Equal on all members, except for the deadlines of leases, which only the leader has.
 struct Data {
-    backend: Arc<MemBackend>,
+    backend: Arc<dyn Backend>,
     store: Store,
     lessor: Lessor,
 }
 
 impl Data {
-    fn open(backend: MemBackend) -> Result<Self> {
-        let backend = Arc::new(backend);
-        let store = Store::open(backend.clone(), drystone_mvcc::Config::default())?;
+    fn open(backend: Arc<dyn Backend>) -> Result<Self> {
+        let config = drystone_mvcc::Config::default().with_value_cache_bytes(VALUE_CACHE_BYTES);
+        let store = Store::open(backend.clone(), config)?;
 
         // The keys record their leases, so the lessor does not store them again.
         let mut lessor = Lessor::load(&*backend, drystone_lease::Config::default())?;
@@ -54,8 +57,15 @@ impl Leases for Granted<'_> {
     }
 }
 
+/// Where the backend is.
+pub(crate) enum Home {
+    Memory(MemBackend),
+    Disk(Disk),
+}
+
 pub(crate) struct Machine {
     data: Data,
+    home: Home,
     /// The term in which this member leads.
     leading: Option<Term>,
     started: Instant,
@@ -65,10 +75,27 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub(crate) fn new() -> Result<Self> {
-        let data = Data::open(MemBackend::new())?;
-        let watches = Watches::new(&data.store);
-        Ok(Self { data, leading: None, started: Instant::now(), waiting: BTreeMap::new(), watches })
+    pub(crate) fn new(home: Home) -> Result<Self> {
+        let data = Data::open(match &home {
+            Home::Memory(backend) => Arc::new(backend.clone()),
+            Home::Disk(disk) => disk.open_current()?,
+        })?;
+        let (watches, waiting) = (Watches::new(&data.store), BTreeMap::new());
+        Ok(Self { data, home, leading: None, started: Instant::now(), waiting, watches })
+    }
+
+    fn replace_data(&mut self, backend: Arc<dyn Backend>) -> io::Result<()> {
+        self.data = Data::open(backend).map_err(io::Error::other)?;
+        self.leading = None;
+        self.watches.restored(&self.data.store);
+        Ok(())
+    }
+
+    fn disk(&mut self) -> &mut Disk {
+        let Home::Disk(disk) = &mut self.home else {
+            unreachable!("`on_disk` has returned `None`")
+        };
+        disk
     }
 
     /// Only the leader measures the time of leases.
@@ -138,7 +165,12 @@ impl Machine {
                 let keys = data.lessor.revoke(out, lease_id(lease)?)?;
                 data.store.delete_keys(out, &keys);
             }
-            _ => return Err("send put, get, del, compact, grant, renew, watch or leader".into()),
+            _ => {
+                return Err(
+                    "send put, get, del, compact, grant, renew, watch, leader, add or remove"
+                        .into(),
+                );
+            }
         }
         Ok(data.store.revision().to_string())
     }
@@ -168,9 +200,10 @@ impl StateMachine for Machine {
 
         let mut batch = Batch::new();
         let result = self.execute(entry, &words, &mut batch);
+        batch.set_applied(Applied { index: entry.index, term: entry.term });
 
         // In this order: readers and watchers may only see what the backend has.
-        self.data.backend.write(&batch).expect("a write to memory does not fail");
+        self.data.backend.write(&batch).expect("a member cannot go on without its store");
         let events = self.data.store.publish();
         self.watches.publish(&events, &self.data.store);
 
@@ -179,15 +212,59 @@ impl StateMachine for Machine {
         }
     }
 
+    fn conf_changed(&mut self, change: &ConfChange) {
+        if let Some(client) = self.waiting.remove(&change.id.to_string()) {
+            client.respond("ok".into());
+        }
+    }
+
     fn snapshot(&self) -> Bytes {
-        self.data.backend.to_bytes()
+        let Home::Memory(backend) = &self.home else {
+            unreachable!("`on_disk` has returned `Some`")
+        };
+        backend.to_bytes()
     }
 
     fn restore(&mut self, snapshot: Bytes) -> io::Result<()> {
         let backend = MemBackend::from_bytes(&snapshot).map_err(io::Error::other)?;
-        self.data = Data::open(backend).map_err(io::Error::other)?;
-        self.leading = None;
-        self.watches.restored(&self.data.store);
-        Ok(())
+        self.home = Home::Memory(backend.clone());
+        self.replace_data(Arc::new(backend))
+    }
+
+    fn on_disk(&mut self) -> Option<&mut dyn DiskState> {
+        matches!(self.home, Home::Disk(_)).then_some(self)
+    }
+}
+
+impl DiskState for Machine {
+    fn applied(&self) -> Applied {
+        self.data.backend.applied()
+    }
+
+    fn flush(&mut self, applied: Applied) -> io::Result<()> {
+        let mut batch = Batch::new();
+        batch.set_applied(applied);
+        self.data.backend.write(&batch).map_err(io::Error::other)?;
+        self.data.backend.flush().map(drop).map_err(io::Error::other)
+    }
+
+    fn export(&mut self) -> io::Result<Pieces> {
+        disk::export(&*self.data.backend).map_err(io::Error::other)
+    }
+
+    fn begin_import(&mut self) -> io::Result<()> {
+        self.disk().begin_import().map_err(io::Error::other)
+    }
+
+    fn import(&mut self, piece: Bytes) -> io::Result<()> {
+        self.disk().import(&piece).map_err(io::Error::other)
+    }
+
+    fn finish_import(&mut self) -> io::Result<()> {
+        let (backend, applied) = self.disk().take_import().map_err(io::Error::other)?;
+        // This closes the old backend. It also indexes the new one, which the flush saves for the next start.
+        self.replace_data(backend)?;
+        self.flush(applied)?;
+        self.disk().switch()
     }
 }

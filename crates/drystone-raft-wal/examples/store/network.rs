@@ -73,7 +73,7 @@ impl Network {
         for (member, address) in (1..).zip(addresses) {
             let address: SocketAddr =
                 address.parse().map_err(|_| format!("{address} is not IP:PORT"))?;
-            if member == id {
+            if id > 0 && member == position(id, addresses.len()) {
                 listener = Some(TcpListener::bind(address)?);
             }
             let (peer, queue) = sync_channel(QUEUE);
@@ -122,8 +122,14 @@ impl Network {
 
     /// Raft repeats what a full queue drops.
     pub(crate) fn send(&self, message: &Message) {
-        let _ = self.peers.get(&message.to.0).map(|peer| peer.try_send(message.encode()));
+        let peer = self.peers.get(&position(message.to.0, self.peers.len()));
+        let _ = peer.map(|peer| peer.try_send(message.encode()));
     }
+}
+
+/// The position of a member's address, from 1. With three addresses, member 5 has that of member 2.
+fn position(id: u64, addresses: usize) -> u64 {
+    (id - 1) % addresses as u64 + 1
 }
 
 /// Connects to a peer, and sends each message after its length until that fails.

@@ -3,6 +3,8 @@
 #![cfg(test)]
 #![expect(clippy::duplicate_mod, reason = "both examples have the same network")]
 
+mod group;
+mod history;
 #[expect(dead_code, reason = "its `main`")]
 #[path = "../../examples/replicated_map.rs"]
 mod map;

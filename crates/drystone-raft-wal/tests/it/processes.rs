@@ -1,66 +1,9 @@
-//! The examples under `kill -9`. Their members are the test, started again with [`ARGS`].
+//! The examples under `kill -9`.
 
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use crate::group::{Group, ask};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
 use std::time::Duration;
-
-const ARGS: &str = "EXAMPLE_ARGS";
-
-/// Gets `SIGKILL` when it is dropped.
-struct Member(Child);
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
-}
-
-fn ask(address: &str, line: &str) -> String {
-    for _ in 0..1_000 {
-        let answer = TcpStream::connect(address).and_then(|mut socket| {
-            socket.write_all(format!("{line}\n").as_bytes())?;
-            io::read_to_string(socket)
-        });
-        match answer {
-            Ok(answer) if !answer.starts_with("error") => return answer.trim_end().into(),
-            _ => std::thread::sleep(Duration::from_millis(50)),
-        }
-    }
-    panic!("{address} does not answer {line:?}")
-}
-
-struct Group {
-    test: &'static str,
-    dir: tempfile::TempDir,
-    at: [String; 3],
-}
-
-impl Group {
-    /// In a member's process, this runs the example instead of returning.
-    fn new<E: std::fmt::Display>(
-        test: &'static str,
-        example: fn(&[String]) -> Result<std::convert::Infallible, E>,
-    ) -> Self {
-        if let Ok(args) = std::env::var(ARGS) {
-            let Err(error) = example(&Vec::from_iter(args.lines().map(String::from)));
-            panic!("{error}");
-        }
-        // An address of loopback that other tests do not take ports from while a member is down.
-        let at = [0; 3]
-            .map(|_| TcpListener::bind("127.0.36.1:0").unwrap())
-            .map(|it| it.local_addr().unwrap().to_string());
-        Self { test, dir: tempfile::tempdir().unwrap(), at }
-    }
-
-    fn start(&self, n: usize) -> Member {
-        let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args([self.test, "--nocapture"]).current_dir(&self.dir).stdout(Stdio::null());
-        command.env(ARGS, format!("{}\n{}\n{n}\n{}", self.test, n + 1, self.at.join("\n")));
-        Member(command.spawn().unwrap())
-    }
-}
 
 /// The lines of a watch, after its confirmation.
 fn watch(address: &str, words: &str) -> impl Iterator<Item = String> + use<> {
@@ -84,7 +27,7 @@ fn watch(address: &str, words: &str) -> impl Iterator<Item = String> + use<> {
 
 #[test]
 fn the_store_keeps_keys_history_and_leases_through_kills() {
-    let group = Group::new("the_store_keeps", crate::store::run);
+    let group = Group::new("the_store_keeps", |args| crate::store::run(args, None));
     let at = &group.at;
     let start = |n| Some(group.start(n));
     let put = |n: usize, key: usize| ask(&at[n], &format!("put k/{key} v{key}"));

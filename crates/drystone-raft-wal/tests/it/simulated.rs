@@ -1,55 +1,39 @@
 //! Power cuts, failing disks, lost and reordered messages, and changes of the members, from a seed.
 
-use drystone_raft_wal::raft::{ConfChange, ConfChangeKind, MessageKind};
+use crate::history::{Files, History};
+use drystone_raft_wal::raft::{ConfChange, ConfChangeKind};
 use drystone_raft_wal::wal::Disk as _;
 use drystone_raft_wal::wal::testing::{CrashMode, Op, SimDisk};
-use drystone_raft_wal::{
-    Bytes, Config, DurableReplica, Entry, Error, MemberId, Message, StateMachine,
-};
+use drystone_raft_wal::{Config, DurableReplica, Error, MemberId, Message};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-/// All commands, one after the other.
-#[derive(Debug, Default)]
-struct History(Vec<u8>);
-
-impl StateMachine for History {
-    fn apply(&mut self, entry: &Entry) {
-        self.0.extend(&entry.data);
-    }
-
-    fn snapshot(&self) -> Bytes {
-        self.0.clone().into()
-    }
-
-    fn restore(&mut self, snapshot: Bytes) -> std::io::Result<()> {
-        self.0 = snapshot.into();
-        Ok(())
-    }
-
-    /// The context is as long as the longest history was when the read began.
-    fn read_ready(&mut self, context: Bytes) {
-        assert!(self.0.len() >= context.len(), "a stale read");
-    }
-}
-
-fn open(disk: &SimDisk, n: usize, seed: u64) -> Result<DurableReplica<History>, Error> {
+fn open(
+    disk: &SimDisk,
+    n: usize,
+    seed: u64,
+    files: Option<&Files>,
+) -> Result<DurableReplica<History>, Error> {
     let mut config = Config::new("test", n as u64 + 1, 1..=3);
     (config.disk, config.seed) = (Arc::new(disk.clone()), Some(seed));
     (config.snapshot_entries, config.wal.segment_bytes) = (4, 4096);
-    DurableReplica::open("/m", config, History::default())
+    // A state on disk keeps up to three times as much log for a peer that is behind.
+    config.snapshot_bytes = 1_000;
+    DurableReplica::open("/m", config, History::open(files))
 }
 
 /// Returns how many snapshots were sent. The mutant loses synced writes in one power cut.
-fn run(seed: u64, is_mutant: bool) -> usize {
+fn run(seed: u64, is_on_disk: bool, is_mutant: bool) -> usize {
     let rng = &mut StdRng::seed_from_u64(seed);
     let mut disks = [0; 4].map(|_| SimDisk::new(rng.random()));
+    let files = [0; 4].map(|_| is_on_disk.then(Files::default));
     let mut earlier = None;
     let mut members: [Option<DurableReplica<History>>; 4] = Default::default();
     let (mut network, mut longest, mut snapshots) = (Vec::<Message>::new(), Vec::new(), 0);
+    let mut late = Vec::<Message>::new();
     for step in 0..16_000_u16 {
         if is_mutant && step == 12_000 {
             earlier = Some(disks.each_ref().map(|disk| disk.fork(seed)));
@@ -61,7 +45,7 @@ fn run(seed: u64, is_mutant: bool) -> usize {
         let Some(member) = &mut members[n] else {
             if rng.random_bool(0.02) {
                 let injected = disks[n].injected();
-                let opened = open(&disks[n], n, rng.random());
+                let opened = open(&disks[n], n, rng.random(), files[n].as_ref());
                 assert!(
                     opened.is_ok() || disks[n].injected() != injected,
                     "seed {seed}: {opened:?}"
@@ -72,12 +56,16 @@ fn run(seed: u64, is_mutant: bool) -> usize {
             continue;
         };
         let id = member.id();
+        network.extend(late.extract_if(.., |it| it.to == id && rng.random_bool(0.02)));
         for message in
             Vec::from_iter(network.extract_if(.., |it| it.to == id && rng.random_bool(0.8)))
         {
             if !has_faults || rng.random_bool(0.9) {
-                snapshots += usize::from(message.kind == MessageKind::Snapshot);
+                snapshots += usize::from(message.snapshot.is_some());
                 let _ = member.step(Message::decode(message.encode()).unwrap());
+                if has_faults && rng.random_bool(0.05) {
+                    late.push(message);
+                }
             }
         }
         match rng.random_range(0..400) {
@@ -97,13 +85,20 @@ fn run(seed: u64, is_mutant: bool) -> usize {
                 [Op::Write, Op::SyncData, Op::Create][rng.random_range(0..3)],
                 rng.random_range(1..4),
             ),
+            132..140 => member.machine.sync(),
             _ => {}
         }
         let advanced = member.advance(|message| network.push(message));
-        assert!(!matches!(advanced, Err(Error::Offer(_))), "seed {seed}: {advanced:?}");
-        if !longest.starts_with(&member.machine.0) {
-            assert!(member.machine.0.starts_with(&longest), "seed {seed}: the histories differ");
-            longest.clone_from(&member.machine.0);
+        assert!(
+            !matches!(advanced, Err(Error::Offer(_) | Error::DiskState(_))),
+            "seed {seed}: {advanced:?}"
+        );
+        if !longest.starts_with(&member.machine.commands) {
+            assert!(
+                member.machine.commands.starts_with(&longest),
+                "seed {seed}: the histories differ"
+            );
+            longest.clone_from(&member.machine.commands);
         }
         let cuts_all = has_faults && rng.random_bool(0.0005);
         for m in (0..4).filter(|m| cuts_all || *m == n && advanced.is_err()) {
@@ -114,7 +109,7 @@ fn run(seed: u64, is_mutant: bool) -> usize {
     assert!(longest.len() > 100, "seed {seed}");
     for member in &members[..3] {
         assert!(
-            member.as_ref().unwrap().machine.0 == longest,
+            member.as_ref().unwrap().machine.commands == longest,
             "seed {seed}: a member stays behind"
         );
     }
@@ -123,25 +118,52 @@ fn run(seed: u64, is_mutant: bool) -> usize {
 
 #[test]
 fn what_was_applied_is_never_lost_or_changed() {
-    assert!((0..30).map(|seed| run(seed, false)).sum::<usize>() > 30);
+    for is_on_disk in [false, true] {
+        assert!((0..30).map(|seed| run(seed, is_on_disk, false)).sum::<usize>() > 30);
+    }
 }
 
 #[test]
 #[should_panic = "the histories differ"]
 fn the_checker_finds_lost_writes() {
-    run(0, true);
+    run(0, false, true);
 }
 
 #[test]
 fn a_damaged_snapshot_and_the_directory_of_another_member_or_group_are_refused() {
     let disk = SimDisk::new(1);
-    open(&disk, 0, 0).unwrap();
-    assert!(matches!(open(&disk, 1, 0), Err(Error::Wal(_))));
+    open(&disk, 0, 0, None).unwrap();
+    assert!(matches!(open(&disk, 1, 0, None), Err(Error::Wal(_))));
     let mut other = Config::new("other", 1, 1..=3);
     other.disk = Arc::new(disk.clone());
     assert!(matches!(DurableReplica::open("/m", other, History::default()), Err(Error::Wal(_))));
     assert!(disk.flip_bit("/m/snapshots/0".as_ref(), 5, 1));
-    assert!(matches!(open(&disk, 0, 0), Err(Error::Snapshot { .. })));
+    assert!(matches!(open(&disk, 0, 0, None), Err(Error::Snapshot { .. })));
+}
+
+#[test]
+fn files_that_do_not_fit_the_log_are_refused() {
+    let open = |disk: &SimDisk, files: Option<&Files>| {
+        let mut config = Config::new("test", 1, [1]);
+        (config.disk, config.snapshot_entries) = (Arc::new(disk.clone()), 2);
+        DurableReplica::open("/m", config, History::open(files))
+    };
+    let (disk, files) = (SimDisk::new(1), Files::default());
+    let mut member = open(&disk, Some(&files)).unwrap();
+    while member.propose("a").is_err() {
+        member.tick();
+        member.advance(drop).unwrap();
+    }
+    member.advance(drop).unwrap();
+    drop(member);
+
+    let (new_disk, new_files) = (SimDisk::new(2), Files::default());
+    for _ in 0..2 {
+        for (disk, files) in [(&disk, None), (&disk, Some(&new_files)), (&new_disk, Some(&files))] {
+            assert!(matches!(open(disk, files), Err(Error::Mismatch { .. })));
+        }
+    }
+    assert_eq!(open(&disk, Some(&files)).unwrap().machine.commands, b"a");
 }
 
 #[test]
@@ -166,7 +188,7 @@ fn a_truncated_log_never_costs_the_snapshot() {
     let states = (0..whole.len()).step_by(16).map(|length| {
         let copy = disk.fork(1);
         copy.set_contents(&log, &whole[..length]);
-        open(&copy).ok().map(|it| it.machine.0)
+        open(&copy).ok().map(|it| it.machine.commands)
     });
     assert_eq!(BTreeSet::from_iter(states), [None, Some(b"a".to_vec())].into());
 }

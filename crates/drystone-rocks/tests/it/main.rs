@@ -17,6 +17,8 @@ mod promises;
 #[cfg(test)]
 mod purge;
 #[cfg(test)]
+mod replicated;
+#[cfg(test)]
 mod suite;
 #[cfg(test)]
 mod syncs;

@@ -2,7 +2,6 @@
 //!
 //! The requests are generated from the method table and the gateway's routes, so new ones are covered too.
 
-use super::cgroup::Cgroup;
 use super::proxy::Proxy;
 use super::receivers::{ASKS, ENCODINGS, KEY, PACES, Receiver};
 use super::{flood, ordinary, overload};
@@ -11,6 +10,7 @@ use drystone_api::frames::framed;
 use drystone_api::methods::{Field, Form, Method, Shape};
 use drystone_client::{Client, Config};
 use drystone_cluster::process::anonymous_bytes;
+use drystone_process::Cgroup;
 use drystone_process::{Process, Urls};
 use prost::encoding::bytes::encode;
 use prost_reflect::{DescriptorPool, MessageDescriptor};
@@ -351,7 +351,7 @@ fn no_receiver_exhausts_a_member_or_disturbs_another_client() {
 #[ignore = "needs root and several minutes"]
 fn no_flood_of_any_method_gets_a_member_killed_in_256_mib() {
     let cgroup = Cgroup::create(LIMIT_BYTES);
-    withstands(cgroup.drystone(), |target, proxy| {
+    withstands(cgroup.command(DRYSTONE), |target, proxy| {
         overload::upload_directly_and_through(target, proxy);
         target.outlast_receivers(1);
         target.attack_everything(|_| true, proxy);
