@@ -120,6 +120,10 @@ pub struct PodsArgs {
     #[arg(long, default_value_t = 0)]
     #[doc(hidden)]
     pub gets: u32,
+    /// Write pods as random bytes, which is how they look when Kubernetes encrypts them.
+    #[arg(long)]
+    #[doc(hidden)]
+    pub encrypted: bool,
     /// Compact the history of the whole store at this interval, such as 5m, keeping the most recent
     /// interval.
     #[arg(long, value_parser = parse_interval)]

@@ -40,7 +40,8 @@ impl Pods {
             return Err(Error::TooManyPods { max: PODS_MAX });
         }
         let nodes = u64::from(args.nodes);
-        let (pods, leases) = Objects::load(common.seed, nodes);
+        let (mut pods, leases) = Objects::load(common.seed, nodes);
+        pods.is_encrypted = args.encrypted;
         let pods = Arc::new(Resource::new(env, "pods/", pods, common.keys));
         let leases = Arc::new(Resource::new(env, "leases/", leases, nodes));
         Ok(Pods { env: env.clone(), args, pods, leases })

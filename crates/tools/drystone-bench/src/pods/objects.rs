@@ -91,6 +91,7 @@ pub(super) struct Objects {
     kind: Kind,
     templates: Vec<Template>,
     seed: u64,
+    pub(super) is_encrypted: bool,
 }
 
 impl Objects {
@@ -99,9 +100,8 @@ impl Objects {
         let mut bytes = Vec::new();
         flate2::read::GzDecoder::new(FILE).read_to_end(&mut bytes).expect("the file is built in");
         let file = File::decode(&bytes[..]).expect("the file is built in");
-        let seed = mix(seed);
-        let pods = Objects { kind: Kind::Pod { nodes }, templates: file.pods, seed };
-        (pods, Objects { kind: Kind::Lease, templates: file.leases, seed })
+        let objects = |kind, templates| Objects { kind, templates, seed: mix(seed), is_encrypted: false };
+        (objects(Kind::Pod { nodes }, file.pods), objects(Kind::Lease, file.leases))
     }
 
     /// The key, without a prefix.
@@ -118,6 +118,13 @@ impl Objects {
         let mut text = Vec::with_capacity(template.text.len() + spare);
         text.extend_from_slice(&template.text);
         self.vary(template, index, version, &mut text);
+        if self.is_encrypted {
+            let mut random = mix(index ^ self.seed).wrapping_add(version);
+            for chunk in text[template.key_len as usize..].chunks_mut(8) {
+                random = mix(random);
+                chunk.copy_from_slice(&random.to_le_bytes()[..chunk.len()]);
+            }
+        }
         (text, template.key_len as usize)
     }
 
@@ -239,6 +246,17 @@ mod tests {
         assert!(pods.templates.len() >= 20);
         let bytes: usize = pods.templates.iter().map(|it| it.text.len()).sum();
         assert!((10_000..20_000).contains(&(bytes / pods.templates.len())));
+    }
+
+    #[test]
+    fn encrypted_versions_have_only_their_key_and_size_in_common() {
+        let (mut pods, _) = Objects::load(1, 10);
+        let (plain, key_len) = pods.text(5, 1, 0);
+        pods.is_encrypted = true;
+        let [first, second] = [1, 2].map(|version| pods.text(5, version, 0).0);
+        assert_eq!((first.len(), &first[..key_len]), (plain.len(), &plain[..key_len]));
+        let equal = first.iter().zip(&second).skip(key_len).filter(|(a, b)| a == b).count();
+        assert!(equal < first.len() / 100);
     }
 
     #[test]
