@@ -132,7 +132,9 @@ impl Claim {
     pub(super) async fn reach_front(&self) -> Result<(), Error> {
         loop {
             let (in_front, revision) = self.in_front(1).await?;
-            let Some(nearest) = in_front.first() else { return Ok(()) };
+            let Some(nearest) = in_front.first() else {
+                return self.key.lease.end_patience().await;
+            };
             self.key
                 .lease
                 .while_alive(self.key.line.wait_for_change(&nearest.key, revision))

@@ -32,6 +32,7 @@ impl Session {
         let Ok(turn) = self.lease.turn(name.as_ref()).try_lock_owned() else { return Ok(None) };
         let claim = Claim::create(self, name.as_ref(), b"", turn).await?;
         if claim.in_front(1).await?.0.is_empty() {
+            self.lease.end_patience().await?;
             return Ok(Some(LockGuard(claim)));
         }
         claim.release().await.map(|()| None)

@@ -1,6 +1,7 @@
 //! A lease that is renewed in the background.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -31,7 +32,10 @@ pub struct Session {
 pub(super) struct Lease {
     pub(super) kv: Kv,
     pub(super) id: i64,
+    ttl: Duration,
     expires: Mutex<Instant>,
+    /// Whether it is a [patient session](Kv::patient_session) that has acquired nothing yet.
+    outlasts_outages: AtomicBool,
     ended: CancellationToken,
     revoked: tokio::sync::OnceCell<()>,
     /// A session has one key for each name of a lock, so its own tasks take turns by these.
@@ -43,6 +47,19 @@ impl Kv {
     /// should be long enough to cover an election and a failover: at least 10 s with the server's
     /// defaults.
     pub async fn session(&self, ttl: Duration) -> Result<Session, Error> {
+        self.start_session(ttl, false).await
+    }
+
+    /// Like [`Kv::session`], for a program that waits for one lock or election, as `etcdctl lock` does.
+    ///
+    /// While it waits, the session outlasts an outage of any length, if the cluster still has its lease afterwards. Once
+    /// it has acquired something, it is lost after a TTL without a renewal, like any other session. Dropping it lets the
+    /// lease expire; only [`Session::close`] revokes it.
+    pub async fn patient_session(&self, ttl: Duration) -> Result<Session, Error> {
+        self.start_session(ttl, true).await
+    }
+
+    async fn start_session(&self, ttl: Duration, is_patient: bool) -> Result<Session, Error> {
         let ttl = i64::try_from(ttl.as_millis().div_ceil(1_000)).unwrap_or(i64::MAX);
         let mut sent = Instant::now();
         let granted = self.client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await?;
@@ -59,12 +76,14 @@ impl Kv {
         let lease = Arc::new(Lease {
             kv: self.clone(),
             id: granted.id,
+            ttl,
             expires: Mutex::new(sent + ttl),
+            outlasts_outages: is_patient.into(),
             ended: CancellationToken::new(),
             revoked: tokio::sync::OnceCell::new(),
             turns: Mutex::default(),
         });
-        tokio::spawn(lease.clone().run(ttl));
+        tokio::spawn(lease.clone().run(!is_patient));
         Ok(Session { _end_on_drop: Arc::new(lease.ended.clone().drop_guard()), lease })
     }
 }
@@ -95,7 +114,26 @@ impl Session {
 
 impl Lease {
     pub(super) fn is_alive(&self) -> bool {
-        !self.ended.is_cancelled() && Instant::now() < *self.expires.lock()
+        !self.ended.is_cancelled() && !self.time_left().is_zero()
+    }
+
+    /// How long the session can do without a renewal.
+    fn time_left(&self) -> Duration {
+        if self.outlasts_outages.load(Ordering::SeqCst) {
+            return Duration::MAX;
+        }
+        *self.expires.lock() - Instant::now()
+    }
+
+    /// Call before a lock is handed out. A holder must give up before the cluster ends its lease.
+    pub(super) async fn end_patience(&self) -> Result<(), Error> {
+        // After an outage, the turn can come before the next renewal, without which the lock would be lost at once.
+        let is_stale = || *self.expires.lock() - Instant::now() < self.ttl / 3;
+        while self.outlasts_outages.load(Ordering::SeqCst) && is_stale() {
+            self.ended.run_until_cancelled(sleep(RENEW_PAUSE)).await.ok_or(Error::SessionLost)?;
+        }
+        self.outlasts_outages.store(false, Ordering::SeqCst);
+        Ok(())
     }
 
     /// Runs `work` until it is done or the session ends.
@@ -122,31 +160,33 @@ impl Lease {
         })
     }
 
-    async fn run(self: Arc<Self>, ttl: Duration) {
-        match self.ended.run_until_cancelled(self.renew(ttl)).await {
+    async fn run(self: Arc<Self>, revokes: bool) {
+        match self.ended.run_until_cancelled(self.renew()).await {
             Some(error) => {
                 self.ended.cancel();
                 tracing::warn!(lease = self.id, %error, "lost a session");
                 metrics::counter!("drystone_client_sessions_lost_total").increment(1);
             }
             // If this fails, the lease expires.
-            None => drop(self.revoke().await),
+            None if revokes => drop(self.revoke().await),
+            None => {}
         }
     }
 
     /// Renews the lease until that fails for good.
-    async fn renew(&self, ttl: Duration) -> Error {
+    async fn renew(&self) -> Error {
+        let ttl = self.ttl;
         let mut keeper = self.kv.client.keep_alive(self.id);
         loop {
             let expires = *self.expires.lock();
             sleep_until(expires - ttl * 2 / 3).await;
             let sent = Instant::now();
             // The time that is left allows tries at three members.
-            match keeper.renew_within((ttl / 4).min(expires - sent)).await {
+            match keeper.renew_within((ttl / 4).min(self.time_left())).await {
                 answer if !self.is_alive() => return answer.err().unwrap_or(Error::Deadline),
                 Ok(1..) => *self.expires.lock() = sent + ttl,
                 Ok(_) => return Error::SessionLost,
-                Err(_) => sleep(RENEW_PAUSE.min(expires - Instant::now())).await,
+                Err(_) => sleep(RENEW_PAUSE.min(self.time_left())).await,
             }
         }
     }

@@ -1,19 +1,13 @@
-//! `lock` and `elect`: queues ordered by create revision, as in etcd's client library. They are
-//! compatible with the lock and election services and with other clients.
-//!
-//! This does not use `drystone_client::Session`, which gives up after one TTL without a response. As with
-//! etcdctl, a waiter here survives a longer outage if the cluster still has its lease.
+//! `lock` and `elect`, with etcdctl's output and messages. The client's `Session` does the queueing.
 
 use std::process::{Command as Process, Stdio};
+use std::time::Duration;
 
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
-use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
-use drystone_api::etcdserverpb::request_op::Request as Op;
 use drystone_api::mvccpb::{KeyValue, event::EventType};
 use drystone_client::{Client, Error, WatchOptions};
-use tokio::task::JoinHandle;
 
 use crate::context::{Context, Limit, Session};
 use crate::exit::{Exit, Failure};
@@ -23,6 +17,7 @@ use crate::signals::Signals;
 
 /// etcd's session TTL in seconds, for elections and for a `--ttl` that is not positive.
 const DEFAULT_TTL_SECONDS: i64 = 60;
+const LOCK_EXPIRED: &str = "mutex: session is expired";
 
 pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let Some((name, command)) = context.args().split_first() else {
@@ -30,28 +25,21 @@ pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
             "lock takes a lock name argument and an optional command to execute",
         ));
     };
-    let queue = Queue::of(name);
-    let command = command.to_vec();
+    let (name, command) = (name.clone(), command.to_vec());
     let ttl = context.flags.int("ttl");
     // With a command, nothing is printed.
     let formats = if command.is_empty() { RPC } else { ANY };
     let session = context.session(formats, Limit::None).await?;
     let mut signals = Signals::new()?;
-    let mut place = QueueEntry::new(&session.client, queue, ttl).await?;
-    place.take(Bytes::new(), &mut signals, "mutex: session is expired").await?;
+    let place = QueueEntry::new(&session.client, &name, ttl).await?;
+    let _lock = place.take(place.lease.lock(&name), &mut signals, LOCK_EXPIRED).await?;
     if !command.is_empty() {
         let ran = place.run(command).await;
         place.leave().await?;
         return ran;
     }
     place.show(context, &session, "lock lost on init").await?;
-    tokio::select! {
-        () = signals.received() => {
-            place.leave().await?;
-            Ok(Exit::SUCCESS)
-        }
-        () = place.lost() => Err(Failure::new(Exit::ERROR, "session expired")),
-    }
+    place.hold(&mut signals, "session expired").await
 }
 
 pub(crate) async fn elect(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -65,32 +53,23 @@ pub(crate) async fn elect(context: &mut Context<'_>) -> Result<Exit, Failure> {
             ));
         }
     };
-    let queue = Queue::of(name);
+    let name = name.clone();
     match (proposal, listen) {
         (None, false) => Err(Failure::arguments("no proposal argument but -l not set")),
         (Some(_), true) => Err(Failure::arguments("proposal given but -l is set")),
-        (None, true) => observe(context, queue).await,
-        (Some(proposal), false) => campaign(context, queue, proposal.into()).await,
+        (None, true) => observe(context, Queue::of(&name)).await,
+        (Some(proposal), false) => campaign(context, &name, &proposal).await,
     }
 }
 
-async fn campaign(
-    context: &mut Context<'_>,
-    queue: Queue,
-    proposal: Bytes,
-) -> Result<Exit, Failure> {
+async fn campaign(context: &mut Context<'_>, name: &[u8], proposal: &[u8]) -> Result<Exit, Failure> {
+    const EXPIRED: &str = "elect: session expired";
     let session = context.session(RPC, Limit::None).await?;
     let mut signals = Signals::new()?;
-    let mut place = QueueEntry::new(&session.client, queue, DEFAULT_TTL_SECONDS).await?;
-    place.take(proposal, &mut signals, "elect: session expired").await?;
-    place.show(context, &session, "elect: session expired").await?;
-    tokio::select! {
-        () = signals.received() => {
-            place.leave().await?;
-            Ok(Exit::SUCCESS)
-        }
-        () = place.lost() => Err(Failure::new(Exit::ERROR, "elect: session expired")),
-    }
+    let place = QueueEntry::new(&session.client, name, DEFAULT_TTL_SECONDS).await?;
+    let _lead = place.take(place.lease.campaign(name, proposal), &mut signals, EXPIRED).await?;
+    place.show(context, &session, EXPIRED).await?;
+    place.hold(&mut signals, EXPIRED).await
 }
 
 /// Prints the current leader and all later ones, until a signal arrives.
@@ -178,12 +157,6 @@ impl Queue {
         Queue { prefix: [name, b"/"].concat().into() }
     }
 
-    /// As in etcd: the lease in hexadecimal, with its sign.
-    fn own_key(&self, lease: i64) -> Bytes {
-        let sign = if lease < 0 { "-" } else { "" };
-        [&self.prefix[..], format!("{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into()
-    }
-
     /// All keys. The prefix ends in `/`, so its range end is the same with a `0`.
     fn whole(&self) -> pb::RangeRequest {
         let mut end = self.prefix.to_vec();
@@ -202,104 +175,56 @@ impl Queue {
             ..self.whole()
         }
     }
-
-    /// The last key created at `made_max` or before.
-    fn last_before(&self, made_max: i64) -> pb::RangeRequest {
-        pb::RangeRequest {
-            sort_target: SortTarget::Create.into(),
-            sort_order: SortOrder::Descend.into(),
-            limit: 1,
-            max_create_revision: made_max,
-            ..self.whole()
-        }
-    }
 }
 
-/// A key in a queue, with a lease of its own that is kept alive.
+/// A key in a queue, with a lease of its own.
 struct QueueEntry {
     client: Client,
-    queue: Queue,
+    lease: drystone_client::Session,
     key: Bytes,
-    lease: i64,
-    /// A revision at which this key was first in the queue. It grows from holder to holder, also with etcdctl.
-    acquired: i64,
-    keeper: JoinHandle<()>,
-}
-
-impl Drop for QueueEntry {
-    fn drop(&mut self) {
-        self.keeper.abort();
-    }
 }
 
 impl QueueEntry {
-    async fn new(client: &Client, queue: Queue, ttl: i64) -> Result<QueueEntry, Failure> {
+    async fn new(client: &Client, name: &[u8], ttl: i64) -> Result<QueueEntry, Failure> {
         let ttl = if ttl > 0 { ttl } else { DEFAULT_TTL_SECONDS };
-        let grant = pb::LeaseGrantRequest { ttl, id: 0 };
-        let lease = client.lease_grant(grant).await?.id;
-        let mut keep = client.keep_alive(lease);
-        let keeper = tokio::spawn(async move { while let Ok(Some(_)) = keep.next().await {} });
-        let key = queue.own_key(lease);
-        Ok(QueueEntry { client: client.clone(), queue, key, lease, acquired: 0, keeper })
+        let lease = client.kv().patient_session(Duration::from_secs(ttl.unsigned_abs())).await?;
+        let key = [name, format!("/{:x}", lease.lease()).as_bytes()].concat().into();
+        Ok(QueueEntry { client: client.clone(), lease, key })
     }
 
-    /// Returns when the lease is no longer kept alive.
-    async fn lost(&mut self) {
-        let _ = (&mut self.keeper).await;
-    }
-
-    /// Joins the queue and waits until this key is the first. A signal meanwhile makes it leave.
-    async fn take(
-        &mut self,
-        value: Bytes,
+    /// Waits until this key is the first. A signal meanwhile makes it leave.
+    async fn take<T>(
+        &self,
+        acquire: impl Future<Output = Result<T, Error>>,
         signals: &mut Signals,
         if_expired: &str,
-    ) -> Result<(), Failure> {
-        let taken = tokio::select! {
-            taken = self.wait(value, if_expired) => taken,
-            () = signals.received() => Err(Failure::new(Exit::ERROR, "context canceled")),
+    ) -> Result<T, Failure> {
+        let failure = tokio::select! {
+            acquired = acquire => match acquired {
+                Ok(guard) => return Ok(guard),
+                Err(Error::SessionLost | Error::LockLost) => Failure::new(Exit::ERROR, if_expired),
+                Err(error) => Failure::call(&error),
+            },
+            () = signals.received() => Failure::new(Exit::ERROR, "context canceled"),
         };
-        if taken.is_err() {
-            // The error was reported already; the lease's expiry removes the key.
-            let _ = self.leave().await;
-        }
-        taken
+        // If this fails too, the lease's expiry removes the key.
+        let _ = self.leave().await;
+        Err(failure)
     }
 
-    async fn wait(&mut self, value: Bytes, if_expired: &str) -> Result<(), Failure> {
-        let failed = |error: Error| Failure::call(&error);
-        let key = self.key.clone();
-        let new = pb::Compare {
-            key: key.clone(),
-            target: CompareTarget::Create.into(),
-            result: CompareResult::Equal.into(),
-            target_union: Some(TargetUnion::CreateRevision(0)),
-            ..Default::default()
-        };
-        let put = pb::PutRequest { key, value, lease: self.lease, ..Default::default() };
-        let put = pb::RequestOp { request: Some(Op::RequestPut(put)) };
-        let txn = pb::TxnRequest { compare: vec![new], success: vec![put], ..Default::default() };
-        let entered = self.client.txn(txn).await.map_err(failed)?;
-        // The lease was created for this key, so the key cannot have existed before.
-        let created = revision(entered.header.as_ref());
-
-        loop {
-            let older = self.queue.last_before(created - 1);
-            let older = self.client.range(older).await.map_err(failed)?;
-            let from = revision(older.header.as_ref());
-            let Some(before) = older.kvs.into_iter().next() else { break };
-            wait_for_delete(&self.client, before.key, from).await.map_err(failed)?;
+    /// Keeps the first place until a signal arrives.
+    async fn hold(&self, signals: &mut Signals, if_expired: &str) -> Result<Exit, Failure> {
+        tokio::select! {
+            () = signals.received() => self.leave().await.map(|()| Exit::SUCCESS),
+            () = self.lease.lost() => Err(Failure::new(Exit::ERROR, if_expired)),
         }
+    }
 
-        // The lease may have expired during the wait.
-        let own =
-            pb::RangeRequest { key: self.key.clone(), count_only: true, ..Default::default() };
-        let own = self.client.range(own).await.map_err(failed)?;
-        self.acquired = revision(own.header.as_ref());
-        match own.count {
-            0 => Err(Failure::new(Exit::ERROR, if_expired)),
-            _ => Ok(()),
-        }
+    /// Reads this key, which must still exist.
+    async fn read(&self, otherwise: &str) -> Result<pb::RangeResponse, Failure> {
+        let own = pb::RangeRequest { key: self.key.clone(), ..Default::default() };
+        let found = self.client.range(own).await?;
+        if found.kvs.is_empty() { Err(Failure::new(Exit::ERROR, otherwise)) } else { Ok(found) }
     }
 
     /// Prints this key. If the output fails, the command ends, so it deletes the key.
@@ -309,12 +234,7 @@ impl QueueEntry {
         session: &Session,
         otherwise: &str,
     ) -> Result<(), Failure> {
-        let own = pb::RangeRequest { key: self.key.clone(), ..Default::default() };
-        let found = self.client.range(own).await?;
-        if found.kvs.is_empty() {
-            return Err(Failure::new(Exit::ERROR, otherwise));
-        }
-
+        let found = self.read(otherwise).await?;
         let shown = context.show(session, Answer::Get(&found, GetStyle { value_only: false }));
         if shown.is_err() {
             // If this fails too, the lease's expiry removes the key.
@@ -323,7 +243,7 @@ impl QueueEntry {
         shown
     }
 
-    /// Deletes this key.
+    /// Deletes this key, also after the session is lost: the cluster may still have its lease.
     async fn leave(&self) -> Result<(), Failure> {
         let delete = pb::DeleteRangeRequest { key: self.key.clone(), ..Default::default() };
         self.client.delete_range(delete).await.map(drop).map_err(|e| Failure::call(&e))
@@ -336,8 +256,11 @@ impl QueueEntry {
         let Some(program) = args.next() else { return Ok(Exit::SUCCESS) };
         let mut process = Process::new(&program);
         process.args(args).stdin(Stdio::null());
+
+        // A revision at which this key was first in the queue. It grows from holder to holder, also with etcdctl.
+        let acquired = revision(self.read(LOCK_EXPIRED).await?.header.as_ref());
         let key = String::from_utf8_lossy(&self.key).into_owned();
-        for (name, value) in [("ETCD_LOCK_KEY", key), ("ETCD_LOCK_REV", self.acquired.to_string())]
+        for (name, value) in [("ETCD_LOCK_KEY", key), ("ETCD_LOCK_REV", acquired.to_string())]
         {
             // Existing variables take precedence, as in etcdctl.
             if std::env::var_os(name).is_none() {
@@ -372,33 +295,9 @@ fn not_run(program: &std::ffi::OsStr, error: &std::io::Error) -> String {
     }
 }
 
-/// Waits until a key is deleted at `from` or later; may return early when the history was
-/// compacted.
-async fn wait_for_delete(client: &Client, key: Bytes, from: i64) -> Result<(), Error> {
-    let watch = pb::WatchCreateRequest { key, start_revision: from, ..Default::default() };
-    let mut watch = client.watch(watch, WatchOptions::default());
-    while let Some(response) = watch.next().await? {
-        if response.events.iter().any(|event| event.is_delete()) {
-            return Ok(());
-        }
-        if response.canceled && response.compact_revision == 0 {
-            return Err(Error::Lost { message: response.cancel_reason });
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn keys_are_named_as_etcdctl_names_them() {
-        let queue = Queue::of(b"L");
-        assert_eq!(queue.own_key(0x12c8_a1f9_6b3e_8a53), "L/12c8a1f96b3e8a53");
-        assert_eq!(queue.own_key(-31), "L/-1f");
-        assert_eq!((queue.whole().key, queue.whole().range_end), ("L/".into(), "L0".into()));
-    }
 
     #[test]
     fn a_program_that_is_not_there() {
