@@ -55,9 +55,8 @@ pub fn lacks_inodes(dir: &Path) -> bool {
 #[doc(hidden)]
 #[must_use]
 pub fn with_inode_advice(mut error: String, data_dir: Option<&Path>) -> String {
-    // RocksDB reports some failures without their cause.
-    let may_be_full = error.contains("No space left") || error.contains("in the background");
-    if may_be_full && (data_dir.is_some_and(lacks_inodes) || any_pinned(lacks_inodes)) {
+    // Whatever the error says, because RocksDB reports some failures without their cause.
+    if data_dir.is_some_and(lacks_inodes) || any_pinned(lacks_inodes) {
         error.push_str(
             "; the file system has run out of inodes (see `df -i`). Delete files that are not \
              needed, or use a file system with more inodes",

@@ -28,6 +28,7 @@ struct WatchCommand {
     command: Vec<Vec<u8>>,
 }
 
+const PREFIX_WITH_END: &str = "`range_end` and `--prefix` are mutually exclusive";
 const BAD_COUNT: &str = "bad number of arguments";
 
 pub(crate) async fn watch(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -35,7 +36,10 @@ pub(crate) async fn watch(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let env = WatchEnv::read(context);
     let order = match interactive {
         true => None,
-        false => Some(order(&context.flags, &env).map_err(Failure::arguments)?),
+        false => {
+            let order = order(&context.flags, &env).map_err(Failure::arguments)?;
+            Some(order.ok_or_else(|| Failure::arguments(PREFIX_WITH_END))?)
+        }
     };
     let settings = context.settings(RPC, Limit::None, true)?;
     let session = context.open(&settings).await?;
@@ -63,8 +67,9 @@ impl WatchEnv {
     }
 }
 
-/// Combines arguments and environment.
-fn order(flags: &Values, env: &WatchEnv) -> Result<WatchCommand, String> {
+/// Combines arguments and environment. Returns `None` for the mistake in [`PREFIX_WITH_END`], after which an interactive
+/// session goes on.
+fn order(flags: &Values, env: &WatchEnv) -> Result<Option<WatchCommand>, String> {
     let split = flags.dash.unwrap_or(flags.args.len());
     let (keys, command) = flags.args.split_at(split);
     if flags.dash.is_some() && command.is_empty() {
@@ -90,10 +95,10 @@ fn order(flags: &Values, env: &WatchEnv) -> Result<WatchCommand, String> {
         (_, None) => return Err(BAD_COUNT.to_owned()),
     };
     if prefix && end.is_some() {
-        return Err("`range_end` and `--prefix` are mutually exclusive".to_owned());
+        return Ok(None);
     }
     let (key, range_end) = bounds(key, end, prefix, false);
-    Ok(WatchCommand { key, range_end, command: command.to_vec() })
+    Ok(Some(WatchCommand { key, range_end, command: command.to_vec() }))
 }
 
 /// An event of a watch, with the command to run for it.
@@ -241,12 +246,9 @@ fn execute_line(
                 WATCH.iter().filter(|flag| flag.name != "interactive").copied().collect();
             let flags = Values::read(&known, &args[1..])
                 .map_err(|error| Failure::arguments(error.to_string()))?;
-            match order(&flags, env) {
-                Ok(order) => running.start(session, &flags, order),
-                Err(reason) if reason.starts_with('`') => {
-                    context.err(format!("Invalid command {shown} ({reason})"));
-                }
-                Err(reason) => return Err(Failure::arguments(reason)),
+            match order(&flags, env).map_err(Failure::arguments)? {
+                Some(order) => running.start(session, &flags, order),
+                None => context.err(format!("Invalid command {shown} ({PREFIX_WITH_END})")),
             }
         }
         Some(_) => context.err(format!("Invalid command {shown} (only support watch)")),
