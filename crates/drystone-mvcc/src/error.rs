@@ -36,7 +36,7 @@ pub enum OpError {
     /// [ro]: crate::Snapshot::txn_read_only
     #[error("a read-only transaction contains writes")]
     NotReadOnly,
-    /// Transactions are nested deeper than [`TXN_DEPTH_MAX`](crate::validate::TXN_DEPTH_MAX).
+    /// Transactions are nested deeper than [`RECURSION_MAX`](crate::validate::RECURSION_MAX).
     #[error("transactions are nested too deeply")]
     TooDeep,
     /// A put would take a prefix above its quota.

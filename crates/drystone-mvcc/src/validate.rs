@@ -11,11 +11,15 @@ use drystone_types::{KeyRange, RangeEnd};
 #[cfg(test)]
 mod tests;
 
-/// The maximum nesting depth of transactions, including the outermost.
+/// How deep this crate recurses into nested transactions, including the outermost. It protects the stack.
 ///
-/// etcd bounds the depth by the budget of operations alone, 128 by default; protobuf decoders
-/// give up at 100 messages, which are 50 transactions.
-pub const TXN_DEPTH_MAX: usize = 64;
+/// This is not the limit that a server's clients see. That one is lower, because protobuf decoders give up earlier:
+/// see `drystone_api::limits::TXN_DEPTH_MAX`.
+pub const RECURSION_MAX: usize = 64;
+
+/// The former name of [`RECURSION_MAX`].
+#[deprecated(note = "use `RECURSION_MAX`, or `drystone_api::limits::TXN_DEPTH_MAX` for a server's limit")]
+pub const TXN_DEPTH_MAX: usize = RECURSION_MAX;
 
 /// Why a request is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -139,7 +143,7 @@ pub fn reuses_deleted_key(txn: &Txn) -> bool {
     reuses(txn, &mut Vec::new())
 }
 
-/// True when `txn` is nested no deeper than [`TXN_DEPTH_MAX`].
+/// True when `txn` is nested no deeper than [`RECURSION_MAX`].
 pub(crate) fn is_shallow(txn: &Txn) -> bool {
     fn fits(txn: &Txn, depth_left: usize) -> bool {
         depth_left > 0
@@ -148,12 +152,12 @@ pub(crate) fn is_shallow(txn: &Txn) -> bool {
                 _ => true,
             })
     }
-    fits(txn, TXN_DEPTH_MAX)
+    fits(txn, RECURSION_MAX)
 }
 
 fn check_ops(txn: &Txn, budget: usize, depth: usize) -> Result<(), InvalidRequest> {
     let ops = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
-    if ops > budget || depth > TXN_DEPTH_MAX {
+    if ops > budget || depth > RECURSION_MAX {
         return Err(InvalidRequest::TooManyOps);
     }
     if txn.compare.iter().any(|compare| compare.range.start.is_empty()) {

@@ -31,6 +31,9 @@ pub struct SnapshotMeta {
 
 /// A message from one member to another. Which fields are used depends on the kind, as in raftpb;
 /// the others are zero or empty.
+///
+/// Heartbeats and their responses also report stalls, in `index`, `log_term`, `reject` and `reject_hint`, which Raft
+/// ignores there. `docs/internals/leadership.md` describes them. A transport must pass on every field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
     /// The kind.

@@ -30,7 +30,7 @@ impl Store {
     /// [`OpError::FutureRevision`] and [`OpError::Compacted`] for a read, where a negative revision
     /// counts as compacted; [`OpError::KeyNotFound`], [`OpError::LeaseNotFound`] and [`OpError::PrefixFull`] for a put.
     /// Nothing has changed then. [`OpError::TooDeep`] when it is nested deeper than
-    /// [`TXN_DEPTH_MAX`](validate::TXN_DEPTH_MAX).
+    /// [`RECURSION_MAX`](validate::RECURSION_MAX).
     pub fn txn(
         &mut self,
         out: &mut Batch,

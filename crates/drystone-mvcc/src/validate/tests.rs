@@ -81,10 +81,10 @@ fn depth_is_bounded_whatever_the_budget() {
             ..Txn::default()
         })
     };
-    assert_eq!(txn(&nest(TXN_DEPTH_MAX), usize::MAX), Ok(()));
-    assert!(is_shallow(&nest(TXN_DEPTH_MAX)));
-    assert_eq!(txn(&nest(TXN_DEPTH_MAX + 1), usize::MAX), Err(TooManyOps));
-    assert!(!is_shallow(&nest(TXN_DEPTH_MAX + 1)));
+    assert_eq!(txn(&nest(RECURSION_MAX), usize::MAX), Ok(()));
+    assert!(is_shallow(&nest(RECURSION_MAX)));
+    assert_eq!(txn(&nest(RECURSION_MAX + 1), usize::MAX), Err(TooManyOps));
+    assert!(!is_shallow(&nest(RECURSION_MAX + 1)));
 }
 
 #[test]

@@ -32,14 +32,6 @@ fn plans_that_once_failed_run_clean() {
     }
 }
 
-/// Backup runs have no steps to save, so this one is kept by its seed.
-#[test]
-fn a_copy_that_differs_only_in_entries_without_an_id_begins_its_own_timeline() {
-    let attempt = drystone_sim::attempt(drystone_sim::Plan::draw(2021), None, false);
-    assert_eq!(drystone_sim::Scenario::of(2021), drystone_sim::Scenario::Backup);
-    assert!(attempt.finding.is_none(), "{:?}", attempt.finding);
-}
-
 #[test]
 fn a_kept_plan_outlives_settings_that_come_and_go() {
     let text = include_str!("../../testdata/kept-by-an-older-program.json");

@@ -96,6 +96,35 @@ async fn a_cluster_removes_nothing_of_another_one() {
     }
 }
 
+/// Regression: without a batch to compare, only the ID of the last request was compared. Lease expiries have none.
+#[tokio::test(start_paused = true)]
+async fn a_copy_that_differs_only_in_entries_without_an_id_begins_its_own_timeline() {
+    use drystone_api::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest, RequestHeader};
+    use drystone_api::prost::Message as _;
+
+    for (expired_in_copy, timelines) in [(2, 1), (3, 2)] {
+        let bucket = Bucket::new(Rules::default());
+        for expired in [2, expired_in_copy] {
+            let member = Member::new(1);
+            for (id, lease) in [(7, 1), (0, expired)] {
+                let request = InternalRaftRequest {
+                    header: Some(RequestHeader { id, ..Default::default() }),
+                    lease_revoke: Some(LeaseRevokeRequest { id: lease }),
+                    ..Default::default()
+                };
+                member.append_data(request.encode_to_vec());
+            }
+            member.apply();
+
+            let running = member.run(&bucket, config(3_600, 0));
+            sleep(5 * SECOND).await;
+            drop(running);
+            sleep(SECOND).await;
+        }
+        assert_eq!(listings(&bucket).await.len(), timelines);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_cluster_removes_its_own_earlier_timeline_in_small_requests() {
     let bucket = Bucket::new(Rules::default());

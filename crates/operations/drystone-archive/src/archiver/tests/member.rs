@@ -71,8 +71,12 @@ impl Member {
     }
 
     pub(super) fn append(&self, bytes: usize) {
+        self.append_data(noise(bytes));
+    }
+
+    pub(super) fn append_data(&self, data: Vec<u8>) {
         let index = self.last().next();
-        let entry = Entry { index, term: TERM, data: noise(bytes).into(), ..Entry::default() };
+        let entry = Entry { index, term: TERM, data: data.into(), ..Entry::default() };
         self.recent.appending(std::slice::from_ref(&entry), TERM, self.now());
         self.log.lock().entries.push(entry);
     }
