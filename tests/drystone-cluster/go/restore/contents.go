@@ -30,12 +30,12 @@ type contents struct {
 }
 
 // podValue is the end of a real pod. That has the status, in which pods differ most.
-func podValue(pods podgen.Generator, pod int) string {
-	value := pods.Value(pod, podgen.Ready)
+func podValue(pods []podgen.Template, pod int) string {
+	value := podgen.Value(pods, pod)
 	return string(value[len(value)-valueBytes:])
 }
 
-func (c cluster) fill(pods podgen.Generator) contents {
+func (c cluster) fill(pods []podgen.Template) contents {
 	ctx, cancel := patiently()
 	defer cancel()
 	client := c.Members[0].Client()

@@ -40,7 +40,7 @@ func main() {
 }
 
 func run() {
-	pods := podgen.Generator{Templates: podgen.ReadTemplates(*objects)}
+	pods := podgen.ReadTemplates(*objects)
 	c := startCluster()
 	log.Print("filling the store in ", c.Dir)
 	saved := c.fill(pods)

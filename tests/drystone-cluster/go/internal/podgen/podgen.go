@@ -1,10 +1,9 @@
-// Package podgen derives the stages of a pod's life from the running pods that ../../pods has saved.
+// Package podgen derives any number of pods from those that ../../pods has saved.
 package podgen
 
 import (
 	"bytes"
 	"compress/gzip"
-	cryptorand "crypto/rand"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -16,26 +15,11 @@ import (
 	"drystone/load/internal/must"
 )
 
-type Stage int
-
-const (
-	Pending Stage = iota
-	Scheduled
-	Starting
-	Running
-	Ready
-	Terminating
-)
-
-// WritesPerPod counts one write per stage, and the deletion.
-const WritesPerPod = int(Terminating) + 2
-
 // TemplatesPath is relative to the root of this module.
 const TemplatesPath = "../../../crates/tools/drystone-bench/src/pods/objects.pb.gz"
 
 const (
 	Prefix   = "/registry/pods/"
-	magic    = "k8s\x00"
 	replicas = 50
 	// So many workloads roll out at the same time.
 	rollouts = 20
@@ -44,35 +28,21 @@ const (
 // Scopes and forms of a template's variables: see ../../pods/template.go.
 const (
 	perWorkload = 0
-	perUpdate   = 3
 	varintForm  = 5
-)
-
-// Field numbers in Kubernetes' messages.
-const (
-	unknownRaw              = 2
-	podMetadata             = 1
-	podSpec                 = 2
-	podStatus               = 3
-	metadataManagedFields   = 17
-	specNodeName            = 10
-	statusPhase             = 1
-	statusContainerStatuses = 8
 )
 
 type field struct {
 	number  protowire.Number
 	varint  int
 	content []byte
-	encoded []byte
 }
 
 func fields(message []byte) (all []field) {
 	for len(message) > 0 {
 		number, kind, length := protowire.ConsumeField(message)
 		must.Do(protowire.ParseError(length))
-		f := field{number: number, encoded: message[:length]}
-		if value := f.encoded[protowire.SizeTag(number):]; kind == protowire.BytesType {
+		f := field{number: number}
+		if value := message[protowire.SizeTag(number):length]; kind == protowire.BytesType {
 			f.content, _ = protowire.ConsumeBytes(value)
 		} else {
 			varint, _ := protowire.ConsumeVarint(value)
@@ -81,19 +51,6 @@ func fields(message []byte) (all []field) {
 		all, message = append(all, f), message[length:]
 	}
 	return all
-}
-
-// without removes fields from the message at the end of a path of field numbers.
-func without(message []byte, isRemoved func(field) bool, path ...protowire.Number) (out []byte) {
-	for _, f := range fields(message) {
-		if len(path) > 0 && f.number == path[0] {
-			out = protowire.AppendTag(out, f.number, protowire.BytesType)
-			out = protowire.AppendBytes(out, without(f.content, isRemoved, path[1:]...))
-		} else if len(path) > 0 || !isRemoved(f) {
-			out = append(out, f.encoded...)
-		}
-	}
-	return out
 }
 
 // Template has the text, the length of the key in it, and then the variables.
@@ -110,17 +67,14 @@ func ReadTemplates(path string) (templates []Template) {
 }
 
 // fill returns a running pod with its own names, IDs and times.
-func (t Template) fill(pod int, s Stage) []byte {
+func (t Template) fill(pod int) []byte {
 	text := slices.Clone(t[0].content)
 	for index, variable := range t[2:] {
 		parts := fields(variable.content)
 		scope, form, length, places := parts[0].varint, parts[1].varint, parts[2].varint, parts[3:]
 		owner := pod
-		switch scope {
-		case perWorkload:
+		if scope == perWorkload {
 			owner = workloadOf(pod)
-		case perUpdate:
-			owner = pod*WritesPerPod + int(s)
 		}
 
 		for _, place := range places {
@@ -134,7 +88,7 @@ func (t Template) fill(pod int, s Stage) []byte {
 			}
 		}
 	}
-	return text[t[1].varint+len(magic):]
+	return text[t[1].varint:]
 }
 
 func workloadOf(pod int) int { return pod/(replicas*rollouts)*rollouts + pod%rollouts }
@@ -144,32 +98,7 @@ func Key(pod int) string {
 	return fmt.Sprintf("%steam-%02d/app-%08x-%08x", Prefix, workload%97, workload, uint32(pod)*2654435761)
 }
 
-type Generator struct {
-	Templates   []Template
-	IsEncrypted bool
-}
-
-func (g Generator) Value(pod int, s Stage) []byte {
-	object := g.Templates[workloadOf(pod)%len(g.Templates)].fill(pod, s)
-	remove := func(part protowire.Number, isRemoved func(field) bool) {
-		object = without(object, isRemoved, unknownRaw, part)
-	}
-	if s < Scheduled {
-		remove(podSpec, func(f field) bool { return f.number == specNodeName })
-	}
-	if s < Starting {
-		remove(podStatus, func(f field) bool { return f.number != statusPhase })
-		remove(podMetadata, func(f field) bool {
-			return f.number == metadataManagedFields && bytes.Contains(f.content, []byte(`"f:status"`))
-		})
-	} else if s < Running {
-		remove(podStatus, func(f field) bool { return f.number == statusContainerStatuses })
-	}
-
-	if g.IsEncrypted {
-		// To a store, ciphertext is random bytes.
-		must.Get(cryptorand.Read(object))
-		return append([]byte("k8s:enc:aesgcm:v1:key1:"), object...)
-	}
-	return append([]byte(magic), object...)
+// Value returns a running pod, as Kubernetes stores it.
+func Value(templates []Template, pod int) []byte {
+	return templates[workloadOf(pod)%len(templates)].fill(pod)
 }
