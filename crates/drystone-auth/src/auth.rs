@@ -449,6 +449,13 @@ impl Auth {
     }
 
     fn put_user(&mut self, out: &mut Batch, name: &str, user: User) {
+        // A store from elsewhere may lack it from the start, which is no reason to panic.
+        debug_assert!(
+            !(self.enabled && name == ROOT)
+                || user.has_role(ROOT)
+                || self.user(ROOT).is_none_or(|before| !before.has_role(ROOT)),
+            "while auth is enabled, root keeps the role root"
+        );
         out.put(Table::AuthUsers, name::to_bytes(name).into_owned(), user.encode(name));
         self.users.insert_mut(name.to_owned(), Arc::new(user));
     }

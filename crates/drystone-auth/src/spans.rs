@@ -51,6 +51,12 @@ impl Spans {
                 _ => merged.push(part),
             }
         }
+
+        // `around` relies on it. With a wrong answer there, a range would be granted despite a gap.
+        debug_assert!(
+            merged.is_sorted_by(|earlier, later| !earlier.reaches(&later.start)),
+            "intervals neither overlap nor touch"
+        );
         Self(merged)
     }
 

@@ -191,6 +191,7 @@ impl Lessor {
             out.delete(Table::Lease, record::key(id));
         }
         let mut keys = lease.keys.to_vec();
+        debug_assert!(keys.is_sorted_by(|a, b| a < b), "a key is attached once, and in order");
         if !keys.is_empty() {
             mark!("lease.revoked_with_keys");
         }
@@ -207,6 +208,7 @@ impl Lessor {
     /// # Errors
     /// [`Error::NotFound`] when `after` does not exist. The key is still detached.
     pub fn attach(&mut self, key: &Bytes, before: LeaseId, after: LeaseId) -> Result<(), Error> {
+        // Most overwrites keep their lease. The key is still inserted, in case the caller has not attached it yet.
         if before == after && self.exists(after) {
             self.leases.entry(after).and_modify(|lease| lease.keys.insert(key.clone()));
             return Ok(());

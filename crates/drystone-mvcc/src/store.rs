@@ -265,6 +265,13 @@ impl Store {
         if !std::mem::take(&mut staged.any) {
             return Vec::new();
         }
+        debug_assert!(
+            staged.events.is_sorted_by(|earlier, later| earlier.revision < later.revision)
+                && staged.events.last().is_none_or(|it| it.revision <= self.revision),
+            "each revision is published once, in order"
+        );
+        debug_assert!(self.compacted <= self.revision, "the current revision is never compacted");
+
         staged.delete_bytes = 0;
         staged.delete_event_bytes = 0;
         let cache = &self.shared.cache;
@@ -324,7 +331,7 @@ impl Store {
     /// Publishes the working state.
     pub(crate) fn show(&self) {
         let shown = self.shared.published.load();
-        assert!(
+        debug_assert!(
             shown.revision <= self.revision && shown.compacted <= self.compacted,
             "readers never see an older state than before"
         );

@@ -5,6 +5,7 @@ mod challenge;
 mod cold_start;
 mod failover;
 mod inputs;
+mod invariants;
 mod loss;
 mod output;
 mod read_index;

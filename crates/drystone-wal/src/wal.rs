@@ -515,6 +515,10 @@ impl Wal {
     /// The durable state.
     #[must_use]
     pub fn durable(&self) -> Durable {
+        debug_assert!(
+            self.durable.start.index <= self.durable.last.index,
+            "the log starts before it ends"
+        );
         let offset = self.active.synced;
         Durable {
             last: self.durable.last,
@@ -685,6 +689,10 @@ impl Wal {
         assert!(!self.poisoned, "nothing is written after a failed write or sync");
         let active = &mut self.active;
         assert!(active.synced <= active.end, "synced records are never overwritten");
+        debug_assert!(
+            active.attested <= active.synced,
+            "no record confirms bytes that are not synced"
+        );
         let chain = self.buffer.seal(Place {
             segment: active.named.segment,
             salt: active.salt,

@@ -1,8 +1,8 @@
 //! One stream: its watchers' ids and its queued responses.
 
 use crate::index::Slot;
-use crate::response::fragments;
-use crate::watcher::{Pending, Watcher};
+use crate::response::{events_bytes, fragments};
+use crate::watcher::{Pending, State, Watcher};
 use crate::{Config, QueueMeter, Response, ResponseKind, WatchId};
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
@@ -132,6 +132,7 @@ impl Queue {
 
     /// True when no further events may be queued; `total` is the sum over all streams.
     pub(crate) fn is_full(&self, config: &Config, total: usize) -> bool {
+        // An empty queue always takes one response, so that streams that nobody reads cannot starve the others.
         let over_all = total >= config.queues_bytes_max && !self.is_empty();
         over_all
             || self.len() >= config.queue_responses_max.max(1)
@@ -140,6 +141,7 @@ impl Queue {
 
     /// True when a stalled stream may continue.
     pub(crate) fn has_room(&self, config: &Config, total: usize) -> bool {
+        // Waiting for half of the room lets the next read from history fill many responses instead of one.
         self.is_empty()
             || (total < config.queues_bytes_max
                 && self.len() <= config.queue_responses_max / 2
@@ -173,6 +175,7 @@ impl Queue {
         header_revision: i64,
         bytes: usize,
     ) -> bool {
+        debug_assert!(watcher.state != State::Compacted, "no event follows `canceled`");
         watcher.is_busy = watcher.pending.events.len() > 1;
         if let Some(last) = self.joinable(config, *total, watcher, bytes) {
             mark!("watch.events_joined_a_response");
@@ -225,6 +228,12 @@ impl Queue {
             events,
             fragment: false,
         };
+        debug_assert!(!response.events.is_empty(), "an empty response would read as progress");
+        debug_assert!(
+            revisions == 1 || events_bytes(&response.events) <= config.response_bytes_max,
+            "only a single revision can exceed the size of a response"
+        );
+
         let cut = watcher.wants.fragment
             && response.events.len() > 1
             && response.bytes() >= config.fragment_bytes;
@@ -302,6 +311,11 @@ impl Queue {
         self.bytes -= bytes;
         *total -= bytes;
         if self.is_empty() {
+            debug_assert_eq!(
+                (self.bytes, self.own_bytes),
+                (0, 0),
+                "all that was counted is released"
+            );
             // Free the memory of a burst, so that an idle stream does not keep it.
             self.waiting.shrink_to(IDLE_RESPONSES_MAX);
         }

@@ -97,6 +97,7 @@ pub(crate) struct Pending {
 impl Pending {
     #[inline]
     pub(crate) fn push(&mut self, revision: i64, event: Bytes) {
+        debug_assert!(self.last_revision <= revision, "a watcher gets its events in order");
         if self.events.is_empty() {
             // Most responses hold one event.
             self.events.reserve_exact(1);

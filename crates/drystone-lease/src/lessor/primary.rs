@@ -177,6 +177,10 @@ impl Lessor {
             mark!("lease.expiries_spread");
             self.spread(&mut expiries);
         }
+        debug_assert!(
+            expiries.is_sorted_by_key(|(at, _)| *at),
+            "spreading keeps the order of deadlines"
+        );
         let queued =
             |list: Vec<(Nanos, LeaseId)>| list.into_iter().filter(|(at, _)| *at != NEVER).collect();
         self.primary =
@@ -250,10 +254,18 @@ impl Lessor {
             return Err(Error::Expired(id));
         }
         timing.expires_at = now.saturating_add(seconds(lease.ttl_seconds));
+        // A later deadline keeps its old position, which makes a renewal cheap: `expired` moves it on arrival.
+        // It is earlier only if a promotion had extended the lease.
         if timing.expires_at < timing.expiry_queued_at {
             primary.queue_expiry(id, timing, timing.expires_at);
         }
+        debug_assert!(
+            timing.expiry_queued_at <= timing.expires_at,
+            "a lease is looked at no later than its deadline"
+        );
         primary.schedule_checkpoint(config, id, timing, now);
+
+        // A stored remainder, or one that is on its way into the log, would shorten the lease on the next primary.
         let checkpoint_zero =
             lease.remaining_seconds != 0 || timing.remainder_pending || timing.zero_pending;
         if checkpoint_zero {
@@ -303,6 +315,11 @@ impl Lessor {
     pub fn expired(&mut self, now: Duration, max: usize) -> Vec<LeaseId> {
         let mut due = Vec::new();
         let Self { config, leases, primary: Some(primary) } = self else { return due };
+        debug_assert!(
+            primary.expiries.len() <= leases.len(),
+            "each lease has one position at most"
+        );
+
         let retry = nanos(config.expiry_retry).max(1);
         let now = nanos(now);
         let mut moves = MOVES_MIN;
@@ -315,6 +332,9 @@ impl Lessor {
                 primary.expiries.pop_first();
                 continue;
             };
+            debug_assert_eq!(lease.timing.expiry_queued_at, at, "a lease knows its position");
+
+            // The position is only a lower bound. The lease's own deadline decides whether its TTL has passed.
             lease.outlast_pause(now);
             let again = if lease.timing.expires_at <= now {
                 if lease.timing.expires_at < at {
@@ -323,6 +343,7 @@ impl Lessor {
                 mark!("lease.expired");
                 lease.timing.is_reported = true;
                 due.push(id);
+                // The proposal to revoke it may be lost, so it stays queued until it is revoked.
                 now.saturating_add(retry)
             } else {
                 mark!("lease.expiry_moved_by_renewal");
@@ -352,7 +373,10 @@ impl Lessor {
                 primary.checkpoints.pop_first();
                 continue;
             };
+            debug_assert_eq!(lease.timing.checkpoint_queued_at, at, "a lease knows its position");
+
             moves -= 1;
+            // A renewal has postponed the checkpoint without moving it.
             if lease.timing.checkpoint_at > now {
                 let later = lease.timing.checkpoint_at;
                 primary.queue_checkpoint(id, &mut lease.timing, later);
@@ -366,6 +390,7 @@ impl Lessor {
             let news = left > 0 && left != lease.base_seconds() && !lease.timing.zero_pending;
             if news && !lease.is_paused {
                 mark!("lease.checkpoint_due");
+                debug_assert!(left < lease.base_seconds(), "a remainder grows only by a renewal");
                 lease.timing.remainder_pending = true;
                 due.push((id, left));
             }

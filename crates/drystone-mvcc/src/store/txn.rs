@@ -99,7 +99,7 @@ impl Store {
         let mut change = Change::new(self, out);
         let responses =
             execute(txn, &path, &mut |op| apply(&mut change, op)).inspect_err(|error| {
-                assert!(
+                debug_assert!(
                     matches!(error, OpError::Store(_)) || change.is_empty(),
                     "a transaction is refused only before its first change: {error}"
                 );

@@ -372,7 +372,7 @@ impl<'s> Change<'s> {
 
 /// A revision that is given out twice, as after a restart that has missed one, would overwrite a record.
 fn assert_follows(entry: &Entry, next: Version) {
-    assert!(entry.newest().revision() < next.revision(), "the revisions of a key only rise");
+    debug_assert!(entry.newest().revision() < next.revision(), "the revisions of a key only rise");
 }
 
 fn next_numbers(main: i64, put: &Put, before: Option<Numbers>) -> Numbers {

@@ -137,7 +137,7 @@ impl Replica {
         }
         let entries_wanted = self.raw.mut_store().take_requested();
         self.settle();
-        Some(Ready {
+        let ready = Ready {
             number,
             hard_state,
             entries,
@@ -151,7 +151,11 @@ impl Replica {
             reads_dropped,
             snapshots_wanted: wanted.into_iter().map(MemberId).collect(),
             entries_wanted,
-        })
+        };
+        if cfg!(debug_assertions) {
+            self.check_invariants(&ready);
+        }
+        Some(ready)
     }
 
     /// Records what is being made durable.
@@ -171,6 +175,8 @@ impl Replica {
         if must_sync {
             self.in_flight.push_back(InFlight { number, promises, grows_log });
         } else if self.in_flight.is_empty() {
+            // Nothing needs a sync, so the core need not wait for the member's report. With an earlier batch still
+            // being written, this would report that batch as durable too.
             self.raw.on_persist_ready(number);
         }
     }

@@ -119,6 +119,11 @@ impl Replica {
 
     fn answer_read(&mut self, peer: MemberId, name: Entry) {
         let raft = &self.raw.raft;
+        debug_assert!(
+            self.leads() && raft.commit_to_current_term()
+                || mutant!("raft.read_answered_before_first_commit"),
+            "only a leader that has committed in its term knows the commit index"
+        );
         mark!("raft.read_answered_at_once");
         if raft.has_pending_conf() {
             mark!("raft.read_answered_during_change");

@@ -39,6 +39,10 @@ impl Hub {
         if !(stream.complete() || early) || stream.queue.is_full(&self.config, self.queued_bytes) {
             return;
         }
+        debug_assert!(
+            early || stream.watchers.values().all(|it| self.watchers[*it].state == State::Synced),
+            "progress comes after every event up to its revision"
+        );
         mark!("watch.progress_on_request");
         stream.progress_wanted = false;
         let progress = Response::control(WatchId::NONE, self.revision, ResponseKind::Progress);
@@ -81,6 +85,7 @@ impl Hub {
             if !quiet || !current || stream.queue.is_full(&self.config, self.queued_bytes) {
                 continue;
             }
+            debug_assert!(watcher.pending.events.is_empty(), "progress overtakes no event");
             mark!("watch.progress_when_idle");
             // Later events must not be merged into a response before the notification.
             if !mutant!("watch.progress_overtaken") {

@@ -63,6 +63,10 @@ impl Hub {
         }
         self.end_run(&mut run);
         self.encoder.end();
+        debug_assert!(
+            self.positions.future.first().is_none_or(|(start, _)| *start > self.revision),
+            "a watcher whose start revision has come receives events"
+        );
     }
 
     /// The store is at `revision` now and the changes up to it were not published (a member was

@@ -291,7 +291,7 @@ impl Machine {
     /// # Errors
     /// After a [`MachineError`] the member must stop; the machine must not be used any more.
     pub fn apply(&mut self, entries: &[Entry], now: Duration) -> Result<Output, MachineError> {
-        assert!(
+        debug_assert!(
             self.backend.applied().index <= self.applied.index,
             "no entry is applied that the store contains already"
         );
@@ -327,7 +327,7 @@ impl Machine {
             self.auth_reader.publish(&self.auth);
         }
         let published = self.auth_reader.latest();
-        assert_eq!(
+        debug_assert_eq!(
             (published.is_enabled(), published.revision()),
             (self.auth.is_enabled(), self.auth.revision()),
             "readers see new permissions before new keys"
@@ -391,7 +391,7 @@ impl Machine {
     fn write(&mut self) -> Result<(), MachineError> {
         let has_fallback = self.membership.feature_level() == FeatureLevel::INITIAL
             || self.membership.is_open_to_etcd();
-        assert!(
+        debug_assert!(
             has_fallback || self.fallback == EntrySettings::default(),
             "no setting of this member changes what an entry does"
         );
@@ -414,7 +414,11 @@ impl Machine {
         );
         self.batch.set_applied(self.applied);
         self.backend.write(&self.batch)?;
-        assert_eq!(self.backend.applied(), self.applied, "the store has a batch with its mark");
+        debug_assert_eq!(
+            self.backend.applied(),
+            self.applied,
+            "the store has a batch with its mark"
+        );
         self.batch.clear();
         Ok(())
     }

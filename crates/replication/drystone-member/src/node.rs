@@ -396,6 +396,7 @@ impl<R> Node<R> {
     /// compacted: the member would need another snapshot, and then another (etcd pauses compaction
     /// likewise).
     pub fn flushed(&mut self, index: LogIndex) {
+        debug_assert!(index <= self.committed, "the store flushes only entries that it was given");
         self.flushed = self.flushed.max(index);
         self.release_replicated();
         let released = self.replica.release_log(self.config.log_bytes_max);

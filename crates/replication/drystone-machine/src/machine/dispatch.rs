@@ -33,7 +33,7 @@ impl Machine {
             // By the first rules, a checkpoint is refused at the first lease that is gone.
             let may_stop_midway =
                 matches!(command, Command::LeaseCheckpoint(_)) && !self.has_etcd_rules();
-            assert!(
+            debug_assert!(
                 may_stop_midway || self.changes() == before,
                 "a refused request changes only the applied mark"
             );

@@ -100,7 +100,8 @@ impl Objects {
         let mut bytes = Vec::new();
         flate2::read::GzDecoder::new(FILE).read_to_end(&mut bytes).expect("the file is built in");
         let file = File::decode(&bytes[..]).expect("the file is built in");
-        let objects = |kind, templates| Objects { kind, templates, seed: mix(seed), is_encrypted: false };
+        let objects =
+            |kind, templates| Objects { kind, templates, seed: mix(seed), is_encrypted: false };
         (objects(Kind::Pod { nodes }, file.pods), objects(Kind::Lease, file.leases))
     }
 

@@ -62,7 +62,11 @@ pub(crate) async fn elect(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
 }
 
-async fn campaign(context: &mut Context<'_>, name: &[u8], proposal: &[u8]) -> Result<Exit, Failure> {
+async fn campaign(
+    context: &mut Context<'_>,
+    name: &[u8],
+    proposal: &[u8],
+) -> Result<Exit, Failure> {
     const EXPIRED: &str = "elect: session expired";
     let session = context.session(RPC, Limit::None).await?;
     let mut signals = Signals::new()?;
@@ -260,8 +264,7 @@ impl QueueEntry {
         // A revision at which this key was first in the queue. It grows from holder to holder, also with etcdctl.
         let acquired = revision(self.read(LOCK_EXPIRED).await?.header.as_ref());
         let key = String::from_utf8_lossy(&self.key).into_owned();
-        for (name, value) in [("ETCD_LOCK_KEY", key), ("ETCD_LOCK_REV", acquired.to_string())]
-        {
+        for (name, value) in [("ETCD_LOCK_KEY", key), ("ETCD_LOCK_REV", acquired.to_string())] {
             // Existing variables take precedence, as in etcdctl.
             if std::env::var_os(name).is_none() {
                 process.env(name, value);
