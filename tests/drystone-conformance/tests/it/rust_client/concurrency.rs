@@ -3,7 +3,7 @@
 use super::{session, start, until_count};
 use drystone_client::etcdserverpb::{CompactionRequest, LeaseRevokeRequest};
 use drystone_client::{Error, Isolation, Keys, TryStreamExt as _};
-use drystone_cluster::Program;
+use drystone_cluster::{Program, Stop};
 use futures::future::join_all;
 use std::cell::Cell;
 use std::time::Duration;
@@ -56,6 +56,26 @@ pub(super) async fn a_waiter_that_gives_up_leaves_the_line(program: &Program) {
     };
     let (waited, (), ()) = tokio::join!(second.lock("lock"), lock.lost(), delete_all);
     assert!(matches!(waited, Err(Error::LockLost)));
+}
+
+pub(super) async fn a_patient_waiter_outlasts_an_outage_and_a_holder_does_not(program: &Program) {
+    const TTL: Duration = Duration::from_secs(8);
+    let (mut cluster, kv) = start(program).await;
+    let holder = kv.patient_session(TTL).await.unwrap();
+    let _held = holder.lock("lock").await.unwrap();
+    let waiter = kv.patient_session(TTL).await.unwrap();
+
+    let outage = async {
+        until_count(&kv, "lock/", 2).await;
+        let member = cluster.member_mut(0);
+        member.stop(Stop::Kill).await.unwrap();
+        tokio::time::sleep(TTL).await;
+        holder.lost().await;
+        member.spawn().unwrap();
+    };
+    let (lock, ()) = tokio::join!(waiter.lock("lock"), outage);
+    let lock = lock.unwrap();
+    assert!(kv.txn().when(lock.is_owner()).await.unwrap().succeeded && waiter.is_alive());
 }
 
 pub(super) async fn observers_see_each_leader(program: &Program) {
