@@ -53,8 +53,10 @@ impl Kv {
     /// Like [`Kv::session`], for a program that waits for one lock or election, as `etcdctl lock` does.
     ///
     /// While it waits, the session outlasts an outage of any length, if the cluster still has its lease afterwards. Once
-    /// it has acquired something, it is lost after a TTL without a renewal, like any other session. Dropping it lets the
-    /// lease expire; only [`Session::close`] revokes it.
+    /// it has acquired something, it is lost after a TTL without a renewal. As in etcdctl, that time counts from the last
+    /// response, so the session tolerates slow links, but may be lost on the server a moment before it knows.
+    ///
+    /// Dropping it lets the lease expire; only [`Session::close`] revokes it.
     pub async fn patient_session(&self, ttl: Duration) -> Result<Session, Error> {
         self.start_session(ttl, true).await
     }
@@ -83,7 +85,7 @@ impl Kv {
             revoked: tokio::sync::OnceCell::new(),
             turns: Mutex::default(),
         });
-        tokio::spawn(lease.clone().run(!is_patient));
+        tokio::spawn(lease.clone().run(is_patient));
         Ok(Session { _end_on_drop: Arc::new(lease.ended.clone().drop_guard()), lease })
     }
 }
@@ -125,7 +127,7 @@ impl Lease {
         *self.expires.lock() - Instant::now()
     }
 
-    /// Call before a lock is handed out. A holder must give up before the cluster ends its lease.
+    /// Call before a lock is handed out. A holder must give up when its renewals fail.
     pub(super) async fn end_patience(&self) -> Result<(), Error> {
         // After an outage, the turn can come before the next renewal, without which the lock would be lost at once.
         let is_stale = || *self.expires.lock() - Instant::now() < self.ttl / 3;
@@ -160,30 +162,32 @@ impl Lease {
         })
     }
 
-    async fn run(self: Arc<Self>, revokes: bool) {
-        match self.ended.run_until_cancelled(self.renew()).await {
+    async fn run(self: Arc<Self>, is_patient: bool) {
+        match self.ended.run_until_cancelled(self.renew(is_patient)).await {
             Some(error) => {
                 self.ended.cancel();
                 tracing::warn!(lease = self.id, %error, "lost a session");
                 metrics::counter!("drystone_client_sessions_lost_total").increment(1);
             }
             // If this fails, the lease expires.
-            None if revokes => drop(self.revoke().await),
+            None if !is_patient => drop(self.revoke().await),
             None => {}
         }
     }
 
     /// Renews the lease until that fails for good.
-    async fn renew(&self) -> Error {
+    async fn renew(&self, is_patient: bool) -> Error {
         let ttl = self.ttl;
         let mut keeper = self.kv.client.keep_alive(self.id);
         loop {
             let expires = *self.expires.lock();
             sleep_until(expires - ttl * 2 / 3).await;
             let sent = Instant::now();
-            // The time that is left allows tries at three members.
-            match keeper.renew_within((ttl / 4).min(self.time_left())).await {
+            // The time that is left allows tries at three members. On a slow link, none of those would succeed.
+            let limit = if is_patient { ttl } else { ttl / 4 };
+            match keeper.renew_within(limit.min(self.time_left())).await {
                 answer if !self.is_alive() => return answer.err().unwrap_or(Error::Deadline),
+                Ok(1..) if is_patient => *self.expires.lock() = Instant::now() + ttl,
                 Ok(1..) => *self.expires.lock() = sent + ttl,
                 Ok(_) => return Error::SessionLost,
                 Err(_) => sleep(RENEW_PAUSE.min(self.time_left())).await,
