@@ -130,7 +130,7 @@ impl Server {
         ServerBuilder { storage, ..Self::builder(config.into()) }.wrap(wrap).start().await
     }
 
-    /// [`ServerBuilder::start_over`] with only the settings in a [`Config`].
+    /// [`ServerBuilder::start_over`] with only the settings in a [`Config`]. A URL with TLS causes only a warning.
     ///
     /// # Errors
     /// When something cannot be opened.
@@ -139,7 +139,10 @@ impl Server {
         peers: Vec<Box<dyn Listen>>,
         clients: Vec<A>,
     ) -> anyhow::Result<Self> {
-        Self::builder(config.into()).start_over(peers, clients).await
+        if let Some(url) = builder::secure_url(&config) {
+            tracing::warn!(url, "this server adds no TLS to the connections that it is given");
+        }
+        Self::builder(config.into()).accept_from(peers, clients).await
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(

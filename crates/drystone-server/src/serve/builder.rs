@@ -5,7 +5,7 @@ use crate::bootstrap::error::StartError;
 use crate::http::Traffic;
 use crate::milestones;
 use crate::tls::{self, BoundSocket};
-use drystone_config::{Note, Settings};
+use drystone_config::{Config, Note, Settings};
 use drystone_datadir::Storage;
 use drystone_limits::connection::{Accept, Connection};
 use drystone_metrics::Registry;
@@ -55,21 +55,27 @@ impl ServerBuilder {
     /// `peers` for other members, `clients` for clients. If those connections need TLS, the sources must provide it.
     ///
     /// # Errors
-    /// When something cannot be opened.
+    /// When something cannot be opened, or a URL to listen on asks for TLS.
     pub async fn start_over<A: Accept<C>, C: Connection>(
         self,
         peers: Vec<Box<dyn Listen>>,
         clients: Vec<A>,
     ) -> anyhow::Result<Server> {
-        let config = self.settings.config();
-        let mut urls = config.listen_client_urls.iter().chain(&config.listen_peer_urls);
-        if let Some(url) = urls.find(|url| drystone_config::is_secure(url)) {
-            tracing::warn!(
-                url,
-                "this server adds no TLS to the connections that the program passes in"
+        if let Some(url) = secure_url(self.settings.config()) {
+            anyhow::bail!(
+                "start_over cannot serve {url}, because it adds no TLS to the connections that it is \
+                 given. Add TLS in their sources, and use an http URL to listen on"
             );
         }
+        self.accept_from(peers, clients).await
+    }
 
+    pub(super) async fn accept_from<A: Accept<C>, C: Connection>(
+        self,
+        peers: Vec<Box<dyn Listen>>,
+        clients: Vec<A>,
+    ) -> anyhow::Result<Server> {
+        let config = self.settings.config();
         let metrics = Metrics::in_registry(self.prepare()?, config.metrics_extensive);
         let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
         let clients = clients.into_iter().map(listener).collect();
@@ -141,6 +147,11 @@ impl fmt::Debug for ServerBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ServerBuilder").field("settings", &self.settings).finish_non_exhaustive()
     }
+}
+
+pub(super) fn secure_url(config: &Config) -> Option<&String> {
+    let mut urls = config.listen_client_urls.iter().chain(&config.listen_peer_urls);
+    urls.find(|url| drystone_config::is_secure(url))
 }
 
 /// The addresses of TCP listeners; Unix sockets have none.

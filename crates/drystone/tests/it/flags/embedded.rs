@@ -33,7 +33,7 @@ fn no_way_of_starting_a_server_drops_a_flag_silently() {
                 let without = of_the_binary(&args[1..]).unwrap_or_else(|| binary.clone());
                 let is_dropped = format!("{:?}", binary.extra) != format!("{:?}", without.extra);
                 assert!(
-                    !is_dropped || row.good == "false" || is_noted(&notes, &args[0]),
+                    !is_dropped || args[0] == "--auto-repair=false" || is_noted(&notes, &args[0]),
                     "a `Config` cannot hold --{}: end its row in flags.rs with `.needs(Needs::Settings)`",
                     row.name
                 );
