@@ -88,7 +88,7 @@ impl Disk {
         self.remove_other()
     }
 
-    fn remove_other(&self) -> io::Result<()> {
+    pub(crate) fn remove_other(&self) -> io::Result<()> {
         let other = self.dir.join(self.names[1]);
         if other.exists() { fs::remove_dir_all(other) } else { Ok(()) }
     }

@@ -65,7 +65,7 @@ pub(crate) enum Home {
 
 pub(crate) struct Machine {
     data: Data,
-    home: Home,
+    pub(crate) home: Home,
     /// The term in which this member leads.
     leading: Option<Term>,
     started: Instant,

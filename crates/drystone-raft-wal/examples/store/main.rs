@@ -58,6 +58,11 @@ pub(crate) fn run(args: &[String], open: Option<Open>) -> Result<Infallible> {
     }
 
     let mut replica = DurableReplica::open(dir, config, Machine::new(home)?)?;
+    // A crash may have left a second store. Only now is it certain that the current one is whole.
+    if let Home::Disk(disk) = &replica.machine.home {
+        disk.remove_other()?;
+    }
+
     loop {
         for (line, client) in network.receive(&mut replica)? {
             handle(&mut replica, &line, client);
