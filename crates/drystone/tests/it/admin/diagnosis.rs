@@ -127,14 +127,18 @@ fn a_wrong_peer_url_is_named() {
 #[test]
 fn a_failing_backup_shows_its_error_until_it_works_again() {
     let site = Site::started(1, BACKUP);
-    site.ok("mv backup away; touch backup; ctl put k v");
+    // A member that found no directory in between would create a new one.
+    let pid = site.running[&1].pid();
+    let at_once = |script| site.ok(&format!("kill -STOP {pid}; {script}; kill -CONT {pid}"));
+    at_once("mv backup away; touch backup");
+    site.ok("ctl put k v");
     let finding = site.finding("backup_failing");
     assert!(
         finding.starts_with("the backup is failing on m1: ") && finding.contains("directory"),
         "{finding}"
     );
 
-    site.ok("rm backup; mv away backup");
+    at_once("rm backup; mv away backup");
     site.eventually("ctl cluster status -w json | grep '\"notices\":\\[\\]'");
 }
 
