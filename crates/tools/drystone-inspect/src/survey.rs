@@ -46,10 +46,11 @@ impl Cluster {
             return Ok((members, surveys, None));
         }
 
-        // The first list may be from a member that is cut off, and a short one from a member that has forced a new cluster.
-        let current = answers.iter().filter_map(|it| it.list.clone());
-        let list = current.max_by_key(|it| it.members.len()).unwrap_or(list);
-        surveys.push(basic_survey(list, &members, &answers));
+        // The endpoint may be cut off. Then another list is better, unless it is from a member that has forced a new cluster.
+        let current = answers.iter().filter_map(|it| Some((it.report.member_id, it.list.clone()?)));
+        let first = list.header.unwrap_or_default().member_id;
+        let best = current.max_by_key(|(id, list)| (*id == first, list.members.len()));
+        surveys.push(basic_survey(best.map_or(list, |it| it.1), &members, &answers));
 
         let mut errors = answers.into_iter().filter_map(|it| it.survey.err());
         Ok((members, surveys, errors.find(|it| it.code() != Code::Unimplemented)))
@@ -89,12 +90,11 @@ fn basic_survey(
     answers: &[Answer],
 ) -> pb::ClusterSurvey {
     let mut listed = Vec::from_iter(list.members.iter().cloned().map(pb::Member::from));
+    let ids = |list: &MemberListResponse| BTreeSet::from_iter(list.members.iter().map(|it| it.id));
     for own in &mut listed {
         let answer = answers.iter().find(|it| it.report.member_id == own.id);
         let reached = members.iter().find(|it| it.id == own.id).map(|it| &it.reached);
-        own.runs_apart = answer
-            .and_then(|it| it.list.as_ref())
-            .is_some_and(|it| it.members.len() != list.members.len());
+        own.runs_apart = answer.iter().flat_map(|it| &it.list).any(|it| ids(it) != ids(&list));
         own.report = answer.filter(|_| !own.runs_apart).map(|it| it.report.clone());
         own.error = match reached {
             Some(Err(error)) if !own.client_urls.is_empty() => error.to_string(),
