@@ -95,8 +95,8 @@ impl Check {
 
 /// A slow member is still ready, until it is so slow that writes time out.
 fn check_progress(cluster: &Cluster) -> Result<(), String> {
-    let [wal, _apply, commits] = cluster.stalls();
-    let blocked = wal.max(commits);
+    let stalled = *cluster.raft.stalled_ticks.lock();
+    let blocked = cluster.time_of_ticks(stalled.log.max(stalled.commits));
     if blocked <= cluster.config.request_timeout() {
         return Ok(());
     }

@@ -175,10 +175,8 @@ impl Cluster {
         self.origin.elapsed()
     }
 
-    /// For how long the WAL, the apply loop and the cluster's commits have had work, and have finished none of it.
-    pub(crate) fn stalls(&self) -> [Duration; 3] {
-        let ticks = self.raft.stalled_ticks.lock().map(|it| u32::try_from(it).unwrap_or(u32::MAX));
-        ticks.map(|ticks| self.config.heartbeat_interval.saturating_mul(ticks))
+    pub(crate) fn time_of_ticks(&self, ticks: usize) -> Duration {
+        self.config.heartbeat_interval.saturating_mul(u32::try_from(ticks).unwrap_or(u32::MAX))
     }
 
     /// The newest revision that is published here.

@@ -1,4 +1,4 @@
-use crate::findings::{Severity, findings};
+use crate::findings::{Check, Severity, findings};
 use crate::quorum::{can_stop, failures_tolerated};
 use crate::recover::{Promise, best_survivor};
 use crate::restore::plan::Plan;
@@ -118,6 +118,10 @@ fn findings_name_expired_certificates_and_mismatched_settings() {
         details(&mut survey, at).settings.insert("max-txn-ops".into(), value.into());
     }
     details(&mut survey, 1).certificate_seconds_left.insert("peer certificate".into(), -1);
+    assert_eq!(
+        Vec::from_iter(findings(&survey).into_iter().map(|it| (it.check, it.member))),
+        [(Check::CertificateExpiring, Some(2)), (Check::SettingsDiffer, None)]
+    );
     assert_eq!(
         Vec::from_iter(findings(&survey).into_iter().map(|it| (it.severity, it.text))),
         [

@@ -109,9 +109,9 @@ pub use log::LogHold;
 #[doc(hidden)]
 pub use log::erasure::{ErasureObstacle, LogErasure};
 pub use log::{LogReader, LogWriter, Persisted, encode_conf};
-#[doc(hidden)]
-pub use node::Authors;
 pub use node::{Append, Effects, Leadership, Node, NodeConfig, Work};
+#[doc(hidden)]
+pub use node::{Authors, StalledTicks};
 pub use quarantine::{Quarantine, QuarantineRecord};
 pub use term_limit::TermLimit;
 pub use watch::{EventBatch, Feed, LazyHistory, watch_create, watch_response};

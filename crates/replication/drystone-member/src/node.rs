@@ -15,6 +15,7 @@ mod stall;
 mod watchdog;
 
 pub use effects::{Append, Effects, Leadership, Work};
+pub use watchdog::StalledTicks;
 
 use crate::lead::LeaderCommand;
 use crate::learner::{NotReady, is_ready};

@@ -1,6 +1,6 @@
 //! What consensus publishes. Only the round that is running writes it.
 
-use drystone_member::Leadership;
+use drystone_member::{Leadership, StalledTicks};
 use drystone_types::{LogIndex, MemberId};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,8 +19,8 @@ pub(crate) struct RaftStatus {
     pub(crate) log_end: parking_lot::Mutex<drystone_types::Applied>,
     has_lost_entries: AtomicBool,
     needs_arbiter: AtomicBool,
-    /// See [`Node::stalled_ticks`](drystone_member::Node::stalled_ticks).
-    pub(in crate::member) stalled_ticks: parking_lot::Mutex<[usize; 3]>,
+    /// As of the last tick.
+    pub(crate) stalled_ticks: parking_lot::Mutex<StalledTicks>,
     rounds_with_leader: AtomicU64,
 }
 

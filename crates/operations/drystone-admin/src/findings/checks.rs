@@ -55,24 +55,30 @@ checks! {
     LinkFailing: Warning, Own, "{member} {}. Check the peer URLs, routes, firewalls and certificates";
     MemberNotServing: Warning, Own, "{member} is {}";
     WalStalled: Warning, Own, "{member}: {}. Check its disk";
-    StoreStopped: Warning, Own, "{member}: the store is not accepting writes. Check its data disk";
+    StoreStopped: Warning, Own, "{member}: the store is not accepting writes. Check whether its disk is full, \
+        failing or far too slow";
     ApplyStalled: Warning, Own, "{member} has applied nothing for {}. Check its data disk and CPU";
-    LeftBehind: Warning, Own, "{member} is not receiving committed entries. Check its log and the MTU";
-    WritesStalled: Critical, Shared, "no write has been committed for {}. Check the disks and the MTU";
+    LeftBehind: Warning, Own, "{member} is not receiving the entries that the cluster commits. Check its log, and \
+        whether large packets pass between it and the leader (MTU)";
+    WritesStalled: Critical, Shared, "no write has been committed for {}. Check the members' disks, and \
+        whether large packets pass between them (MTU)";
     WalSlow: Warning, Own, "{member}: WAL syncs take {}. Move other work off its disk, or use a faster one";
     ApplyLag: Notice, Own, "{member} has {} committed entries to apply. Check its data disk and CPU";
     FrequentElections: Notice, Shared, "there were {} elections in 15 minutes. Unless members were \
         restarted, check their disks, CPUs and network";
     NeedsArbiter: Notice, Shared, "every write waits for an arbiter. Start or repair the other members";
-    MemoryShort: Notice, Own, "{member} is at its memory limit for clients, and {}. Check that client";
-    DiskLow: Warning, Own, "the disk on {member} is nearly full, with {} available. Delete other files, or enlarge it";
+    MemoryShort: Notice, Own, "{member} is at its memory limit for clients, and {}. Check that client, or \
+        give the member more memory";
+    DiskLow: Warning, Own, "the disk on {member} is nearly full, with {} available. Check its free space \
+        and its free inodes";
     QuotaLow: Warning, Shared, "{member} is using over 90% of its storage quota of {}. Compact the \
         history, or raise --quota-backend-bytes";
     CertificateExpiring: Warning, Own, "{}: renew it";
 
     Quarantined: Warning, Own, "{member} is quarantined, because its data is corrupted or differs \
         from the majority's. If its log shows no repair, run `drystone ctl member replace {member}`";
-    WalCorrupted: Warning, Own, "{member} has a corrupted WAL, and would fail to restart. Check its log";
+    WalCorrupted: Warning, Own, "{member} has a corrupted WAL, and would fail to restart. Check its log to see \
+        why it is not repairing itself";
     Repaired: Notice, Own, "{member} repaired corrupted data {} ago. Check its disk and memory";
     DataUnconfirmed: Notice, Own, "no majority has confirmed the data on {member} for {}. Start any \
         members that are down, or finish the upgrade";
@@ -84,11 +90,13 @@ checks! {
         `drystone ctl migrate finish` unless you plan to roll back";
 
     BackupFailing: Notice, Shared, "the backup is failing on {member}: {}. Check the storage at --backup-url";
-    BackupBehind: Warning, Shared, "the backup is {}. Check the leader's log and its --backup-url";
-    BackupGap: Notice, Shared, "the backup got a gap {} ago. Run `drystone utl backup verify --all`";
+    BackupBehind: Warning, Shared, "the backup is {}. Check the log of {member}, and its --backup-url";
+    BackupGap: Notice, Shared, "{member} found a gap in the backup {} ago. Run `drystone utl backup verify \
+        --all` to list what cannot be restored";
     BackupImageOverdue: Warning, Shared, "the backup's next base image is {} overdue. Check the leader's log";
     AuditFailing: Warning, Own, "{member} cannot write its audit log. Check the disk of --audit-log-path";
-    AuditGap: Notice, Own, "the audit log of {member} got a gap {} ago. The other members' logs have the entries";
+    AuditGap: Notice, Own, "{member} omitted changes from its audit log {} ago. Its `gap` line lists them, and \
+        the other members' audit logs have them";
 }
 
 impl Check {

@@ -6,9 +6,22 @@ use drystone_api::adminpb::{ClusterSurvey, Link, Member};
 
 /// etcd's limit.
 const CLOCK_SKEW_MS_MAX: u64 = 1_000;
+/// A link is slow if fewer round trips than this fit into the election timeout.
+const ROUND_TRIPS_PER_ELECTION: u64 = 5;
 
-/// One direction between two members: the caller, the member that is called, and the caller's view.
-type Edge<'a> = (&'a Member, &'a Member, &'a Link);
+/// One direction between two members, as the caller sees it.
+#[derive(Clone, Copy)]
+struct Edge<'a> {
+    from: &'a Member,
+    to: &'a Member,
+    link: &'a Link,
+}
+
+impl Edge<'_> {
+    fn touches(&self, member: &Member) -> bool {
+        [self.from.id, self.to.id].contains(&member.id)
+    }
+}
 
 pub fn is_failing(link: &Link) -> bool {
     link.failing_ms >= LASTING_MS
@@ -18,7 +31,7 @@ pub(super) fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
     let silent = survey.members.iter().filter(|member| member.report.is_none());
     let mut found = Vec::from_iter(silent.map(|member| of_silent_member(survey, member)));
 
-    for (member, others, (from, to, link)) in blame(survey, is_failing) {
+    for (member, others, Edge { from, to, link }) in blame(survey, is_failing) {
         let is_leaderless = member.report.as_ref().is_some_and(|it| it.leader == 0);
         let state = if is_leaderless { "is cut off from" } else { "has failing links with" };
         let call = format!("{} has been unable to call {}", label(from), to.peer_urls.join(","));
@@ -26,18 +39,18 @@ pub(super) fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
         let observed = format!("{state} {others}. {call} for {time}: {error}");
         found.push(Check::LinkFailing.found(Some(member), observed));
     }
-    for (member, others, (.., link)) in blame(survey, |it| it.clock_skew_ms > CLOCK_SKEW_MS_MAX) {
-        let observed = format!("that of {others} by {}", format_ms(link.clock_skew_ms));
+    for (member, others, edge) in blame(survey, |it| it.clock_skew_ms > CLOCK_SKEW_MS_MAX) {
+        let observed = format!("that of {others} by {}", format_ms(edge.link.clock_skew_ms));
         found.push(Check::ClockSkew.found(Some(member), observed));
     }
 
-    // An election needs several round trips.
     let timeouts =
         survey.members.iter().filter_map(|it| details(it)?.settings.get("election-timeout"));
-    let ms_max = timeouts.filter_map(|it| it.parse::<u64>().ok()).min().unwrap_or(u64::MAX) / 5;
+    let timeout_ms = timeouts.filter_map(|it| it.parse::<u64>().ok()).min().unwrap_or(u64::MAX);
+    let ms_max = timeout_ms / ROUND_TRIPS_PER_ELECTION;
     let is_slow = |link: &Link| link.failing_ms == 0 && link.round_trip_ms > ms_max;
-    for (member, others, (.., link)) in blame(survey, is_slow) {
-        let observed = format!("{others} takes {}", format_ms(link.round_trip_ms));
+    for (member, others, edge) in blame(survey, is_slow) {
+        let observed = format!("{others} takes {}", format_ms(edge.link.round_trip_ms));
         found.push(Check::LinkSlow.found(Some(member), observed));
     }
     found
@@ -71,19 +84,18 @@ fn blame(
     for from in &survey.members {
         for link in details(from).into_iter().flat_map(|it| &it.links).filter(|it| is_bad(it)) {
             let to = survey.members.iter().find(|it| it.id == link.to && it.report.is_some());
-            edges.extend(to.map(|to| (from, to, link)));
+            edges.extend(to.map(|to| Edge { from, to, link }));
         }
     }
 
-    let touches = |(from, to, _): &Edge<'_>, it: &Member| [from.id, to.id].contains(&it.id);
     let mut blamed = Vec::new();
     // On a tie, it is the one that suffers. The last of equals wins, which is the one that is called.
-    while let Some(member) = edges.iter().flat_map(|edge| [edge.0, edge.1]).max_by_key(|it| {
-        (edges.iter().filter(|edge| touches(edge, it)).count(), problem(it).is_some())
+    while let Some(member) = edges.iter().flat_map(|edge| [edge.from, edge.to]).max_by_key(|it| {
+        (edges.iter().filter(|edge| edge.touches(it)).count(), problem(it).is_some())
     }) {
-        let own = Vec::from_iter(edges.extract_if(.., |edge| touches(edge, member)));
-        let is_peer = |it: &&Member| it.id != member.id && own.iter().any(|edge| touches(edge, it));
-        let example = own.iter().find(|(_, to, _)| to.id == member.id).unwrap_or(&own[0]);
+        let own = Vec::from_iter(edges.extract_if(.., |edge| edge.touches(member)));
+        let is_peer = |it: &&Member| it.id != member.id && own.iter().any(|edge| edge.touches(it));
+        let example = own.iter().find(|edge| edge.to.id == member.id).unwrap_or(&own[0]);
         blamed.push((member, labels(survey.members.iter().filter(is_peer)), *example));
     }
     blamed

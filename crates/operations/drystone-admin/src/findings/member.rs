@@ -33,7 +33,7 @@ pub fn of_member(member: &Member) -> Vec<Finding> {
     let reasons = [
         (WalStalled, is_hung.then(|| describe_hang(facts))),
         (StoreStopped, flag(facts.is_store_stopped)),
-        (ApplyStalled, over(facts.apply_stalled_ms, LASTING_MS, format_ms)),
+        (ApplyStalled, lasting(facts.apply_stalled_ms)),
         (LeftBehind, flag(facts.is_left_behind)),
         (MemberNotServing, problem(member).filter(|_| !has_bad_data).map(str::to_owned)),
     ];
@@ -52,7 +52,7 @@ fn independent_checks(facts: &Details, is_hung: bool) -> Vec<Outcome> {
     let count = |count: u64| count.to_string();
     let recently = |age: Option<u64>| age.filter(|it| *it < DAY_SECONDS).map(format_seconds);
     vec![
-        (WritesStalled, over(facts.commit_stalled_ms, LASTING_MS, format_ms)),
+        (WritesStalled, lasting(facts.commit_stalled_ms)),
         (WalSlow, over(facts.wal_sync_ms, WAL_SYNC_MS_MAX, format_ms)),
         (ApplyLag, over(lag, APPLY_LAG_MAX, count)),
         (FrequentElections, over(facts.elections, ELECTIONS_MAX, count)),
@@ -81,6 +81,10 @@ fn flag(is_set: bool) -> Option<String> {
 
 fn over(value: u64, max: u64, format: fn(u64) -> String) -> Option<String> {
     (value > max).then(|| format(value))
+}
+
+fn lasting(ms: u64) -> Option<String> {
+    (ms >= LASTING_MS).then(|| format_ms(ms))
 }
 
 fn format_seconds(seconds: u64) -> String {

@@ -28,8 +28,8 @@ fn each_fact_has_its_finding_and_none_below_its_limit() {
     type Fact = fn(&mut Details, u64);
     let facts: [(&str, u64, Fact); 13] = [
         ("wal_stalled 2, no_tolerance", 2_000, |it, n| it.wal_stalled_ms = n),
-        ("apply_stalled 2", 5_001, |it, n| it.apply_stalled_ms = n),
-        ("writes_stalled 2", 5_001, |it, n| it.commit_stalled_ms = n),
+        ("apply_stalled 2", 5_000, |it, n| it.apply_stalled_ms = n),
+        ("writes_stalled 2", 5_000, |it, n| it.commit_stalled_ms = n),
         ("wal_slow 2", 201, |it, n| it.wal_sync_ms = n),
         ("apply_lag 2", 4_001, |it, n| it.commit_index = n),
         ("quota_low 2", 91, |it, n| (it.used_bytes, it.quota_bytes) = (n, 100)),
@@ -181,6 +181,7 @@ fn a_failing_backup_is_reported_once_with_the_leaders_error() {
         (0..3).for_each(|at| details(&mut survey, at).backup_age_seconds = Some(seconds));
         details(&mut survey, 2).backup_error = "403 Forbidden".to_owned();
         assert_eq!(names(&survey), expected);
-        assert!(findings(&survey)[0].text.contains(": 403 Forbidden"));
+        let found = &findings(&survey)[0];
+        assert!(found.text.contains("m1") && found.text.contains(": 403 Forbidden"), "{found:?}");
     }
 }

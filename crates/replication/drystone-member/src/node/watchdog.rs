@@ -42,6 +42,16 @@ impl Notice {
     }
 }
 
+/// What has had work and has finished none of it, and for how many ticks.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StalledTicks {
+    pub log: usize,
+    pub apply: usize,
+    /// No leader has committed a write.
+    pub commits: usize,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Watchdog {
     /// The term that the next three fields belong to.
@@ -84,12 +94,14 @@ impl<R> Node<R> {
         self.watchdog.bytes_arrived = bytes;
     }
 
-    /// For how many ticks this member's log has been stalled, its apply side has, and no leader has committed a write.
     #[doc(hidden)]
     #[must_use]
-    pub fn stalled_ticks(&self) -> [usize; 3] {
-        let uncommitted = self.watchdog.notice.awaited.map_or(0, |_| self.watchdog.outage_ticks);
-        [self.stall.log.waiting_ticks(), self.stall.apply.waiting_ticks(), uncommitted]
+    pub fn stalled_ticks(&self) -> StalledTicks {
+        StalledTicks {
+            log: self.stall.log.waiting_ticks(),
+            apply: self.stall.apply.waiting_ticks(),
+            commits: self.watchdog.notice.awaited.map_or(0, |_| self.watchdog.outage_ticks),
+        }
     }
 
     pub(super) fn heard_notice(&mut self, notice: Notice) {

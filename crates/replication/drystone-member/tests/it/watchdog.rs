@@ -23,8 +23,8 @@ fn ticks_until_challenge(
 }
 
 /// For how many ticks no write could have completed.
-fn blocked_ticks([log, _apply, commits]: [usize; 3]) -> usize {
-    log.max(commits)
+fn blocked_ticks(stalled: drystone_member::StalledTicks) -> usize {
+    stalled.log.max(stalled.commits)
 }
 
 #[test]
