@@ -80,7 +80,7 @@ describe("the console", { concurrency: 2 }, () => {
       assert(times.length > 1 && lines[0].some((p99) => p99 > 0) && marks.some(([, kind]) => kind === "compaction"));
     });
     await tab.open(await store.ui("--cluster-name=prod <marquee>"), "prod <marquee> healthy");
-    await tab.follow("m1", "Applied index", "Slow requests");
+    await tab.follow("m1", "Applied index", "Slow requests", /Clock offset from console [+-]\d+ ms/);
     await tab.audit("member");
     const chart = page.locator(".uplot").first();
     await eventually(async () => {

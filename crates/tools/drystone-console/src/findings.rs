@@ -53,8 +53,7 @@ pub(crate) fn of(health: &Health) -> Vec<Finding> {
                 } else {
                     Check::EndpointUnreachable
                 };
-                let observed = format!("{} is unreachable from the console. {error}", member.name);
-                found.push(notice(check.found(listed, observed)));
+                found.push(notice(check.found(listed, why_no_status(&member.name, error))));
             }
             _ => {}
         }
@@ -67,6 +66,16 @@ pub(crate) fn of(health: &Health) -> Vec<Finding> {
 
     findings::sort(&mut found);
     found
+}
+
+fn why_no_status(name: &str, error: &drystone_client::Error) -> String {
+    if error.kind() == drystone_client::ErrorKind::Denied {
+        return format!("{name} denied access to its status. That requires root");
+    }
+    format!(
+        "{name} is unreachable from the console. To see its status and metrics, add its address to \
+         `--endpoints`. Error: {error}"
+    )
 }
 
 pub(crate) fn tone(severity: Severity) -> &'static str {

@@ -1,7 +1,9 @@
 //! What the members report.
 
-use drystone_admin::survey::{combine, details, surveyor};
-use drystone_api::adminpb::{ClusterSurvey, Report};
+use drystone_admin::survey::{combine, surveyor};
+use drystone_api::adminpb::ClusterSurvey;
+use drystone_api::drystonepb::migration_client::MigrationClient;
+use drystone_api::drystonepb::{MigrationStatus, MigrationStatusRequest};
 use drystone_api::etcdserverpb::StatusResponse;
 use drystone_client::ErrorKind;
 use drystone_inspect::{Cluster, Member, Recent, Result, http_get};
@@ -11,12 +13,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct Health {
     pub(crate) members: Vec<Member>,
     /// By member, as far as they answer.
     pub(crate) metrics: BTreeMap<u64, Scrape>,
+    /// Of the members that run Drystone. Unlike a survey, it needs no privilege.
+    pub(crate) migration: BTreeMap<u64, MigrationStatus>,
     /// `None` for etcd, and for a user who is not root.
     pub(crate) recent: Option<Recent>,
     /// Without details for etcd, and for a user without the monitor privilege.
@@ -29,13 +33,23 @@ async fn scrape(member: &Member) -> Option<(u64, Scrape)> {
     Some((member.id, Scrape::parse(str::from_utf8(&page).ok()?).ok()?))
 }
 
+async fn migration_status(member: &Member) -> Option<(u64, MigrationStatus)> {
+    let client = &member.reached.as_ref().ok()?.client;
+    let attempt = |to, request| async move { MigrationClient::new(to).status(request).await };
+    let status = client.read_with("migration", MigrationStatusRequest {}, attempt);
+    Some((member.id, timeout(ANSWER_MAX, status).await.ok()?.ok()?))
+}
+
 impl Health {
     pub(crate) async fn of(cluster: &Cluster) -> Result<Self> {
         let (members, surveys, _) = cluster.surveys(Duration::ZERO).await?;
         let metrics = join_all(Vec::from_iter(members.iter().map(scrape)));
-        let (metrics, recent) = tokio::join!(metrics, timeout(ANSWER_MAX, Recent::of(&members)));
+        let migration = join_all(Vec::from_iter(members.iter().map(migration_status)));
+        let recent = timeout(ANSWER_MAX, Recent::of(&members));
+        let (metrics, migration, recent) = tokio::join!(metrics, migration, recent);
         Ok(Self {
             metrics: metrics.into_iter().flatten().collect(),
+            migration: migration.into_iter().flatten().collect(),
             recent: recent.ok().and_then(Result::ok),
             members,
             survey: combine(&Vec::from_iter(&surveys)).unwrap_or_default(),
@@ -71,22 +85,18 @@ impl Health {
         committed.unwrap_or_default().saturating_sub(status.raft_applied_index)
     }
 
-    pub(crate) fn detailed_report(&self, id: u64) -> Option<&Report> {
-        self.survey.members.iter().find(|it| it.id == id && details(it).is_some())?.report.as_ref()
-    }
-
     /// The highest value that a member has.
     pub(crate) fn metric(&self, name: &str) -> Option<f64> {
         self.metrics.values().filter_map(|scrape| scrape.value(name, &[])).reduce(f64::max)
     }
 
-    /// `None` if neither its metrics nor its details can be read.
+    /// `None` if neither its metrics nor its own service can be read.
     pub(crate) fn is_drystone(&self, id: u64) -> Option<bool> {
         let by_metrics = self
             .metrics
             .get(&id)
             .map(|it| it.families.keys().any(|name| name.starts_with("drystone_")));
-        by_metrics.or(self.detailed_report(id).map(|_| true))
+        by_metrics.or(self.migration.get(&id).map(|_| true))
     }
 
     pub(crate) fn quota_share(&self, id: u64, status: &StatusResponse) -> Option<f64> {

@@ -2,7 +2,7 @@
 
 use super::load::slow_calls;
 use super::overview::{REFRESH_MS, program, role};
-use crate::health::Health;
+use crate::health::{ANSWER_MAX, Health};
 use crate::parts::{count, facts, live};
 use crate::visit::Visit;
 use crate::{charts, findings};
@@ -18,17 +18,19 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let member =
         member.ok_or_else(|| Error::Invalid("this member does not exist in the cluster".into()))?;
     let recent = Recent::of(std::slice::from_ref(member)).await.ok();
+    let offset_ms = tokio::time::timeout(ANSWER_MAX, member.clock_offset_ms()).await.ok().flatten();
     let own = findings::of(&health).into_iter().filter(|it| it.member == Some(member.id));
     let content = html! {
         p { strong { (member.name) } " " (role(&health, member)) " " (program(&health, member)) " " code.muted { (format!("{:x}", member.id)) } }
         @for finding in own { (findings::show(&finding)) }
-        @if let Ok(reached) = &member.reached { (figures(&health, member.id, reached)) }
+        @if let Ok(reached) = &member.reached { (figures(&health, member.id, reached, offset_ms)) }
         @if let Some(recent) = &recent { (charts::of_recent(recent, &[])) (slow_calls(recent)) }
     };
     Ok(live(visit, REFRESH_MS, content))
 }
 
-fn figures(health: &Health, id: u64, Reached { client, status, .. }: &Reached) -> Markup {
+fn figures(health: &Health, id: u64, reached: &Reached, clock_offset_ms: Option<i64>) -> Markup {
+    let Reached { client, status, .. } = reached;
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "–".to_owned());
     let metric = |name| health.metrics.get(&id)?.value(name, &[]);
     #[expect(clippy::cast_possible_truncation, reason = "the metric counts whole bytes")]
@@ -48,6 +50,7 @@ fn figures(health: &Health, id: u64, Reached { client, status, .. }: &Reached) -
             ("Quota used", or_dash(health.quota_share(id, status).map(|share| format!("{:.1} %", 100.0 * share)))),
             ("Memory", or_dash(memory)),
             ("Watchers", or_dash(metric("etcd_debugging_mvcc_watcher_total").map(count))),
+            ("Clock offset from console", or_dash(clock_offset_ms.map(|ms| format!("{ms:+} ms")))),
         ]))
     }
 }
