@@ -114,3 +114,33 @@ fn basic_survey(
         ..pb::ClusterSurvey::default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_api::etcdserverpb::Member as Listed;
+
+    fn list(ids: &[u64]) -> MemberListResponse {
+        let members = ids.iter().map(|id| Listed { id: *id, ..Listed::default() }).collect();
+        MemberListResponse { members, ..MemberListResponse::default() }
+    }
+
+    /// Regression: `can-stop` counted an etcd member that had forced a new cluster, also one of the same size.
+    #[test]
+    fn a_member_that_lists_other_members_does_not_count() {
+        let answer = |member_id, ids: &[u64]| Answer {
+            survey: Err(CallError::Deadline),
+            report: pb::Report { member_id, is_current: true, ..pb::Report::default() },
+            list: Some(list(ids)),
+        };
+        for (of_first, is_apart) in [(&[1][..], true), (&[1, 4, 5], true), (&[3, 2, 1], false)] {
+            let answers = [answer(1, of_first), answer(2, &[1, 2, 3])];
+            let survey = basic_survey(list(&[1, 2, 3]), &[], &answers);
+            let found = survey.members.iter().map(|it| (it.runs_apart, it.report.is_some()));
+            assert_eq!(
+                Vec::from_iter(found),
+                [(is_apart, !is_apart), (false, true), (false, false)]
+            );
+        }
+    }
+}

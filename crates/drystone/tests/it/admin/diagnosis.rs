@@ -150,6 +150,14 @@ fn the_busiest_client_is_named() {
 }
 
 #[test]
+fn sampling_the_load_is_not_logged_as_a_slow_request() {
+    let site = Site::started(1, "");
+    site.ok("ctl top --once");
+    let log = std::fs::read_to_string(site.path("m1.log")).unwrap();
+    assert!(!log.contains("Inspection/Load"), "{log}");
+}
+
+#[test]
 fn the_command_line_explains_mistakes_in_its_own_words() {
     let site = Site::started(1, "");
     site.fails("ctl move-leader m7", "there is no member \"m7\". The cluster's members are m1");

@@ -57,4 +57,13 @@ mod tests {
         ];
         assert_eq!(Vec::from_iter(text.lines()), expected);
     }
+
+    #[test]
+    fn a_long_description_wraps_beside_its_flag() {
+        let about = "interval for reading the endpoints from the member list of the cluster, if that is turned on";
+        let text = help(&[], &[Flag::duration("endpoints-auto-sync-interval", "1m0s", about)]);
+        let [_, first, second, _] = Vec::from_iter(text.lines())[..] else { panic!("{text}") };
+        assert_eq!(first.find("Interval"), second.find(|it| it != ' '), "{text}");
+        assert!(second.ends_with("[default: 1m0s]"), "{text}");
+    }
 }
