@@ -95,6 +95,35 @@ impl KeepAlive {
         Ok(answer?.ttl)
     }
 
+    /// Like [`KeepAlive::renew_within`], but asks other members too once `patience` has passed. A slow link and a member
+    /// that hangs look the same until a response arrives, so the first request stays open.
+    pub(crate) async fn renew_anywhere(
+        &mut self,
+        patience: Duration,
+        limit: Duration,
+    ) -> Result<i64, Error> {
+        let stream = self.stream.clone();
+        let mut spare = KeepAlive { alone: true, ..self.client.keep_alive(self.id) };
+        let elsewhere = async {
+            let mut turns = tokio::time::interval_at(Instant::now() + patience, patience);
+            loop {
+                turns.tick().await;
+                stream.iter().for_each(|it| it.suspect_member());
+                if let Ok(ttl) = spare.renew_within(patience).await {
+                    return ttl;
+                }
+            }
+        };
+
+        let sent = Instant::now();
+        let ttl = tokio::select! {
+            answer = self.renew_within(limit) => return answer,
+            ttl = elsewhere => ttl,
+        };
+        self.stream.iter().for_each(|it| it.end_if_silent(sent));
+        Ok(ttl)
+    }
+
     /// One renewal, over new streams if necessary.
     async fn answer(&mut self) -> Result<pb::LeaseKeepAliveResponse, Error> {
         tokio::time::sleep_until(self.due).await;

@@ -183,9 +183,13 @@ impl Lease {
             let expires = *self.expires.lock();
             sleep_until(expires - ttl * 2 / 3).await;
             let sent = Instant::now();
-            // The time that is left allows tries at three members. On a slow link, none of those would succeed.
-            let limit = if is_patient { ttl } else { ttl / 4 };
-            match keeper.renew_within(limit.min(self.time_left())).await {
+            // The time that is left allows tries at three members.
+            let answer = if is_patient {
+                keeper.renew_anywhere(ttl / 4, ttl.min(self.time_left())).await
+            } else {
+                keeper.renew_within((ttl / 4).min(self.time_left())).await
+            };
+            match answer {
                 answer if !self.is_alive() => return answer.err().unwrap_or(Error::Deadline),
                 Ok(1..) if is_patient => *self.expires.lock() = Instant::now() + ttl,
                 Ok(1..) => *self.expires.lock() = sent + ttl,

@@ -47,6 +47,11 @@ impl Renewals {
         answered
     }
 
+    /// Makes new streams prefer the other members.
+    pub(super) fn suspect_member(&self) {
+        self.state.lock().member.iter().for_each(|member| member.suspect());
+    }
+
     /// Gives up the stream and its connection if no lease got an answer after `since`.
     pub(super) fn end_if_silent(&self, since: Instant) {
         let mut state = self.state.lock();

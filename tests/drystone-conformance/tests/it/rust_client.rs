@@ -62,6 +62,7 @@ cases! {
     concurrency::a_lock_excludes_sessions_and_tasks,
     concurrency::a_waiter_that_gives_up_leaves_the_line,
     concurrency::a_patient_waiter_outlasts_an_outage_and_a_holder_does_not,
+    concurrency::a_patient_session_outlives_a_frozen_follower,
     concurrency::observers_see_each_leader,
     concurrency::barriers_make_all_wait,
     concurrency::a_queue_gives_each_item_once_and_in_order,

@@ -1,9 +1,10 @@
 //! Sessions, locks, elections, barriers, queues and transactional memory.
 
 use super::{session, start, until_count};
-use drystone_client::etcdserverpb::{CompactionRequest, LeaseRevokeRequest};
+use drystone_client::etcdserverpb::{CompactionRequest, LeaseRevokeRequest, StatusRequest};
 use drystone_client::{Error, Isolation, Keys, TryStreamExt as _};
-use drystone_cluster::{Program, Stop};
+use drystone_cluster::{Cluster, Launch, Program, Stop};
+use drystone_process::Signal;
 use futures::future::join_all;
 use std::cell::Cell;
 use std::time::Duration;
@@ -76,6 +77,34 @@ pub(super) async fn a_patient_waiter_outlasts_an_outage_and_a_holder_does_not(pr
     let (lock, ()) = tokio::join!(waiter.lock("lock"), outage);
     let lock = lock.unwrap();
     assert!(kv.txn().when(lock.is_owner()).await.unwrap().succeeded && waiter.is_alive());
+}
+
+/// Regression: a session waited for the frozen member until its lease had expired.
+pub(super) async fn a_patient_session_outlives_a_frozen_follower(program: &Program) {
+    const TTL: Duration = Duration::from_secs(12);
+    let cluster = Cluster::start(program, &Launch::of(3)).await.unwrap();
+    let leader = cluster.client().status(StatusRequest {}).await.unwrap().leader;
+    let follower = cluster.members().iter().find(|it| it.id() != leader).unwrap();
+
+    // Each client has made a different number of calls, so their renewals go to different members.
+    let mut held = Vec::new();
+    for n in 0..3 {
+        let kv = cluster.client().kv();
+        for _ in 0..n {
+            kv.get("key").await.unwrap();
+        }
+        let session = kv.patient_session(TTL).await.unwrap();
+        held.push((session.lock(format!("lock{n}")).await.unwrap(), session));
+    }
+    tokio::time::sleep(TTL / 2).await;
+    follower.signal(Signal::STOP).unwrap();
+    tokio::time::sleep(TTL * 3 / 2).await;
+    follower.signal(Signal::CONT).unwrap();
+
+    let kv = cluster.client().kv();
+    for (lock, session) in &held {
+        assert!(session.is_alive() && kv.txn().when(lock.is_owner()).await.unwrap().succeeded);
+    }
 }
 
 pub(super) async fn observers_see_each_leader(program: &Program) {
