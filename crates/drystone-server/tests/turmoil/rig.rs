@@ -242,3 +242,20 @@ pub(crate) fn seeds(few: u64) -> std::ops::Range<u64> {
     let (from, to) = text.split_once("..").expect("seeds are given as FROM..TO");
     from.parse().unwrap()..to.parse().unwrap()
 }
+
+#[tokio::test]
+async fn tls_is_refused_where_the_program_supplies_the_connections() {
+    let folder = tempfile::tempdir().unwrap();
+    let flags = [
+        &format!("--data-dir={}", folder.path().join("a").display()),
+        "--listen-client-urls=https://127.0.0.1:0",
+        "--advertise-client-urls=https://127.0.0.1:0",
+        "--auto-tls",
+    ];
+    let builder = Server::builder(drystone_server::Settings::parse(flags, []).unwrap());
+
+    let started = builder.start_over(Vec::new(), Vec::<Incoming>::new()).await;
+    let refused = started.map(drop).unwrap_err().to_string();
+    assert!(refused.contains("cannot serve https://127.0.0.1:0"), "{refused}");
+    assert!(!folder.path().join("a").exists());
+}

@@ -303,6 +303,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_queue_has_the_keys_below_its_name() {
+        let whole = Queue::of(b"L").whole();
+        assert_eq!((whole.key, whole.range_end), ("L/".into(), "L0".into()));
+    }
+
+    #[test]
     fn a_program_that_is_not_there() {
         let missing = std::io::Error::from_raw_os_error(2);
         let message = |program: &str| not_run(std::ffi::OsStr::new(program), &missing);
