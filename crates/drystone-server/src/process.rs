@@ -9,13 +9,14 @@ use crate::bootstrap::successor::{ASK_TIMEOUT, QUICK_TIMEOUT};
 use crate::{Server, bootstrap, repair};
 use drystone_config::{Config, Invocation, Note, Settings, parse_process, variables, write_text};
 use drystone_datadir::space::with_inode_advice;
-use drystone_go::process::{die_by, notify_ready, signal};
+use drystone_go::process::{die_by, notify_ready};
+use drystone_go::signals::Signals;
 use drystone_logging as logging;
 use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::signal::unix::{Signal, SignalKind};
+use tokio::signal::unix::SignalKind;
 
 /// How long work that cannot be interrupted may hold up the end of the process.
 const RUNTIME_END_MAX: Duration = Duration::from_secs(1);
@@ -39,28 +40,6 @@ enum StopReason {
     Recover,
     /// This signal ended it.
     Signal(SignalKind),
-}
-
-/// The signals that end a server.
-struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl Signals {
-    fn new() -> std::io::Result<Self> {
-        Ok(Self {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
-        })
-    }
-
-    async fn next(&mut self) -> SignalKind {
-        tokio::select! {
-            _ = self.terminate.recv() => SignalKind::terminate(),
-            _ = self.interrupt.recv() => SignalKind::interrupt(),
-        }
-    }
 }
 
 /// Runs a server as a program, with flags from `args` and variables from the environment. On

@@ -43,6 +43,9 @@ mod quote;
 pub mod read;
 #[doc(hidden)]
 pub mod rotation;
+#[cfg(feature = "io")]
+#[doc(hidden)]
+pub mod signals;
 
 pub use duration::{format_duration, format_nanoseconds, parse_duration, parse_nanoseconds};
 pub use number::{

@@ -45,8 +45,9 @@ mod go;
 mod io;
 mod print;
 mod run;
-mod signals;
 mod tree;
+
+use drystone_go::signals;
 
 pub use describe::{describe, describe_ui};
 pub use exit::Exit;

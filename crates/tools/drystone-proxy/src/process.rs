@@ -1,12 +1,12 @@
 //! What both proxies do as processes: runtime, signals and open files.
 
 use crate::usage::fail;
-use drystone_go::process::{die_by, signal};
+use drystone_go::process::die_by;
+use drystone_go::signals::Signals;
 use rustix::process::{Resource, Rlimit};
 use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
-use tokio::signal::unix::SignalKind;
 use tokio::sync::watch;
 
 /// How long tasks may hold up the end of the process.
@@ -29,20 +29,17 @@ where
     };
     let (stop, stopping) = watch::channel(false);
     let ended = runtime.block_on(async {
-        let mut terminate = signal(SignalKind::terminate())?;
-        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut signals = Signals::new()?;
         let mut serving = std::pin::pin!(serve(stopping));
         let by = tokio::select! {
             ended = &mut serving => return ended.map(|()| None),
-            _ = terminate.recv() => SignalKind::terminate(),
-            _ = interrupt.recv() => SignalKind::interrupt(),
+            by = signals.next() => by,
         };
         tracing::info!("received signal; shutting down");
         stop.send_replace(true);
         tokio::select! {
             ended = &mut serving => ended?,
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
+            () = signals.received() => {}
         }
         Ok(Some(by))
     });

@@ -1,11 +1,10 @@
 //! What happens at SIGINT and SIGTERM.
 
-use drystone_go::process::signal;
+use drystone_go::signals::Signals;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use tokio::signal::unix::SignalKind;
 
 /// Attempts to remove a folder into which another thread still writes.
 const ATTEMPTS: usize = 10;
@@ -53,17 +52,12 @@ fn listening() -> io::Result<MutexGuard<'static, Cleanup>> {
 
 fn listen() -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (mut interrupt, mut terminate) = {
+    let mut signals = {
         let _context = runtime.enter();
-        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?)
+        Signals::new()?
     };
     std::thread::spawn(move || {
-        let code = runtime.block_on(async {
-            tokio::select! {
-                _ = interrupt.recv() => 130,
-                _ = terminate.recv() => 143,
-            }
-        });
+        let code = 128 + runtime.block_on(signals.next()).as_raw_value();
         let cleanup = cleanup();
         eprintln!("canceled");
         cleanup.advice.iter().for_each(|advice| eprintln!("{advice}"));
