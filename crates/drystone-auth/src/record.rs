@@ -1,15 +1,12 @@
 //! Users, roles and permissions, and their stored form: `authpb.User` and `authpb.Role` under their
 //! names, byte for byte as in etcd.
 
-mod wire;
-
 use crate::name;
 use crate::spans::Spans;
 use bytes::Bytes;
 use drystone_types::KeyRange;
 use drystone_types::field::{self, Value};
 use std::fmt;
-use wire::Writer;
 
 /// A user. `Debug` does not show the password hash.
 #[derive(Clone, PartialEq, Eq)]
@@ -63,20 +60,20 @@ impl User {
     const NO_PASSWORD: u64 = 1;
 
     pub(crate) fn encode(&self, name: &str) -> Vec<u8> {
-        let mut out = Writer::default();
-        out.bytes(Self::NAME, &name::to_bytes(name));
-        out.bytes(Self::PASSWORD, &self.password);
+        let mut out = Vec::new();
+        field::put_bytes(&mut out, Self::NAME, &name::to_bytes(name));
+        field::put_bytes(&mut out, Self::PASSWORD, &self.password);
         let mut roles: Vec<_> = self.roles.iter().map(|role| name::to_bytes(role)).collect();
         roles.sort();
         for role in &roles {
-            out.element(Self::ROLES, role);
+            field::put_element(&mut out, Self::ROLES, role);
         }
         if let Some(no_password) = self.no_password {
-            let mut options = Writer::default();
-            options.number(Self::NO_PASSWORD, u64::from(no_password));
-            out.element(Self::OPTIONS, &options.0);
+            let mut options = Vec::new();
+            field::put_number(&mut options, Self::NO_PASSWORD, u64::from(no_password));
+            field::put_element(&mut out, Self::OPTIONS, &options);
         }
-        out.0
+        out
     }
 
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<(String, Self), &'static str> {
@@ -189,12 +186,12 @@ impl Permission {
     const RANGE_END: u64 = 3;
 
     fn encode(&self) -> Vec<u8> {
-        let mut out = Writer::default();
+        let mut out = Vec::new();
         // An enum is encoded as the 64 bits of its sign-extended number.
-        out.number(Self::KIND, i64::from(self.kind.number()).cast_unsigned());
-        out.bytes(Self::KEY, &self.key);
-        out.bytes(Self::RANGE_END, &self.range_end);
-        out.0
+        field::put_number(&mut out, Self::KIND, i64::from(self.kind.number()).cast_unsigned());
+        field::put_bytes(&mut out, Self::KEY, &self.key);
+        field::put_bytes(&mut out, Self::RANGE_END, &self.range_end);
+        out
     }
 
     fn decode(value: &[u8]) -> Result<Self, &'static str> {
@@ -255,12 +252,12 @@ impl Role {
     const PERMISSIONS: u64 = 2;
 
     pub(crate) fn encode(&self, name: &str) -> Vec<u8> {
-        let mut out = Writer::default();
-        out.bytes(Self::NAME, &name::to_bytes(name));
+        let mut out = Vec::new();
+        field::put_bytes(&mut out, Self::NAME, &name::to_bytes(name));
         for permission in &self.permissions {
-            out.element(Self::PERMISSIONS, &permission.encode());
+            field::put_element(&mut out, Self::PERMISSIONS, &permission.encode());
         }
-        out.0
+        out
     }
 
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<(String, Self), &'static str> {

@@ -1,14 +1,12 @@
 //! The stored form: key = the id, 8 bytes big-endian; value = `leasepb.Lease`.
 
 use crate::Error;
+use drystone_types::LeaseId;
 use drystone_types::field::{self, Value};
-use drystone_types::{LeaseId, varint};
 
 const ID: u64 = 1;
 const TTL: u64 = 2;
 const REMAINING_TTL: u64 = 3;
-
-const WIRE_VARINT: u64 = 0;
 
 /// The fields of a lease that survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,14 +24,9 @@ impl Record {
     /// The bytes that etcd writes: fields ascending, zero fields left out.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(24);
-        let fields =
-            [(ID, self.id.0), (TTL, self.ttl_seconds), (REMAINING_TTL, self.remaining_seconds)];
-        for (number, value) in fields {
-            if value != 0 {
-                varint::put(&mut out, number << 3 | WIRE_VARINT);
-                varint::put(&mut out, value.cast_unsigned());
-            }
-        }
+        field::put_number(&mut out, ID, self.id.0.cast_unsigned());
+        field::put_number(&mut out, TTL, self.ttl_seconds.cast_unsigned());
+        field::put_number(&mut out, REMAINING_TTL, self.remaining_seconds.cast_unsigned());
         out
     }
 

@@ -1,4 +1,4 @@
-//! Reads the fields of a protobuf message without its schema. Errors are texts for messages.
+//! Reads and writes the fields of a protobuf message without its schema. Errors are texts for messages.
 
 use crate::varint;
 
@@ -46,6 +46,31 @@ pub fn take_value<'a>(bytes: &mut &'a [u8], wire_type: u64) -> Result<Value<'a>,
     };
     let taken = bytes.split_off(..length).ok_or(CUT)?;
     Ok(if wire_type == 2 { Value::Bytes(taken) } else { Value::Fixed })
+}
+
+/// Appends a numeric field, unless it is zero.
+#[doc(hidden)]
+pub fn put_number(out: &mut Vec<u8>, field: u64, value: u64) {
+    if value != 0 {
+        varint::put(out, field << 3);
+        varint::put(out, value);
+    }
+}
+
+/// Appends a field of bytes or text, unless it is empty.
+#[doc(hidden)]
+pub fn put_bytes(out: &mut Vec<u8>, field: u64, value: &[u8]) {
+    if !value.is_empty() {
+        put_element(out, field, value);
+    }
+}
+
+/// Appends a message or an element of a repeated field, which are written even when empty.
+#[doc(hidden)]
+pub fn put_element(out: &mut Vec<u8>, field: u64, value: &[u8]) {
+    varint::put(out, field << 3 | 2);
+    varint::put(out, value.len() as u64);
+    out.extend_from_slice(value);
 }
 
 #[inline]

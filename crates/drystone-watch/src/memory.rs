@@ -2,7 +2,7 @@
 
 use crate::{Changes, History, HistoryError};
 use bytes::Bytes;
-use drystone_types::{Event, EventKind, Revision, RevisionEvents, varint};
+use drystone_types::{Event, EventKind, Revision, RevisionEvents, field};
 use std::collections::BTreeMap;
 
 /// One change for [`MemoryHistory::apply`].
@@ -167,22 +167,10 @@ impl History for MemoryHistory {
 /// A pair as `mvccpb.KeyValue`; fields that are zero or empty are left out.
 fn encode_pair(key: &[u8], create: i64, modified: i64, version: i64, value: &[u8]) -> Bytes {
     let mut out = Vec::with_capacity(key.len() + value.len() + 40);
-    let number = |out: &mut Vec<u8>, tag: u8, value: u64| {
-        out.push(tag);
-        varint::put(out, value);
-    };
-    if !key.is_empty() {
-        number(&mut out, 0x0a, key.len() as u64);
-        out.extend_from_slice(key);
-    }
-    for (tag, value) in [(0x10, create), (0x18, modified), (0x20, version)] {
-        if value != 0 {
-            number(&mut out, tag, value.unsigned_abs());
-        }
-    }
-    if !value.is_empty() {
-        number(&mut out, 0x2a, value.len() as u64);
-        out.extend_from_slice(value);
-    }
+    field::put_bytes(&mut out, 1, key);
+    field::put_number(&mut out, 2, create.unsigned_abs());
+    field::put_number(&mut out, 3, modified.unsigned_abs());
+    field::put_number(&mut out, 4, version.unsigned_abs());
+    field::put_bytes(&mut out, 5, value);
     out.into()
 }

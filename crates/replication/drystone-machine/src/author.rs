@@ -91,12 +91,10 @@ impl<'a> Author<'a> {
 
     /// Reads the data of an entry. Without the field, as from etcd, only the user of its header is known.
     #[must_use]
-    pub fn of(mut data: &'a [u8]) -> Self {
+    pub fn of(data: &'a [u8]) -> Self {
         let mut author = Self::default();
         let mut header: &[u8] = &[];
-        while !data.is_empty()
-            && let Ok(field) = field::take(&mut data)
-        {
+        for field in field::iter(data).flatten() {
             match field {
                 (AUTHOR, Value::Bytes(fields)) => author = Self::decode(fields),
                 (HEADER, Value::Bytes(fields)) => header = fields,
@@ -104,9 +102,7 @@ impl<'a> Author<'a> {
             }
         }
         let (mut user, mut is_server): (&[u8], _) = (&[], false);
-        while !header.is_empty()
-            && let Ok(field) = field::take(&mut header)
-        {
+        for field in field::iter(header).flatten() {
             match field {
                 (USER, Value::Bytes(name)) => user = name,
                 // See `Identity::server`.
@@ -136,11 +132,9 @@ impl<'a> Author<'a> {
         })
     }
 
-    fn decode(mut fields: &'a [u8]) -> Self {
+    fn decode(fields: &'a [u8]) -> Self {
         let mut author = Self::default();
-        while !fields.is_empty()
-            && let Ok(field) = field::take(&mut fields)
-        {
+        for field in field::iter(fields).flatten() {
             match field {
                 (TIME, Value::Number(time_ms)) => author.time_ms = time_ms,
                 (ADDRESS, Value::Bytes(address)) => author.address = decode_address(address),
