@@ -11,10 +11,9 @@ use crate::policy::{AnyPolicy, Policy};
 use crate::record::{Permission, Role, User};
 use crate::{name, order};
 use bytes::Bytes;
-use drystone_backend::{BackendError, Batch, Read, Table};
+use drystone_backend::{BackendError, Batch, Read, Table, try_for_each_record};
 use rpds::RedBlackTreeMapSync;
 use std::fmt;
-use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 /// The name of the user, and of the role, with all permissions.
@@ -539,19 +538,9 @@ fn load<T>(
     decode: fn(&[u8], &[u8]) -> Result<T, &'static str>,
 ) -> Result<Vec<T>, BackendError> {
     let mut loaded = Vec::new();
-    let mut broken = None;
-    store.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-        match decode(key, value) {
-            Ok(record) => loaded.push(record),
-            Err(reason) => {
-                broken = Some(corrupt(table, key, reason));
-                return ControlFlow::Break(());
-            }
-        }
-        ControlFlow::Continue(())
+    try_for_each_record(store, table, |key, value| {
+        let record = decode(key, value).map_err(|reason| corrupt(table, key, reason));
+        record.map(|record| loaded.push(record))
     })?;
-    match broken {
-        Some(error) => Err(error),
-        None => Ok(loaded),
-    }
+    Ok(loaded)
 }

@@ -62,6 +62,7 @@ mod marks;
 mod mem;
 #[doc(hidden)]
 pub mod own;
+mod records;
 mod store;
 mod table;
 #[cfg(any(test, feature = "testing"))]
@@ -74,6 +75,8 @@ pub use error::Damage;
 pub use garbage::Garbage;
 pub use marks::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, applied_of, bounds_are_empty};
 pub use mem::{MemBackend, MemConfig};
+#[doc(hidden)]
+pub use records::try_for_each_record;
 #[doc(hidden)]
 pub use store::Barrier;
 #[doc(hidden)]

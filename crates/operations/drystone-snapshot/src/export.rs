@@ -3,7 +3,7 @@
 use crate::Error;
 use bytes::Bytes;
 use drystone_api::leasepb::Lease;
-use drystone_backend::{Read, Table};
+use drystone_backend::{Read, Table, try_for_each_record};
 use drystone_bolt::trailer::Sealed;
 use drystone_bolt::{Layout, WriteError, Writer};
 use drystone_mvcc::scope::Scoped;
@@ -112,13 +112,10 @@ pub(crate) fn for_each_record(
     if table == Table::Meta {
         return meta(view, storage_version)?.iter().try_for_each(|(key, value)| visit(key, value));
     }
-    let mut outcome = Ok(());
-    view.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
+    try_for_each_record(view, table, |key, value| {
         let changed = (table == Table::Lease).then(|| without_checkpoint(value)).flatten();
-        outcome = visit(key, changed.as_deref().unwrap_or(value));
-        if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })?;
-    outcome
+        visit(key, changed.as_deref().unwrap_or(value))
+    })
 }
 
 /// The record of a lease without its remaining time, if it has one. By default etcd reads that time

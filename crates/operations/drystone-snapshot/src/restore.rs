@@ -4,11 +4,12 @@ use crate::export::{STORAGE_VERSION, without_checkpoint};
 use crate::{BATCH_BYTES, Error};
 use bytes::Bytes;
 use drystone_backend::own::{OWN_PREFIX, OnRestore, OwnRecord, TENANCY_PREFIX, meta_records};
-use drystone_backend::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, Batch, Read, Table};
+use drystone_backend::{
+    APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, Batch, Read, Table, try_for_each_record,
+};
 use drystone_mvcc::scope::Scoped;
 use drystone_types::{Applied, Revision};
 use std::collections::BTreeMap;
-use std::ops::{Bound, ControlFlow};
 
 /// The mark of the last requested compaction.
 const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
@@ -190,20 +191,14 @@ impl Target<'_> {
         table: Table,
         mut is_copied: impl FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), Error> {
-        let mut outcome = Ok(());
-        Scoped::live(source)?.scan(
-            table,
-            (Bound::Unbounded, Bound::Unbounded),
-            &mut |key, value| {
-                if is_copied(key, value) {
-                    let restarts = self.restarts_leases && table == Table::Lease;
-                    let changed = if restarts { without_checkpoint(value) } else { None };
-                    outcome = self.put(table, key, changed.as_deref().unwrap_or(value));
-                }
-                if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            },
-        )?;
-        outcome
+        try_for_each_record(&Scoped::live(source)?, table, |key, value| {
+            if !is_copied(key, value) {
+                return Ok(());
+            }
+            let restarts = self.restarts_leases && table == Table::Lease;
+            let changed = if restarts { without_checkpoint(value) } else { None };
+            self.put(table, key, changed.as_deref().unwrap_or(value))
+        })
     }
 
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), Error> {
@@ -236,17 +231,13 @@ impl Target<'_> {
     ) -> Result<(), Error> {
         let mut restored = 0;
         for &table in tables {
-            Scoped::live(self.store)?.scan(
-                table,
-                (Bound::Unbounded, Bound::Unbounded),
-                &mut |key, value| {
-                    if is_compared(table, key) {
-                        restored = add(restored, table, key, value);
-                    }
-                    progress((key.len() + value.len()) as u64);
-                    ControlFlow::Continue(())
-                },
-            )?;
+            try_for_each_record(&Scoped::live(self.store)?, table, |key, value| {
+                if is_compared(table, key) {
+                    restored = add(restored, table, key, value);
+                }
+                progress((key.len() + value.len()) as u64);
+                Ok::<_, Error>(())
+            })?;
         }
         if restored == self.sum {
             return Ok(());

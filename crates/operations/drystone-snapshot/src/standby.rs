@@ -2,11 +2,10 @@
 
 use crate::{BATCH_BYTES, Error, SnapshotFile};
 use drystone_backend::own::OwnRecord;
-use drystone_backend::{Backend, Batch, Read, Table};
+use drystone_backend::{Backend, Batch, Read, Table, try_for_each_record};
 use drystone_bolt::Writer;
 use drystone_mvcc::scope::{Revisions, Scoped, is_about_standby};
 use std::io::Write;
-use std::ops::{Bound, ControlFlow};
 
 const BUCKET: &[u8] = b"standby";
 
@@ -23,14 +22,12 @@ pub(crate) fn write(view: &dyn Read, writer: &mut Writer<impl Write>) -> Result<
     writer.bucket(BUCKET)?;
 
     for (tag, (table, source)) in (0..).zip(TABLES.into_iter().zip([view, &keys])) {
-        let mut written = Ok(());
-        source.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
+        try_for_each_record(source, table, |key, value| {
             if table == Table::Key || is_about_standby(key) {
-                written = writer.put(&[&[tag], key].concat(), value);
+                writer.put(&[&[tag], key].concat(), value)?;
             }
-            if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            Ok::<_, Error>(())
         })?;
-        written?;
     }
     Ok(())
 }

@@ -6,10 +6,9 @@ mod record;
 use crate::offline::Stopped;
 use crate::print::Format;
 use clap::{Args, Subcommand};
-use drystone_backend::Table;
+use drystone_backend::{Table, try_for_each_record};
 use drystone_types::LogIndex;
 use std::io::{self, BufWriter, Write};
-use std::ops::{Bound, ControlFlow};
 
 /// Bytes of entries that are read at once.
 const READ_BYTES: usize = 8 << 20;
@@ -123,12 +122,9 @@ fn store(args: &DumpStore, out: &mut Output<impl Write>) -> anyhow::Result<()> {
     let store = dir.copy_store(&dir.log(LogIndex(u64::MAX))?, &workspace.path("store"))?;
     let tables = args.table.map_or_else(|| Table::ALL.to_vec(), |table| vec![table]);
     for table in tables {
-        let mut printed = Ok(());
-        store.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-            printed = out.print(&record::line(table, key, value));
-            if printed.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        try_for_each_record(&*store, table, |key, value| {
+            anyhow::Ok(out.print(&record::line(table, key, value))?)
         })?;
-        printed?;
     }
     Ok(())
 }

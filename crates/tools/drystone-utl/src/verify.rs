@@ -4,11 +4,10 @@ use crate::offline::Stopped;
 use crate::print::{Format, lines, reading};
 use anyhow::{Context, bail};
 use clap::Args;
-use drystone_backend::{Backend, Table};
+use drystone_backend::{Backend, Table, try_for_each_record};
 use drystone_mvcc::KeyValue;
 use drystone_types::{LogIndex, Revision};
 use serde_json::json;
-use std::ops::{Bound, ControlFlow};
 
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
@@ -69,18 +68,13 @@ pub(crate) fn run(args: &Verify, format: Format) -> anyhow::Result<()> {
 fn check(store: &dyn Backend) -> anyhow::Result<u64> {
     let mut records = 0;
     for table in Table::ALL {
-        let mut damaged = None;
-        store.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
+        try_for_each_record(store, table, |key, value| {
             records += 1;
             if table == Table::Key && !is_record(key, value) {
-                damaged = Some(key.escape_ascii().to_string());
-                return ControlFlow::Break(());
+                bail!("cannot decode record {} in table {}", key.escape_ascii(), table.name());
             }
-            ControlFlow::Continue(())
+            Ok(())
         })?;
-        if let Some(key) = damaged {
-            bail!("cannot decode record {key} in table {}", table.name());
-        }
     }
     Ok(records)
 }
