@@ -45,13 +45,6 @@ pub enum Error {
         /// The user.
         user: String,
     },
-    /// No longer returned.
-    #[doc(hidden)]
-    #[error("{endpoint} requires TLS")]
-    TlsUnsupported {
-        /// The endpoint.
-        endpoint: String,
-    },
 }
 
 impl Error {
