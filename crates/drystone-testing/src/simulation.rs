@@ -11,6 +11,7 @@ use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+use std::mem::DropGuard;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -52,7 +53,11 @@ impl Simulation {
     /// If the test panics, or runs for more than an hour of simulated time. In both cases the seed
     /// is printed.
     pub fn run<T>(seed: u64, test: impl AsyncFnOnce(Simulation) -> T) -> T {
-        let _report = SeedReport(seed);
+        let _report = DropGuard::new(seed, |seed| {
+            if std::thread::panicking() {
+                eprintln!("the simulation failed with seed {seed}");
+            }
+        });
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         runtime.expect("a runtime without I/O needs no resources").block_on(async {
@@ -202,15 +207,4 @@ fn fault_fields(member: usize, time: Duration) -> (u8, u64) {
     let member = u8::try_from(member).ok().filter(|it| *it < MEMBERS);
     let ms = time.min(RUN_MAX).as_millis().try_into().unwrap_or(u64::MAX);
     (member.expect("a simulation has the members 0, 1 and 2"), ms)
-}
-
-/// Prints the seed if it is dropped by a panic.
-struct SeedReport(u64);
-
-impl Drop for SeedReport {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!("the simulation failed with seed {}", self.0);
-        }
-    }
 }

@@ -10,6 +10,7 @@ use futures::future::{BoxFuture, OptionFuture};
 use http::{Request, Response, Version};
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use std::io;
+use std::mem::DropGuard;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -255,7 +256,7 @@ impl HttpBody for CountedResponse {
 
             let bytes = data.len();
             call.update_response(0, |response| response.sending += bytes);
-            let sending = scopeguard::guard(call.clone(), move |call| {
+            let sending = DropGuard::new(call.clone(), move |call| {
                 call.update_response(0, |response| {
                     response.sending -= bytes;
                     response.paused.take().into_iter().for_each(Waker::wake);

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
-use scopeguard::ScopeGuard;
 use std::future::poll_fn;
+use std::mem::DropGuard;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Waker;
@@ -164,11 +164,11 @@ impl Reservation {
         let Some(ticket) = ticket.or(Err(self.refusal()))? else { return Ok(()) };
 
         // A call that is canceled leaves the line.
-        let waiting = scopeguard::guard(ticket, |ticket| {
+        let waiting = DropGuard::new(ticket, |ticket| {
             self.memory.with(|ledger| ledger.cancel(self.id, ticket, kind, bytes));
         });
         poll_fn(|cx| self.memory.with(|ledger| ledger.poll_served(ticket, cx.waker()))).await;
-        ScopeGuard::into_inner(waiting);
+        DropGuard::dismiss(waiting);
         Ok(())
     }
 

@@ -15,6 +15,7 @@ use drystone_api::etcdserverpb::{
 use drystone_client::Transport;
 use futures::stream::BoxStream;
 use std::collections::BTreeSet;
+use std::mem::DropGuard;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Instant;
@@ -31,19 +32,6 @@ pub(crate) struct KvService {
     pub(crate) cache: Arc<Cache>,
     /// The highest revision that a client has seen, if serializable reads must not go back.
     pub(crate) newest: Option<Arc<AtomicI64>>,
-}
-
-/// Removes from the cache what a write changes, when the write has ended or its client has gone: it
-/// may have happened then.
-struct Written<'a> {
-    cache: &'a Cache,
-    spans: Vec<Span>,
-}
-
-impl Drop for Written<'_> {
-    fn drop(&mut self) {
-        self.cache.invalidate(std::mem::take(&mut self.spans));
-    }
 }
 
 impl KvService {
@@ -66,8 +54,10 @@ impl KvService {
         Ok(Request::from_parts(metadata, Extensions::new(), message))
     }
 
-    fn written(&self, spans: Vec<Span>) -> Written<'_> {
-        Written { cache: &self.cache, spans }
+    /// A guard that removes from the cache what a write changes, when the write has ended or its client
+    /// has gone: it may have happened then.
+    fn written(&self, spans: Vec<Span>) -> DropGuard<Vec<Span>, impl FnOnce(Vec<Span>)> {
+        DropGuard::new(spans, |spans| self.cache.invalidate(spans))
     }
 
     async fn read(

@@ -1,6 +1,7 @@
 //! Runs the full-screen `top`: the terminal, its keys, and the measurements.
 
 use std::io;
+use std::mem::DropGuard;
 use std::time::Duration;
 
 use drystone_go::process::signal;
@@ -21,16 +22,6 @@ use crate::signals::Signals;
 const KEY_WAIT: Duration = Duration::from_millis(100);
 const EVENTS_MAX: usize = 64;
 
-/// Gives the terminal back, also after an error.
-struct Restore;
-
-impl Drop for Restore {
-    fn drop(&mut self) {
-        // The terminal may be gone.
-        drop(ratatui::try_restore());
-    }
-}
-
 pub(super) async fn run(
     inspector: &Inspector,
     mut state: State,
@@ -40,7 +31,8 @@ pub(super) async fn run(
     // Their default would leave the terminal in its raw mode.
     let mut hangup = signal(SignalKind::hangup())?;
     let mut quit = signal(SignalKind::quit())?;
-    let _restore = Restore;
+    // Gives the terminal back, also after an error. It may be gone by then.
+    let _restore = DropGuard::new((), |()| drop(ratatui::try_restore()));
     let mut terminal = ratatui::try_init()?;
     let (sender, mut events) = mpsc::channel(EVENTS_MAX);
     std::thread::Builder::new().name("keys".to_owned()).spawn(move || read_events(&sender))?;
