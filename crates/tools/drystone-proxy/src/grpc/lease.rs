@@ -1,13 +1,14 @@
 //! Leases: the renewals that have arrived on a stream are sent together.
 
 use super::cache::{Cache, Span};
-use super::identity::{Identity, forwarded, relayed};
+use super::identity::{Identity, forwarded, message, relayed};
 use super::lease_owners::LeaseOwners;
 use super::namespace::Namespace;
 use super::upstream::Upstream;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
 use drystone_api::etcdserverpb::lease_server::Lease;
+use drystone_client::Transport;
 use futures::stream::{BoxStream, SelectAll, Stream, StreamExt as _, TryStreamExt as _};
 use std::pin::pin;
 use std::sync::Arc;
@@ -47,6 +48,10 @@ pub(crate) struct LeaseService {
 }
 
 impl LeaseService {
+    fn leases(&self) -> LeaseClient<Transport> {
+        LeaseClient::new(self.upstream.transport())
+    }
+
     /// Adds an answer for each lease to `batch`, up to the first error.
     async fn renew(
         &self,
@@ -67,7 +72,7 @@ impl LeaseService {
 
         let visible = leases.iter().filter(|(_, is_hidden)| !is_hidden);
         let requests: Vec<_> = visible.map(|&(id, _)| pb::LeaseKeepAliveRequest { id }).collect();
-        let mut client = LeaseClient::new(self.upstream.transport());
+        let mut client = self.leases();
         let call = client.lease_keep_alive(identity.request(tokio_stream::iter(requests)));
         let mut answers = answer_each(leases, in_time(call).await?.into_inner()).boxed();
 
@@ -130,14 +135,6 @@ async fn in_time<T>(step: impl Future<Output = Result<T, Status>>) -> Result<T, 
     timeout(RENEW_MAX, step).await.map_err(late)?.map_err(|status| relayed(&status))
 }
 
-macro_rules! passed {
-    ($service:expr, $request:expr, $name:ident) => {{
-        let request = forwarded($request);
-        let answer = LeaseClient::new($service.upstream.transport()).$name(request).await;
-        answer.map_err(|status| relayed(&status))?.into_inner()
-    }};
-}
-
 #[async_trait]
 impl Lease for LeaseService {
     type LeaseKeepAliveStream = BoxStream<'static, Answer>;
@@ -147,7 +144,7 @@ impl Lease for LeaseService {
         request: Request<pb::LeaseGrantRequest>,
     ) -> Result<Response<pb::LeaseGrantResponse>, Status> {
         let is_chosen_by_server = request.get_ref().id == 0;
-        let answer = passed!(self, request, lease_grant);
+        let answer = message(self.leases().lease_grant(forwarded(request)).await)?;
         if is_chosen_by_server {
             self.owners.granted(answer.id);
         }
@@ -159,7 +156,7 @@ impl Lease for LeaseService {
         request: Request<pb::LeaseRevokeRequest>,
     ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
         self.owners.may_revoke(request.metadata(), request.get_ref().id).await?;
-        let answer = passed!(self, request, lease_revoke);
+        let answer = message(self.leases().lease_revoke(forwarded(request)).await)?;
         // The proxy does not know which keys the lease had.
         self.cache.invalidate([Span::all()]);
         Ok(Response::new(answer))
@@ -192,7 +189,7 @@ impl Lease for LeaseService {
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
         let is_hidden = self.owners.is_hidden(request.metadata(), request.get_ref().id).await?;
-        let mut answer = passed!(self, request, lease_time_to_live);
+        let mut answer = message(self.leases().lease_time_to_live(forwarded(request)).await)?;
         if is_hidden {
             (answer.ttl, answer.granted_ttl) = (-1, 0);
         }
@@ -205,7 +202,7 @@ impl Lease for LeaseService {
         request: Request<pb::LeaseLeasesRequest>,
     ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
         let metadata = &request.metadata().clone();
-        let mut answer = passed!(self, request, lease_leases);
+        let mut answer = message(self.leases().lease_leases(forwarded(request)).await)?;
         let visible = |lease: pb::LeaseStatus| async move {
             let is_hidden = self.owners.is_hidden(metadata, lease.id).await;
             is_hidden.map(|is_hidden| (!is_hidden).then_some(lease))
