@@ -6,7 +6,8 @@
 
 use super::State;
 use crate::{BackendError, Table, applied_of};
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
+use crc32c::Crc32cWriter;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -36,7 +37,7 @@ fn write_file(state: &State, path: &Path) -> io::Result<()> {
 }
 
 pub(super) fn encode<W: Write>(state: &State, inner: W) -> io::Result<W> {
-    let mut out = Summing { inner, sum: 0 };
+    let mut out = Crc32cWriter::new(inner);
     out.write_all(MAGIC)?;
     for table in Table::ALL {
         let position = u8::try_from(table.position()).expect("there are ten tables");
@@ -49,9 +50,9 @@ pub(super) fn encode<W: Write>(state: &State, inner: W) -> io::Result<W> {
         }
     }
     out.write_all(&[END])?;
-    let sum = out.sum;
+    let sum = out.crc32c();
     out.write_all(&sum.to_le_bytes())?;
-    Ok(out.inner)
+    Ok(out.into_inner())
 }
 
 fn length(bytes: &Bytes) -> io::Result<u32> {
@@ -60,23 +61,6 @@ fn length(bytes: &Bytes) -> io::Result<u32> {
 
 fn failed(action: &'static str, dir: &Path, error: &io::Error) -> BackendError {
     BackendError::io(action, format_args!("{}: {error}", dir.display()))
-}
-
-struct Summing<W> {
-    inner: W,
-    sum: u32,
-}
-
-impl<W: Write> Write for Summing<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.inner.write(bytes)?;
-        self.sum = crc32c::crc32c_append(self.sum, &bytes[..written]);
-        Ok(written)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.inner.flush()
-    }
 }
 
 pub(super) fn read(dir: &Path) -> Result<State, BackendError> {
@@ -94,44 +78,32 @@ pub(super) fn decode(content: &[u8], place: &str) -> Result<State, BackendError>
     if crc32c::crc32c(body) != u32::from_le_bytes(*sum) {
         return Err(corrupt("the checksum does not match"));
     }
-    let records = Bytes::copy_from_slice(body);
-    let mut state = parse(&records).ok_or_else(|| corrupt("malformed"))?;
+    let mut state = parse(Bytes::copy_from_slice(body)).ok_or_else(|| corrupt("malformed"))?;
     state.applied = applied_of(&state)?;
     Ok(state)
 }
 
 /// The state that `body` describes, or `None` when it describes none. Keys and values share
 /// `body`'s memory.
-fn parse(body: &Bytes) -> Option<State> {
+fn parse(mut body: Bytes) -> Option<State> {
     let mut state = State::default();
-    let mut at = MAGIC.len();
-    if body.get(..at)? != MAGIC {
+    if take(&mut body, MAGIC.len())? != MAGIC[..] {
         return None;
     }
     loop {
-        let position = *body.get(at)?;
-        at += 1;
+        let position = body.try_get_u8().ok()?;
         if position == END {
-            return (at == body.len()).then_some(state);
+            return body.is_empty().then_some(state);
         }
         let table = *Table::ALL.get(usize::from(position))?;
-        let key_len = number(body, &mut at)?;
-        let value_len = number(body, &mut at)?;
-        let key = piece(body, &mut at, key_len)?;
-        let value = piece(body, &mut at, value_len)?;
+        let key_len = body.try_get_u32_le().ok()?;
+        let value_len = body.try_get_u32_le().ok()?;
+        let key = take(&mut body, key_len as usize)?;
+        let value = take(&mut body, value_len as usize)?;
         state.put(table, key, value);
     }
 }
 
-fn number(body: &Bytes, at: &mut usize) -> Option<usize> {
-    let bytes = body.get(*at..)?.first_chunk::<4>()?;
-    *at += 4;
-    usize::try_from(u32::from_le_bytes(*bytes)).ok()
-}
-
-fn piece(body: &Bytes, at: &mut usize, len: usize) -> Option<Bytes> {
-    let end = at.checked_add(len).filter(|end| *end <= body.len())?;
-    let piece = body.slice(*at..end);
-    *at = end;
-    Some(piece)
+fn take(body: &mut Bytes, len: usize) -> Option<Bytes> {
+    (len <= body.len()).then(|| body.split_to(len))
 }
