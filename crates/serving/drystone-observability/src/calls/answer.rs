@@ -1,6 +1,6 @@
 //! Information from the first bytes of a response.
 
-use super::content::{Item, Wire, bytes, number};
+use super::content::{bytes, number};
 use super::frames::{HEAD_BYTES, Seen};
 
 /// Bytes that are kept: gRPC's message header, the response header, and one more field.
@@ -34,23 +34,19 @@ impl ResponseSummary {
     /// The second field of its first message, if it is a number: how many keys were deleted, or
     /// whether a transaction succeeded.
     pub(super) fn second_field(&self) -> Option<u64> {
-        let mut fields = self.message();
-        fields.find_map(|(field, item)| match item {
-            Item::Number(number) if field == 2 => Some(number),
-            _ => None,
-        })
+        number(self.message(), 2).map(i64::cast_unsigned)
     }
 
     /// The revision in the header of the first message. In a stream of chunks the header is one
     /// level deeper.
     pub(super) fn revision(&self, chunked: bool) -> Option<u64> {
-        let message = self.message().0;
+        let message = self.message();
         let response = if chunked { bytes(message, 1)? } else { message };
         number(bytes(response, 1)?, 3).and_then(|revision| u64::try_from(revision).ok())
     }
 
-    fn message(&self) -> Wire<'_> {
-        Wire(self.kept[..self.kept_bytes].get(usize::from(HEAD_BYTES)..).unwrap_or_default())
+    fn message(&self) -> &[u8] {
+        self.kept[..self.kept_bytes].get(usize::from(HEAD_BYTES)..).unwrap_or_default()
     }
 }
 

@@ -241,9 +241,7 @@ fn write_one(out: &mut String, field: &Field, item: Item<'_>, depth: usize) {
 
 /// The part of a key up to its last slash, ignoring a trailing one.
 fn folder(key: &[u8]) -> &[u8] {
-    let before_last = &key[..key.len().saturating_sub(1).min(FOLDER_BYTES_MAX)];
-    let slash = before_last.iter().rposition(|byte| *byte == b'/');
-    &key[..slash.map_or(0, |slash| slash + 1)]
+    prefix(&key[..key.len().saturating_sub(1)])
 }
 
 /// The part of a key up to its last slash.
