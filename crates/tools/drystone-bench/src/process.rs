@@ -47,9 +47,7 @@ fn parse_cpu(stat: &str) -> Option<f64> {
 }
 
 fn parse_kib(status: &str, name: &str) -> u64 {
-    let line = status.lines().find_map(|line| line.strip_prefix(name));
-    let number = line.and_then(|rest| rest.split_whitespace().next());
-    number.and_then(|number| number.parse::<u64>().ok()).unwrap_or(0) * 1024
+    drystone_go::process::status_number(status, name).unwrap_or(0) * 1024
 }
 
 #[cfg(test)]
