@@ -23,7 +23,8 @@ use prost::Message as _;
 use crate::exit::Failure;
 
 /// The output format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
 pub(crate) enum Format {
     Simple,
     Json,
@@ -34,14 +35,7 @@ pub(crate) enum Format {
 
 impl Format {
     pub(crate) fn parse(text: &str) -> Result<Format, Failure> {
-        match text {
-            "simple" => Ok(Format::Simple),
-            "json" => Ok(Format::Json),
-            "fields" => Ok(Format::Fields),
-            "table" => Ok(Format::Table),
-            "protobuf" => Ok(Format::Protobuf),
-            _ => Err(Failure::feature("unsupported output format")),
-        }
+        text.parse().map_err(|_| Failure::feature("unsupported output format"))
     }
 }
 
@@ -137,8 +131,7 @@ impl Printer {
         if offered.contains(&self.format) {
             return Ok(());
         }
-        let name = format!("{:?}", self.format).to_lowercase();
-        Err(Failure::feature(format!("{name} not supported as output format")))
+        Err(Failure::feature(format!("{} not supported as output format", self.format)))
     }
 
     /// The bytes to print.

@@ -28,8 +28,10 @@ pub(crate) struct Doctor {
 }
 
 /// The result of one check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 enum State {
+    #[strum(serialize = "ok")]
     Good,
     /// It works, but should be changed.
     Warning,
@@ -88,11 +90,7 @@ pub(crate) fn run(args: &Doctor, format: Format) -> anyhow::Result<()> {
 
 impl Finding {
     fn render(&self, format: Format) -> String {
-        let state = match self.state {
-            State::Good => "ok",
-            State::Warning => "warning",
-            State::Problem => "problem",
-        };
+        let state = <&str>::from(self.state);
         let Self { about, text, .. } = self;
         match format {
             Format::Json => format!("{}\n", json!({"state": state, "check": about, "text": text})),

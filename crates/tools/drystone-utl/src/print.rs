@@ -12,7 +12,8 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 const REDRAW_BYTES: u64 = 4 << 20;
 
 /// How a result is printed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
 pub(crate) enum Format {
     Simple,
     Json,
@@ -23,12 +24,8 @@ pub(crate) enum Format {
 impl Format {
     pub(crate) fn parse(name: &str) -> anyhow::Result<Self> {
         match name {
-            "simple" => Ok(Self::Simple),
-            "json" => Ok(Self::Json),
-            "fields" => Ok(Self::Fields),
-            "table" => Ok(Self::Table),
             "protobuf" => Err(Failure::format("protobuf not supported as output format")),
-            _ => Err(Failure::format("unsupported output format")),
+            _ => name.parse().map_err(|_| Failure::format("unsupported output format")),
         }
     }
 }
