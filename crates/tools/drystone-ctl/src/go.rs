@@ -3,6 +3,6 @@
 
 mod argify;
 
-pub(crate) use argify::{is_space, split_args};
+pub(crate) use argify::split_args;
 pub(crate) use drystone_go::{format_duration, parse_i64, quote, read, scan_quoted};
 pub(crate) use drystone_types::text::io_error;

@@ -126,7 +126,7 @@ impl CompareParts {
         let Some((key, rest)) = go::scan_quoted(text) else { return parts };
         parts.key = Some(key);
         let Some(rest) = rest.strip_prefix(b")").and_then(spaces) else { return parts };
-        let end = rest.iter().position(|&b| go::is_space(b)).unwrap_or(rest.len());
+        let end = rest.iter().position(u8::is_ascii_whitespace).unwrap_or(rest.len());
         let (operator, rest) = rest.split_at(end);
         parts.operator = Some(String::from_utf8_lossy(operator).into_owned());
         let Some(rest) = spaces(rest) else { return parts };

@@ -25,9 +25,9 @@ pub(crate) fn split_args(line: &[u8]) -> Option<Vec<Vec<u8>>> {
                 }
                 None => rest = after,
             },
-            b if is_space(*b) => rest = after,
+            b if b.is_ascii_whitespace() => rest = after,
             _ => {
-                let end = rest.iter().position(|&b| is_space(b)).unwrap_or(rest.len());
+                let end = rest.iter().position(u8::is_ascii_whitespace).unwrap_or(rest.len());
                 args.push(rest[..end].to_vec());
                 rest = &rest[end..];
             }
@@ -46,11 +46,6 @@ fn close_quote(body: &[u8]) -> Option<usize> {
         }
     }
     None
-}
-
-/// Regular expressions' `\s`.
-pub(crate) fn is_space(byte: u8) -> bool {
-    matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0c)
 }
 
 #[cfg(test)]
