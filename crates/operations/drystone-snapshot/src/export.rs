@@ -3,6 +3,7 @@
 use crate::Error;
 use bytes::Bytes;
 use drystone_api::leasepb::Lease;
+use drystone_backend::own::meta_records;
 use drystone_backend::{Read, Table, try_for_each_record};
 use drystone_bolt::trailer::Sealed;
 use drystone_bolt::{Layout, WriteError, Writer};
@@ -10,7 +11,6 @@ use drystone_mvcc::scope::Scoped;
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
-use std::ops::{Bound, ControlFlow};
 
 /// The size of a page on most machines. etcd reads the size from the file.
 const PAGE_BYTES: u32 = 4096;
@@ -127,11 +127,7 @@ pub(crate) fn without_checkpoint(record: &[u8]) -> Option<Vec<u8>> {
 
 /// The few entries of the table `meta`, with the storage version among them.
 fn meta(view: &dyn Read, storage_version: Option<&str>) -> Result<BTreeMap<Bytes, Bytes>, Error> {
-    let mut entries = BTreeMap::new();
-    view.scan(Table::Meta, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-        entries.insert(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-        ControlFlow::Continue(())
-    })?;
+    let mut entries = BTreeMap::from_iter(meta_records(view, b"")?);
     if let Some(version) = storage_version {
         entries.insert(Bytes::from_static(STORAGE_VERSION), Bytes::from(version.to_owned()));
     }
