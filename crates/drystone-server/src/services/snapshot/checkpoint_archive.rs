@@ -31,9 +31,7 @@ pub(super) struct Checkpoint {
 
 impl Drop for Checkpoint {
     fn drop(&mut self) {
-        if let Err(error) = fs::remove_dir_all(&self.dir)
-            && error.kind() != std::io::ErrorKind::NotFound
-        {
+        if let Err(error) = drystone_datadir::make_room(&self.dir) {
             tracing::warn!(%error, "failed to remove a checkpoint");
         }
     }
