@@ -5,9 +5,11 @@ use crate::parts::with_commands;
 use drystone_admin::findings::{self, Check, Finding, Severity, nearly_used_quota};
 use drystone_admin::quorum::{self, has_quorum};
 use drystone_admin::survey::is_basic;
+use drystone_client::{Error, ErrorKind};
+use drystone_inspect::Member;
 use maud::{Markup, html};
 
-const BASIC: &str = "only basic checks are possible. The others need the monitor privilege";
+const BASIC: &str = "Only basic checks are possible. The others need the monitor privilege";
 
 /// The members that a basic survey misses, although nothing shows that they are down.
 fn unseen(health: &Health) -> Vec<u64> {
@@ -53,7 +55,7 @@ pub(crate) fn of(health: &Health) -> Vec<Finding> {
                 } else {
                     Check::EndpointUnreachable
                 };
-                found.push(notice(check.found(listed, why_no_status(&member.name, error))));
+                found.push(notice(check.found(listed, why_no_status(health, member, error))));
             }
             _ => {}
         }
@@ -68,13 +70,17 @@ pub(crate) fn of(health: &Health) -> Vec<Finding> {
     found
 }
 
-fn why_no_status(name: &str, error: &drystone_client::Error) -> String {
-    if error.kind() == drystone_client::ErrorKind::Denied {
+fn why_no_status(health: &Health, member: &Member, error: &Error) -> String {
+    let name = &member.name;
+    if error.kind() == ErrorKind::Denied {
         return format!("{name} denied access to its status. That requires root");
     }
+
+    let peers = if health.is_seen_by_peers(member) { ", but its peers reach it" } else { "" };
+    let cause = if error.is_deadline() { "it did not respond in time" } else { &error.to_string() };
     format!(
-        "{name} is unreachable from the console. To see its status and metrics, add its address to \
-         `--endpoints`. Error: {error}"
+        "{name} is unreachable from the console{peers}. To see its status and metrics, add its \
+         address to `--endpoints`. Error: {cause}"
     )
 }
 

@@ -1,9 +1,7 @@
 //! What the members report.
 
-use drystone_admin::survey::{combine, surveyor};
-use drystone_api::adminpb::ClusterSurvey;
-use drystone_api::drystonepb::migration_client::MigrationClient;
-use drystone_api::drystonepb::{MigrationStatus, MigrationStatusRequest};
+use drystone_admin::survey::{combine, details, surveyor};
+use drystone_api::adminpb::{ClusterSurvey, Report};
 use drystone_api::etcdserverpb::StatusResponse;
 use drystone_client::ErrorKind;
 use drystone_inspect::{Cluster, Member, Recent, Result, http_get};
@@ -19,8 +17,6 @@ pub(crate) struct Health {
     pub(crate) members: Vec<Member>,
     /// By member, as far as they answer.
     pub(crate) metrics: BTreeMap<u64, Scrape>,
-    /// Of the members that run Drystone. Unlike a survey, it needs no privilege.
-    pub(crate) migration: BTreeMap<u64, MigrationStatus>,
     /// `None` for etcd, and for a user who is not root.
     pub(crate) recent: Option<Recent>,
     /// Without details for etcd, and for a user without the monitor privilege.
@@ -33,23 +29,13 @@ async fn scrape(member: &Member) -> Option<(u64, Scrape)> {
     Some((member.id, Scrape::parse(str::from_utf8(&page).ok()?).ok()?))
 }
 
-async fn migration_status(member: &Member) -> Option<(u64, MigrationStatus)> {
-    let client = &member.reached.as_ref().ok()?.client;
-    let attempt = |to, request| async move { MigrationClient::new(to).status(request).await };
-    let status = client.read_with("migration", MigrationStatusRequest {}, attempt);
-    Some((member.id, timeout(ANSWER_MAX, status).await.ok()?.ok()?))
-}
-
 impl Health {
     pub(crate) async fn of(cluster: &Cluster) -> Result<Self> {
         let (members, surveys, _) = cluster.surveys(Duration::ZERO).await?;
         let metrics = join_all(Vec::from_iter(members.iter().map(scrape)));
-        let migration = join_all(Vec::from_iter(members.iter().map(migration_status)));
-        let recent = timeout(ANSWER_MAX, Recent::of(&members));
-        let (metrics, migration, recent) = tokio::join!(metrics, migration, recent);
+        let (metrics, recent) = tokio::join!(metrics, timeout(ANSWER_MAX, Recent::of(&members)));
         Ok(Self {
             metrics: metrics.into_iter().flatten().collect(),
-            migration: migration.into_iter().flatten().collect(),
             recent: recent.ok().and_then(Result::ok),
             members,
             survey: combine(&Vec::from_iter(&surveys)).unwrap_or_default(),
@@ -59,13 +45,14 @@ impl Health {
     /// Whether neither the console nor the member's peers reach it. Through a forwarded port, the console alone
     /// reaches only one.
     pub(crate) fn is_down(&self, member: &Member) -> bool {
-        let id = format!("{:x}", member.id);
-        let is_connected = |scrape: &Scrape| {
-            scrape.value("etcd_network_active_peers", &[("Remote", &id)]) > Some(0.0)
-        };
         member.reached.as_ref().is_err_and(|error| error.kind() != ErrorKind::Denied)
             && !self.metrics.is_empty()
-            && !self.metrics.values().any(is_connected)
+            && !self.is_seen_by_peers(member)
+    }
+
+    pub(crate) fn is_seen_by_peers(&self, member: &Member) -> bool {
+        let remote = [("Remote", &*format!("{:x}", member.id))];
+        self.metrics.values().any(|it| it.value("etcd_network_active_peers", &remote) > Some(0.0))
     }
 
     pub(crate) fn statuses(&self) -> impl Iterator<Item = (&Member, &StatusResponse)> {
@@ -85,18 +72,22 @@ impl Health {
         committed.unwrap_or_default().saturating_sub(status.raft_applied_index)
     }
 
+    pub(crate) fn detailed_report(&self, id: u64) -> Option<&Report> {
+        self.survey.members.iter().find(|it| it.id == id && details(it).is_some())?.report.as_ref()
+    }
+
     /// The highest value that a member has.
     pub(crate) fn metric(&self, name: &str) -> Option<f64> {
         self.metrics.values().filter_map(|scrape| scrape.value(name, &[])).reduce(f64::max)
     }
 
-    /// `None` if neither its metrics nor its own service can be read.
+    /// `None` if neither its metrics nor its details can be read.
     pub(crate) fn is_drystone(&self, id: u64) -> Option<bool> {
         let by_metrics = self
             .metrics
             .get(&id)
             .map(|it| it.families.keys().any(|name| name.starts_with("drystone_")));
-        by_metrics.or(self.migration.get(&id).map(|_| true))
+        by_metrics.or(self.detailed_report(id).map(|_| true))
     }
 
     pub(crate) fn quota_share(&self, id: u64, status: &StatusResponse) -> Option<f64> {

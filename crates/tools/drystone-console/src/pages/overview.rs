@@ -5,8 +5,8 @@ use crate::health::Health;
 use crate::parts::{count, facts, failure, live, notice, table};
 use crate::visit::{Visit, link};
 use crate::{charts, findings};
-use drystone_admin::findings::{backup_age_seconds, busiest_client, format_ms};
-use drystone_admin::survey::{cluster_id, last_contact_ms};
+use drystone_admin::findings::{busiest_client, describe_backup, format_ms};
+use drystone_admin::survey::{cluster_id, is_basic, last_contact_ms};
 use drystone_go::format_bytes;
 use drystone_inspect::{Member, Result};
 use drystone_types::KeyRange;
@@ -68,15 +68,7 @@ fn summary(health: &Health) -> Markup {
     let kinds = Vec::from_iter(health.members.iter().filter_map(|it| health.is_drystone(it.id)));
     let drystones = kinds.iter().filter(|it| **it).count();
     let is_etcd = drystones == 0 && !kinds.is_empty();
-    let surveyed = backup_age_seconds(&health.survey).map(|seconds| seconds as f64);
-    let lag_seconds = surveyed.or(health.metric("drystone_backup_lag_seconds"));
-    let backup = match (health.migration.values().map(|it| it.has_backup).max(), lag_seconds) {
-        (Some(true), Some(seconds)) => format!("{seconds:.0}s behind"),
-        (Some(true), None) => "on".to_owned(),
-        (None, _) if !is_etcd => "unknown".to_owned(),
-        _ => "off".to_owned(),
-    };
-    let is_mixed = health.migration.values().map(|it| it.open_to_etcd).max();
+    let is_mixed = (!is_basic(&health.survey)).then_some(health.survey.is_mixed);
     let migration = match is_mixed.or(health.metric("drystone_migration_open").map(|it| it > 0.0)) {
         Some(true) => format!("{drystones} of {} replaced", health.members.len()),
         Some(false) => "none".to_owned(),
@@ -87,7 +79,7 @@ fn summary(health: &Health) -> Markup {
         ("Leader", health.leader().map_or("–", |it| &it.name).to_owned()),
         ("Revision", revision.map_or("–".to_owned(), |it| it.to_string())),
         ("Keys", health.metric("etcd_debugging_mvcc_keys_total").map_or("–".to_owned(), count)),
-        ("Continuous backup", backup),
+        ("Continuous backup", if is_etcd { "off".into() } else { describe_backup(&health.survey) }),
         ("Migration", migration),
     ])
 }
@@ -105,7 +97,7 @@ pub(super) fn role(health: &Health, member: &Member) -> Markup {
 pub(super) fn program(health: &Health, member: &Member) -> Markup {
     html! {
         @match (health.is_drystone(member.id), &member.reached) {
-            (Some(true), _) => { "Drystone " (health.migration.get(&member.id).map_or("", |it| &it.version)) }
+            (Some(true), _) => { "Drystone " (health.detailed_report(member.id).map_or("", |it| &it.version)) }
             (kind, Ok(reached)) => { @if kind.is_some() { "etcd " } (reached.status.version) }
             _ => {}
         }
