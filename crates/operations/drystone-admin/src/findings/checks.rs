@@ -41,7 +41,7 @@ checks! {
     EndpointUnreachable: Warning, Survey, "{}";
     SeparateCluster: Critical, Survey, "{}. Remove it from your clients' endpoints, or stop that server";
     NoQuorum: Critical, Survey, "the cluster has no quorum. {}";
-    NoTolerance: Warning, Survey, "the cluster can lose quorum if one more member fails";
+    NoTolerance: Warning, Survey, "the cluster can lose quorum if one more member fails. Do not restart a healthy member";
     OnlyVoter: Warning, Survey, "{member} has been the only voter since its recovery: bring the \
         other members back{}. To keep a single-member cluster, restart {member}";
     Alarm: Critical, Survey, "{}";
@@ -72,11 +72,11 @@ checks! {
     DiskLow: Warning, Own, "the disk on {member} is nearly full, with {} available. Check its free space \
         and its free inodes";
     QuotaLow: Warning, Shared, "{member} is using over 90% of its storage quota of {}. Compact the \
-        history, or raise --quota-backend-bytes";
+        history (with etcd, also run `defrag`), or raise --quota-backend-bytes";
     CertificateExpiring: Warning, Own, "{}: renew it";
 
     Quarantined: Warning, Own, "{member} is quarantined, because its data is corrupted or differs \
-        from the majority's. If its log shows no repair, run `drystone ctl member replace {member}`";
+        from the majority's. If its log shows no repair within a few minutes, run `drystone ctl member replace {member}`";
     WalCorrupted: Warning, Own, "{member} has a corrupted WAL, and would fail to restart. Check its log to see \
         why it is not repairing itself";
     Repaired: Notice, Own, "{member} repaired corrupted data {} ago. Check its disk and memory";
@@ -92,11 +92,11 @@ checks! {
     BackupFailing: Notice, Shared, "the backup is failing on {member}: {}. Check the storage at --backup-url";
     BackupBehind: Warning, Shared, "the backup is {}. Check the log of {member}, and its --backup-url";
     BackupGap: Notice, Shared, "{member} found a gap in the backup {} ago. Run `drystone utl backup verify \
-        --all` to list what cannot be restored";
+        --all URL` to list what cannot be restored";
     BackupImageOverdue: Warning, Shared, "the backup's next base image is {} overdue. Check the leader's log";
     AuditFailing: Warning, Own, "{member} cannot write its audit log. Check the disk of --audit-log-path";
-    AuditGap: Notice, Own, "{member} omitted changes from its audit log {} ago. Its `gap` line lists them, and \
-        the other members' audit logs have them";
+    AuditGap: Notice, Own, "{member} omitted changes from its audit log {} ago. A `gap` line in that log lists them. \
+        Look for them in the other members' audit logs";
 }
 
 impl Check {

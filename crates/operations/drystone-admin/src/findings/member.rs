@@ -129,6 +129,10 @@ fn of_certificates(member: &Member, facts: &Details) -> impl Iterator<Item = Fin
                 ("has expired".into(), Severity::Warning)
             }
             _ if *seconds <= 0 => ("has expired".into(), Severity::Critical),
+            0 | 1 => (
+                format!("expires in {}", format_seconds(seconds.unsigned_abs())),
+                Severity::Warning,
+            ),
             days @ ..CERTIFICATE_DAYS_MIN => (format!("expires in {days} days"), Severity::Warning),
             _ => return None,
         };
