@@ -53,6 +53,7 @@ impl ServerBuilder {
 
     /// Like [`ServerBuilder::start`], but accepts connections from the given sources instead of the configured URLs:
     /// `peers` for other members, `clients` for clients. If those connections need TLS, the sources must provide it.
+    /// HTTP and metrics are served to `clients`, and no other listener is opened.
     ///
     /// # Errors
     /// When something cannot be opened, or a URL to listen on asks for TLS.
@@ -150,8 +151,9 @@ impl fmt::Debug for ServerBuilder {
 }
 
 pub(super) fn secure_url(config: &Config) -> Option<&String> {
-    let mut urls = config.listen_client_urls.iter().chain(&config.listen_peer_urls);
-    urls.find(|url| drystone_config::is_secure(url))
+    let urls =
+        [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_peer_urls];
+    urls.into_iter().flatten().find(|url| drystone_config::is_secure(url))
 }
 
 /// The addresses of TCP listeners; Unix sockets have none.
