@@ -7,7 +7,7 @@ use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 use drystone_api::mvccpb::{KeyValue, event::EventType};
-use drystone_client::{Client, Error, WatchOptions};
+use drystone_client::{Client, Error, Keys, TryStreamExt as _, Update, WatchOptions};
 
 use crate::context::{Context, Limit, Session};
 use crate::exit::{Exit, Failure};
@@ -57,7 +57,7 @@ pub(crate) async fn elect(context: &mut Context<'_>) -> Result<Exit, Failure> {
     match (proposal, listen) {
         (None, false) => Err(Failure::arguments("no proposal argument but -l not set")),
         (Some(_), true) => Err(Failure::arguments("proposal given but -l is set")),
-        (None, true) => observe(context, Queue::of(&name)).await,
+        (None, true) => observe(context, Keys::prefix([&name[..], b"/"].concat())).await,
         (Some(proposal), false) => campaign(context, &name, &proposal).await,
     }
 }
@@ -77,7 +77,7 @@ async fn campaign(
 }
 
 /// Prints the current leader and all later ones, until a signal arrives.
-async fn observe(context: &mut Context<'_>, queue: Queue) -> Result<Exit, Failure> {
+async fn observe(context: &mut Context<'_>, queue: Keys) -> Result<Exit, Failure> {
     let session = context.session(RPC, Limit::None).await?;
     let mut signals = Signals::new()?;
     tokio::select! {
@@ -91,12 +91,13 @@ async fn observe(context: &mut Context<'_>, queue: Queue) -> Result<Exit, Failur
 async fn print_leaders(
     context: &mut Context<'_>,
     session: &Session,
-    queue: &Queue,
+    queue: &Keys,
 ) -> Result<(), Failure> {
     let lost = |_: Error| Failure::new(Exit::ERROR, "elect: observer lost");
     let client = &session.client;
     loop {
-        let found = client.range(queue.first()).await.map_err(lost)?;
+        let oldest = client.kv().range(queue.clone()).sort(SortTarget::Create, SortOrder::Ascend);
+        let found = oldest.limit(1).await.map_err(lost)?;
         let at = revision(found.header.as_ref());
         let (kv, at) = match found.kvs.into_iter().next() {
             Some(kv) => (kv, at),
@@ -122,13 +123,10 @@ async fn print_leaders(
 }
 
 /// The first put in a queue; nothing when a compaction happened meanwhile.
-async fn first_put(client: &Client, queue: &Queue, from: i64) -> Result<Option<KeyValue>, Error> {
-    let pb::RangeRequest { key, range_end, .. } = queue.whole();
-    let start_revision = from;
-    let watch = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
-    let mut watch = client.watch(watch, WatchOptions::default());
-    while let Some(response) = watch.next().await? {
-        let put = response.events.into_iter().find(|event| event.is_put());
+async fn first_put(client: &Client, queue: &Keys, from: i64) -> Result<Option<KeyValue>, Error> {
+    let mut watch = client.kv().watch(queue.clone()).start_revision(from).await?;
+    while let Some(Update::Events(events)) = watch.try_next().await? {
+        let put = events.into_iter().find(|event| event.is_put());
         if let Some(kv) = put.and_then(|event| event.kv) {
             return Ok(Some(kv));
         }
@@ -148,37 +146,6 @@ fn show(
 
 fn revision(header: Option<&pb::ResponseHeader>) -> i64 {
     header.map_or(0, |header| header.revision)
-}
-
-/// The keys with a common prefix.
-#[derive(Clone, Debug)]
-struct Queue {
-    prefix: Bytes,
-}
-
-impl Queue {
-    fn of(name: &[u8]) -> Queue {
-        Queue { prefix: [name, b"/"].concat().into() }
-    }
-
-    /// All keys. The prefix ends in `/`, so its range end is the same with a `0`.
-    fn whole(&self) -> pb::RangeRequest {
-        let mut end = self.prefix.to_vec();
-        end.pop();
-        end.push(b'0');
-        let key = self.prefix.clone();
-        pb::RangeRequest { key, range_end: end.into(), ..Default::default() }
-    }
-
-    /// The key with the lowest create revision.
-    fn first(&self) -> pb::RangeRequest {
-        pb::RangeRequest {
-            sort_target: SortTarget::Create.into(),
-            sort_order: SortOrder::Ascend.into(),
-            limit: 1,
-            ..self.whole()
-        }
-    }
 }
 
 /// A key in a queue, with a lease of its own.
@@ -301,12 +268,6 @@ fn not_run(program: &std::ffi::OsStr, error: &std::io::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_queue_has_the_keys_below_its_name() {
-        let whole = Queue::of(b"L").whole();
-        assert_eq!((whole.key, whole.range_end), ("L/".into(), "L0".into()));
-    }
 
     #[test]
     fn a_program_that_is_not_there() {
