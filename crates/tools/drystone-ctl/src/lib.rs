@@ -47,8 +47,6 @@ mod print;
 mod run;
 mod tree;
 
-use drystone_go::signals;
-
 pub use describe::{describe, describe_ui};
 pub use exit::Exit;
 pub use io::Io;

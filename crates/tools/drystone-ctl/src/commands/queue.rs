@@ -13,7 +13,7 @@ use crate::context::{Context, Limit, Session};
 use crate::exit::{Exit, Failure};
 use crate::go;
 use crate::print::{ANY, Answer, GetStyle, RPC};
-use crate::signals::Signals;
+use drystone_go::signals::Signals;
 
 /// etcd's session TTL in seconds, for elections and for a `--ttl` that is not positive.
 const DEFAULT_TTL_SECONDS: i64 = 60;

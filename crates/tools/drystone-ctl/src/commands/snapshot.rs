@@ -14,7 +14,7 @@ use drystone_client::{Client, Error};
 use crate::context::{Context, Limit, Settings};
 use crate::exit::{Exit, Failure};
 use crate::print::ANY;
-use crate::signals::Signals;
+use drystone_go::signals::Signals;
 use part::PartFile;
 
 /// Time between two lines of progress.

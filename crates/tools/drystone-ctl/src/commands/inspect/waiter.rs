@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep_until};
 
 use crate::exit::{Exit, Failure};
-use crate::signals::Signals;
+use drystone_go::signals::Signals;
 
 const REDRAW: Duration = Duration::from_millis(250);
 

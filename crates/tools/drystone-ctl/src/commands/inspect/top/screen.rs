@@ -16,7 +16,7 @@ use super::RETRY_PAUSE;
 use super::draw::draw;
 use super::state::{Effect, State};
 use crate::exit::Failure;
-use crate::signals::Signals;
+use drystone_go::signals::Signals;
 
 /// How soon the thread that reads keys notices the end.
 const KEY_WAIT: Duration = Duration::from_millis(100);
