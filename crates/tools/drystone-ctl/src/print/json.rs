@@ -2,13 +2,13 @@
 //! values left out, numbers as numbers, bytes in base64.
 
 use std::fmt::Write as _;
+use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use drystone_api::etcdserverpb as pb;
-use drystone_api::etcdserverpb::response_op::Response;
-use drystone_api::mvccpb::{Event, KeyValue};
 use drystone_types::text::escape_json_as_go;
+use prost_reflect::{DescriptorPool, DynamicMessage, Value};
 
 use super::{Answer, Health};
 use crate::go;
@@ -87,12 +87,6 @@ impl Object<'_> {
         }
     }
 
-    fn bytes(&mut self, name: &str, value: &[u8]) {
-        if !value.is_empty() {
-            base64(self.name(name), value);
-        }
-    }
-
     fn texts(&mut self, name: &str, values: &[String]) {
         self.list(name, values, |out, value| text(out, value));
     }
@@ -141,35 +135,47 @@ fn header(out: &mut String, header: &pb::ResponseHeader) {
     object(out, |o| header_fields(o, header));
 }
 
-/// A response: its header, if it has one, and then the fields that `fill` writes.
-fn message(
-    out: &mut String,
-    head: &Option<pb::ResponseHeader>,
-    fill: impl FnOnce(&mut Object<'_>),
-) {
-    object(out, |o| {
-        o.some("header", head, header);
-        fill(o);
+/// A message of etcd's API, whose struct in Go has the field names of the `.proto` file.
+fn message(out: &mut String, name: &str, message: &impl prost::Message) {
+    static TYPES: LazyLock<DescriptorPool> = LazyLock::new(|| {
+        DescriptorPool::decode(drystone_api::FILE_DESCRIPTOR_SET).expect("it is generated")
     });
+    let descriptor = TYPES.get_message_by_name(name).expect("the name is a constant");
+    let mut dynamic = DynamicMessage::new(descriptor);
+    dynamic.transcode_from(message).expect("the name is that of the message");
+    value(out, &Value::Message(dynamic));
 }
 
-fn pair(out: &mut String, kv: &KeyValue) {
-    object(out, |o| {
-        o.bytes("key", &kv.key);
-        o.num("create_revision", kv.create_revision);
-        o.num("mod_revision", kv.mod_revision);
-        o.num("version", kv.version);
-        o.bytes("value", &kv.value);
-        o.num("lease", kv.lease);
-    });
+fn value(out: &mut String, shown: &Value) {
+    match shown {
+        Value::Message(message) => object(out, |o| {
+            for (field, it) in message.fields() {
+                // The only oneof in a response is that of a transaction's results. Go wraps it in a struct.
+                if field.containing_oneof().is_some() {
+                    object(o.name("Response"), |o| value(o.name(field.name()), it));
+                } else {
+                    value(o.name(field.name()), it);
+                }
+            }
+        }),
+        Value::List(items) => array(out, items, value),
+        Value::String(it) => text(out, it),
+        Value::Bytes(it) => base64(out, it),
+        Value::Bool(it) => out.push_str(&it.to_string()),
+        Value::I32(it) | Value::EnumNumber(it) => out.push_str(&it.to_string()),
+        Value::I64(it) => out.push_str(&it.to_string()),
+        Value::U32(it) => out.push_str(&it.to_string()),
+        Value::U64(it) => out.push_str(&it.to_string()),
+        Value::F32(_) | Value::F64(_) | Value::Map(_) => unreachable!("etcd's API has none"),
+    }
 }
 
 fn write_answer(out: &mut String, answer: Answer<'_>, hex: bool) {
     match answer {
-        Answer::Put(response) => put(out, response),
+        Answer::Put(response) => message(out, "etcdserverpb.PutResponse", response),
         Answer::Get(response, _) => range(out, response),
-        Answer::Del(response) => delete_range(out, response),
-        Answer::Txn(response) => txn(out, response),
+        Answer::Del(response) => message(out, "etcdserverpb.DeleteRangeResponse", response),
+        Answer::Txn(response) => message(out, "etcdserverpb.TxnResponse", response),
         Answer::Watch(response) => watch(out, response),
         Answer::LeaseGrant(response) => object(out, |o| {
             header_fields(o, &response.header.unwrap_or_default());
@@ -177,7 +183,9 @@ fn write_answer(out: &mut String, answer: Answer<'_>, hex: bool) {
             o.all_num("TTL", response.ttl);
             o.all_text("Error", &response.error);
         }),
-        Answer::LeaseRevoke(response, _) => message(out, &response.header, |_| {}),
+        Answer::LeaseRevoke(response, _) => {
+            message(out, "etcdserverpb.LeaseRevokeResponse", response)
+        }
         Answer::LeaseTimeToLive(response, _) => object(out, |o| {
             header_fields(o, &response.header.unwrap_or_default());
             o.all_num("id", response.id);
@@ -199,99 +207,44 @@ fn write_answer(out: &mut String, answer: Answer<'_>, hex: bool) {
             o.all_num("ID", response.id);
             o.all_num("TTL", response.ttl);
         }),
-        Answer::Alarm(response) => message(out, &response.header, |o| {
-            o.list("alarms", &response.alarms, |out, alarm| {
-                object(out, |o| {
-                    o.num("memberID", alarm.member_id);
-                    o.num("alarm", alarm.alarm);
-                });
-            });
-        }),
-        Answer::AuthStatus(response) => message(out, &response.header, |o| {
-            o.bool("enabled", response.enabled);
-            o.num("authRevision", response.auth_revision);
-        }),
-        Answer::Changed(head, _) => message(out, head, |_| {}),
-        Answer::UserGet(response, _) => {
-            message(out, &response.header, |o| o.texts("roles", &response.roles))
-        }
-        Answer::UserList(response) => {
-            message(out, &response.header, |o| o.texts("users", &response.users))
-        }
-        Answer::RoleList(response) => {
-            message(out, &response.header, |o| o.texts("roles", &response.roles))
-        }
-        Answer::RoleGet(response, _) => message(out, &response.header, |o| {
-            o.list("perm", &response.perm, |out, perm| {
-                object(out, |o| {
-                    o.num("permType", perm.perm_type);
-                    o.bytes("key", &perm.key);
-                    o.bytes("range_end", &perm.range_end);
-                });
-            });
-        }),
+        Answer::Alarm(response) => message(out, "etcdserverpb.AlarmResponse", response),
+        Answer::AuthStatus(response) => message(out, "etcdserverpb.AuthStatusResponse", response),
+        Answer::Changed(head, _) => object(out, |o| o.some("header", head, header)),
+        Answer::UserGet(response, _) => message(out, "etcdserverpb.AuthUserGetResponse", response),
+        Answer::UserList(response) => message(out, "etcdserverpb.AuthUserListResponse", response),
+        Answer::RoleList(response) => message(out, "etcdserverpb.AuthRoleListResponse", response),
+        Answer::RoleGet(response, _) => message(out, "etcdserverpb.AuthRoleGetResponse", response),
         Answer::MemberList(response) => members(out, response.header, None, &response.members, hex),
         Answer::MemberChange(change) => {
             let added = change.added.map(|(member, _)| member);
             members(out, change.header, added, change.members, hex);
         }
         Answer::MoveLeader { .. } => object(out, |_| {}),
-        Answer::Downgrade(response, _) => {
-            message(out, &response.header, |o| o.text("version", &response.version))
-        }
+        Answer::Downgrade(response, _) => message(out, "etcdserverpb.DowngradeResponse", response),
         Answer::EndpointHealth(all) => array(out, all, health),
         Answer::EndpointStatus([]) | Answer::EndpointHashKv([]) => out.push_str("null"),
         Answer::EndpointStatus(all) => array(out, all, |out, (endpoint, response)| {
             object(out, |o| {
                 o.all_text("Endpoint", endpoint);
-                status(o.name("Status"), response);
+                message(o.name("Status"), "etcdserverpb.StatusResponse", response);
             });
         }),
         Answer::EndpointHashKv(all) => array(out, all, |out, (endpoint, response)| {
             object(out, |o| {
                 o.all_text("Endpoint", endpoint);
-                hash_kv(o.name("HashKV"), response);
+                message(o.name("HashKV"), "etcdserverpb.HashKVResponse", response);
             });
         }),
     }
 }
 
-fn put(out: &mut String, response: &pb::PutResponse) {
-    message(out, &response.header, |o| o.some("prev_kv", &response.prev_kv, pair));
-}
-
+/// One pair at a time, because a range may have millions.
 fn range(out: &mut String, response: &pb::RangeResponse) {
-    message(out, &response.header, |o| {
-        o.list("kvs", &response.kvs, pair);
+    object(out, |o| {
+        o.some("header", &response.header, header);
+        o.list("kvs", &response.kvs, |out, kv| message(out, "mvccpb.KeyValue", kv));
         o.bool("more", response.more);
         o.num("count", response.count);
-    });
-}
-
-fn delete_range(out: &mut String, response: &pb::DeleteRangeResponse) {
-    message(out, &response.header, |o| {
-        o.num("deleted", response.deleted);
-        o.list("prev_kvs", &response.prev_kvs, pair);
-    });
-}
-
-fn txn(out: &mut String, response: &pb::TxnResponse) {
-    message(out, &response.header, |o| {
-        o.bool("succeeded", response.succeeded);
-        o.list("responses", &response.responses, |out, op| {
-            object(out, |o| o.some("Response", &op.response, operation));
-        });
-    });
-}
-
-fn operation(out: &mut String, response: &Response) {
-    object(out, |o| match response {
-        Response::ResponseRange(response) => range(o.name("response_range"), response),
-        Response::ResponsePut(response) => put(o.name("response_put"), response),
-        Response::ResponseDeleteRange(response) => {
-            delete_range(o.name("response_delete_range"), response);
-        }
-        Response::ResponseTxn(response) => txn(o.name("response_txn"), response),
     });
 }
 
@@ -301,20 +254,14 @@ fn watch(out: &mut String, response: &pb::WatchResponse) {
         header(o.name("Header"), &response.header.unwrap_or_default());
         match response.events.is_empty() {
             true => o.name("Events").push_str("null"),
-            false => array(o.name("Events"), &response.events, event),
+            false => array(o.name("Events"), &response.events, |out, it| {
+                message(out, "mvccpb.Event", it)
+            }),
         }
         o.all_num("CompactRevision", response.compact_revision);
         o.all_bool("Canceled", response.canceled);
         o.all_bool("Created", response.created);
         o.all_text("CancelReason", &response.cancel_reason);
-    });
-}
-
-fn event(out: &mut String, event: &Event) {
-    object(out, |o| {
-        o.num("type", event.r#type);
-        o.some("kv", &event.kv, pair);
-        o.some("prev_kv", &event.prev_kv, pair);
     });
 }
 
@@ -368,35 +315,5 @@ fn health(out: &mut String, health: &Health) {
         o.all_bool("health", health.healthy);
         o.all_text("took", &health.took.map_or(String::new(), go::format_duration));
         o.text("error", &health.error);
-    });
-}
-
-fn status(out: &mut String, status: &pb::StatusResponse) {
-    message(out, &status.header, |o| {
-        o.text("version", &status.version);
-        o.num("dbSize", status.db_size);
-        o.num("leader", status.leader);
-        o.num("raftIndex", status.raft_index);
-        o.num("raftTerm", status.raft_term);
-        o.num("raftAppliedIndex", status.raft_applied_index);
-        o.texts("errors", &status.errors);
-        o.num("dbSizeInUse", status.db_size_in_use);
-        o.bool("isLearner", status.is_learner);
-        o.text("storageVersion", &status.storage_version);
-        o.num("dbSizeQuota", status.db_size_quota);
-        o.some("downgradeInfo", &status.downgrade_info, |out, info| {
-            object(out, |o| {
-                o.bool("enabled", info.enabled);
-                o.text("targetVersion", &info.target_version);
-            });
-        });
-    });
-}
-
-fn hash_kv(out: &mut String, response: &pb::HashKvResponse) {
-    message(out, &response.header, |o| {
-        o.num("hash", response.hash);
-        o.num("compact_revision", response.compact_revision);
-        o.num("hash_revision", response.hash_revision);
     });
 }
