@@ -55,6 +55,8 @@ pub(crate) fn run(args: &[String], open: Option<Open>) -> Result<Infallible> {
         config.snapshot_entries = 10_000;
         config.snapshot_bytes = 24 << 20;
         config.raft.inflight_messages_max = 16;
+        // A start reads whole segments of the log, and the last one twice.
+        config.wal.segment_bytes = 16 << 20;
     }
 
     let mut replica = DurableReplica::open(dir, config, Machine::new(home)?)?;
