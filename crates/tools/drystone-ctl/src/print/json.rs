@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use drystone_api::etcdserverpb as pb;
+use drystone_api::mvccpb::KeyValue;
 use drystone_types::text::escape_json_as_go;
 use prost_reflect::{DescriptorPool, DynamicMessage, Value};
 
@@ -84,6 +85,12 @@ impl Object<'_> {
     fn text(&mut self, name: &str, value: &str) {
         if !value.is_empty() {
             self.all_text(name, value);
+        }
+    }
+
+    fn bytes(&mut self, name: &str, value: &[u8]) {
+        if !value.is_empty() {
+            base64(self.name(name), value);
         }
     }
 
@@ -238,13 +245,24 @@ fn write_answer(out: &mut String, answer: Answer<'_>, hex: bool) {
     }
 }
 
-/// One pair at a time, because a range may have millions.
+/// A range may have millions of pairs, for which `message` would take three times as long.
 fn range(out: &mut String, response: &pb::RangeResponse) {
     object(out, |o| {
         o.some("header", &response.header, header);
-        o.list("kvs", &response.kvs, |out, kv| message(out, "mvccpb.KeyValue", kv));
+        o.list("kvs", &response.kvs, pair);
         o.bool("more", response.more);
         o.num("count", response.count);
+    });
+}
+
+fn pair(out: &mut String, kv: &KeyValue) {
+    object(out, |o| {
+        o.bytes("key", &kv.key);
+        o.num("create_revision", kv.create_revision);
+        o.num("mod_revision", kv.mod_revision);
+        o.num("version", kv.version);
+        o.bytes("value", &kv.value);
+        o.num("lease", kv.lease);
     });
 }
 
