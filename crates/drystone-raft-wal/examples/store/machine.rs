@@ -189,6 +189,10 @@ impl StateMachine for Machine {
         let command = String::from_utf8_lossy(&entry.data);
         let words = Vec::from_iter(command.split_whitespace());
         let client = words.first().and_then(|request| self.waiting.remove(*request));
+        // A read changes nothing, so the other members skip it, and so does the replay after a restart.
+        if client.is_none() && matches!(words[..], [_, "get", _]) {
+            return;
+        }
         if let [_, "watch", prefix] | [_, "watch", prefix, _] = words[..] {
             match (client, words.get(3).map_or(Ok(0), |from| number(from))) {
                 (Some(client), Ok(from)) => self.watches.add(prefix, from, client),
