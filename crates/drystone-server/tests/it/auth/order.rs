@@ -180,6 +180,26 @@ async fn the_size_of_a_write_is_checked_before_the_permission() {
     guarded.server.stop().await;
 }
 
+/// One level more could be received, but not be read back from the log.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_is_refused_beyond_49_levels() {
+    let guarded = Guarded::start(&[]).await;
+    let mut kv = guarded.kv();
+    let around =
+        |op| TxnRequest { success: vec![RequestOp { request: Some(op) }], ..Default::default() };
+    let nested = |levels: usize| {
+        let mut txn = around(request_op::Request::RequestPut(put("open/1", "deep", 0)));
+        for _ in 1..levels {
+            txn = around(request_op::Request::RequestTxn(txn));
+        }
+        by(Some(&guarded.alice), txn)
+    };
+    let message = "etcdserver: too many operations in txn request";
+    refused(kv.txn(nested(50)).await, Code::InvalidArgument, message);
+    assert!(kv.txn(nested(49)).await.unwrap().into_inner().succeeded);
+    guarded.server.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_version_that_is_not_utf_8_is_refused() {
     let guarded = Guarded::start(&[]).await;
@@ -292,6 +312,36 @@ async fn streams_that_require_a_leader_end_without_one() {
     refused(ended, Code::Unavailable, message);
     let ended = tokio::time::timeout(HANG_MAX, leaders.message()).await.expect("it stays open");
     refused(ended, Code::Unavailable, message);
+    assert!(patient.message().now_or_never().is_none(), "it did not require a leader");
+    alone.stop().await;
+}
+
+/// Otherwise its client would take a partition for a lack of changes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watch_that_requires_a_leader_ends_without_one() {
+    let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let ([alone, second, third], [channel, ..]) = members::cluster(&folders).await;
+    let root = login(&channel, ROOT).await;
+    let mut watches = WatchClient::new(channel);
+    let watch = || {
+        let create = WatchCreateRequest { key: "open/1".into(), ..Default::default() };
+        let create = watch_request::RequestUnion::CreateRequest(create);
+        let once = tokio_stream::once(WatchRequest { request_union: Some(create) });
+        by(Some(&root), once.chain(tokio_stream::pending()))
+    };
+    let mut patient = watches.watch(watch()).await.unwrap().into_inner();
+    let mut request = watch();
+    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    let mut events = watches.watch(request).await.unwrap().into_inner();
+    for stream in [&mut patient, &mut events] {
+        let first = stream.message().await.unwrap().unwrap();
+        assert!(first.created && !first.canceled, "{first:?}");
+    }
+
+    second.stop().await;
+    third.stop().await;
+    let ended = tokio::time::timeout(HANG_MAX, events.message()).await.expect("it stays open");
+    refused(ended, Code::Unavailable, "etcdserver: no leader");
     assert!(patient.message().now_or_never().is_none(), "it did not require a leader");
     alone.stop().await;
 }

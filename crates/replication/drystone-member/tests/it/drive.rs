@@ -92,7 +92,9 @@ struct Recorder {
 
 impl ConsensusDriver<ByNumber> for Recorder {
     fn answer(&mut self, answer: ConsensusAnswer<ByNumber>) {
-        if let ConsensusAnswer::Refused(id, error) = answer {
+        if let ConsensusAnswer::Refused(id, error) | ConsensusAnswer::ReadRefused(id, error) =
+            answer
+        {
             self.refused.push((id, error));
         }
     }
@@ -223,6 +225,41 @@ fn a_proposal_waits_for_a_leader_as_long_as_its_caller_does() {
     assert!(consensus.node().leadership().is_leader);
     assert_eq!(recorder.proposed, [put(2).data]);
     assert_eq!(recorder.refused, []);
+}
+
+#[test]
+fn at_most_4096_proposals_wait_for_a_leader() {
+    let mut consensus = consensus(&["a", "b", "c"]);
+    let mut recorder = Recorder::default();
+    for id in 1..=4_097 {
+        consensus.take(Input::Propose { id, data: put(id).data }).unwrap();
+    }
+    consensus.finish_round(Duration::ZERO, Progress::default(), |_| true).carry_out(&mut recorder);
+    assert_eq!(recorder.refused, [(4_097, EtcdError::RequestTooManyRequests)]);
+}
+
+/// This member may be the one that is cut off, so its clients must get to try another.
+#[test]
+fn a_read_that_has_lost_its_leader_fails_after_one_election_timeout() {
+    let mut consensus = consensus(&["a", "b", "c"]);
+    let mut recorder = Recorder::default();
+    let [me, leader] = ["a", "b"].map(|name| founding(&["a", "b", "c"]).id_of(name).unwrap());
+    consensus.set_fast_failover(true, Term(0));
+    consensus.take(Input::Peer(Message::new(MessageKind::Heartbeat, leader, me, Term(2)))).unwrap();
+    consensus.take(Input::Read(1)).unwrap();
+
+    let mut leaderless_ticks = 0;
+    for _ in 0..100 {
+        let now = consensus.next_tick();
+        let progress = Progress { persisted: recorder.persisted, ..Progress::default() };
+        consensus.finish_round(now, progress, |_| true).carry_out(&mut recorder);
+        if recorder.refused.is_empty() && consensus.node().leadership().leader.is_none() {
+            leaderless_ticks += 1;
+        }
+    }
+    assert_eq!(recorder.refused, [(1, EtcdError::LeaderChanged)]);
+    let timeout = Config::new(me).election_ticks;
+    assert!((timeout..=timeout + 2).contains(&leaderless_ticks), "{leaderless_ticks}");
 }
 
 #[test]
