@@ -283,6 +283,7 @@ impl Hub {
             wants: create,
             state: State::Synced,
             revision_min: if past { start } else { start.max(self.revision + 1) },
+            floor: self.compacted,
             quiet: true,
             last_response: None,
             is_busy: false,

@@ -64,6 +64,8 @@ pub(crate) struct Watcher {
     /// Events before this revision are not sent; above the hub's revision for a watcher that starts
     /// in the future.
     pub(crate) revision_min: i64,
+    /// The revision that was compacted for its client when it was created. Events up to it have no previous pair.
+    pub(crate) floor: i64,
     /// No events since the last tick, so a progress notification is due.
     pub(crate) quiet: bool,
     /// The number of its last response with events on its stream, while later events may still be

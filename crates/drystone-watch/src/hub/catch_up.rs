@@ -303,7 +303,7 @@ impl Hub {
                         return;
                     }
                     encoder.read_ahead(batches, place, watcher, *compacted, history);
-                    let prev_kv = watcher.wants.prev_kv;
+                    let prev_kv = watcher.wants.prev_kv && batch.revision > watcher.floor;
                     match encoder.event(batch, place, prev_kv, *compacted, history) {
                         Ok(event) => {
                             largest = largest.max(event_bytes(&event));

@@ -194,6 +194,27 @@ fn a_delete_of_two_keys_is_one_response_with_what_was_there() {
     }
 }
 
+/// Regression: a tenant that watched from its compaction revision got the pair that it had compacted.
+#[test]
+fn the_event_at_a_floor_has_no_previous_pair_for_that_watcher_alone() {
+    for floors in [[None, Some(3)], [Some(3), None]] {
+        let mut fixture = Fixture::new(Config::default());
+        assert_eq!(["one", "two", "six"].map(|value| fixture.put("k", value)), [2, 3, 4]);
+        let streams = floors.map(|floor| {
+            let stream = fixture.hub.open_stream(Duration::ZERO);
+            fixture.hub.create_above(stream, Create { prev_kv: true, ..from(3) }, floor);
+            stream
+        });
+        fixture.catch_up();
+
+        for (stream, floor) in streams.into_iter().zip(floors) {
+            let events = Vec::from_iter(fixture.drain(stream).into_iter().flat_map(|it| it.events));
+            let has = |at: usize, value: &[u8]| events[at].windows(3).any(|it| it == value);
+            assert_eq!((has(0, b"one"), has(1, b"two")), (floor.is_none(), true), "{floor:?}");
+        }
+    }
+}
+
 #[test]
 fn a_watcher_of_the_future_receives_nothing_before_its_start() {
     let (mut fixture, stream) = fixture();

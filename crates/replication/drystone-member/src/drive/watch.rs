@@ -232,8 +232,12 @@ impl<O> WatchLoop<O> {
                 self.hub.refuse(stream, driver.cancel_reason(EtcdError::TenantWatchLimit));
             }
             Ok(()) => {
-                let floor = tenant.and_then(|it| driver.history()?.floor_of(it.prefix.as_bytes()));
                 let start = create.start_revision;
+                // A prefix can be compacted further than the store: first only for its tenant, then for everyone.
+                let floor = (start > 0).then(|| driver.history()).flatten().map(|history| {
+                    let own = tenant.and_then(|it| history.floor_of(it.prefix.as_bytes()));
+                    history.compacted_in(&create.range).max(own.unwrap_or(-1))
+                });
                 self.hub.create_above(stream, create, floor);
                 if let Some(tenant) = tenant.filter(|it| end_of_gap(it, start).is_some()) {
                     self.hub.cancel_as_compacted(stream, |start| end_of_gap(tenant, start));
