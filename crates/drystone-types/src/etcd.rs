@@ -5,7 +5,8 @@ pub const MINOR_MIN: u64 = 5;
 /// The newest supported cluster version (minor). Members may run the next minor version, as they do
 /// during a downgrade.
 pub const MINOR_MAX: u64 = 7;
-const MINOR_NEXT: u64 = MINOR_MAX + 1;
+#[doc(hidden)]
+pub const MINOR_NEXT: u64 = MINOR_MAX + 1;
 
 /// What makes a cluster of the next version write only entries and data that Drystone knows.
 #[doc(hidden)]
@@ -16,6 +17,13 @@ pub const DOWNGRADE_ADVICE: &str = "for etcd 3.8, run `etcdctl downgrade enable 
 /// leader, renews no leases. It reads uncached data one page at a time, so 2 GiB can take half a
 /// minute.
 pub const HASHED_BYTES_MAX: u64 = 64 << 20;
+
+/// The minor version of an etcd 3, such as 6 for `3.6` or `3.6.14`.
+#[doc(hidden)]
+#[must_use]
+pub fn minor(version: &str) -> Option<u64> {
+    version.strip_prefix("3.")?.split('.').next()?.parse().ok()
+}
 
 /// Why etcd `major.minor.patch` cannot be a member, and what to do. `has_auth` is whether the cluster is
 /// known to have auth enabled.

@@ -123,7 +123,8 @@ fn an_export_for_another_version_of_etcd_is_refused() {
     succeeds(folder.path(), "drystone utl import --from-data-dir $FROM --data-dir own");
     let export = "drystone utl export --data-dir own --to-data-dir back --target-version";
     changes_nothing(folder.path(), &format!("{export} 3.5"), "migrate reopen --to 3.5");
-    succeeds(folder.path(), &format!("{export} 3.7.1"));
+    changes_nothing(folder.path(), &format!("{export} 3.9"), "must be from 3.5 to 3.8");
+    succeeds(folder.path(), &format!("{export} 3.7.1 && rm -r back && {export} 3.8"));
 }
 
 #[test]

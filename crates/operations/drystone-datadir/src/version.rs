@@ -2,11 +2,10 @@
 //!
 //! Members whose own release is older than the cluster's version do not start.
 
-use drystone_backend::{Read, Table};
 use drystone_config::ETCD_VERSION;
 use drystone_machine::Membership;
 use drystone_peer::{ApiVersion, VersionInfo};
-use drystone_types::etcd::{DOWNGRADE_ADVICE, MINOR_MIN};
+use drystone_types::etcd::MINOR_MIN;
 
 /// The server's own version, as other members see it.
 pub const OWN: ApiVersion = ApiVersion::new(3, 7, 1);
@@ -67,23 +66,6 @@ pub fn refuse_newer(membership: &Membership) -> Result<(), ServerTooOld> {
     match cluster(membership) {
         Some(version) if version.release() > OWN.release() => Err(ServerTooOld(version)),
         _ => Ok(()),
-    }
-}
-
-/// The same for a snapshot, whose members are not read: no member could start with what is restored from it.
-///
-/// # Errors
-/// Also when it cannot be read.
-#[doc(hidden)]
-pub fn refuse_newer_data(snapshot: &dyn Read) -> anyhow::Result<()> {
-    let version = snapshot.get(Table::Cluster, b"clusterVersion")?;
-    let version = version.and_then(|text| str::from_utf8(&text).ok()?.parse::<ApiVersion>().ok());
-    match version.filter(|version| version.release() > OWN.release()) {
-        Some(version) => anyhow::bail!(
-            "the snapshot is from etcd {version}, but the newest supported version is 3.7: \
-             {DOWNGRADE_ADVICE}. Then save a new snapshot"
-        ),
-        None => Ok(()),
     }
 }
 

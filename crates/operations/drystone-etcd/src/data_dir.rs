@@ -4,7 +4,7 @@ use crate::log::Log;
 use crate::{Error, SnapshotMembers, snap};
 use drystone_backend::{Backend as _, Read as _, Table};
 use drystone_snapshot::SnapshotFile;
-use drystone_types::etcd::MINOR_MAX;
+use drystone_types::etcd::minor;
 use drystone_types::{Applied, ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId, Term};
 use prost::Message as _;
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
@@ -53,7 +53,9 @@ impl DataDir {
             }
             database = SnapshotFile::open(&path)?;
         }
-        check_version(&database)?;
+        if let Some(found) = drystone_snapshot::version::newer_version(&database)? {
+            return Err(Error::Newer { found });
+        }
         let version = database.get(Table::Cluster, b"clusterVersion")?;
         let minor_version = version.and_then(|version| minor(&String::from_utf8_lossy(&version)));
         let applied = applied(&database, &log, minor_version)?;
@@ -228,24 +230,6 @@ fn refuse_log_in_use(segment: &Path) -> Result<(), Error> {
         Err(Errno::WOULDBLOCK | Errno::ACCESS) => Err(Error::Running { path: segment.to_owned() }),
         locked => locked.map_err(|error| Error::io(segment)(error.into())),
     }
-}
-
-/// etcd writes its storage version some seconds after its cluster version, and `etcdutl migrate` lowers only the
-/// former. A member would not start with either of them too new.
-fn check_version(database: &SnapshotFile) -> Result<(), Error> {
-    for (table, key) in [(Table::Meta, b"storageVersion"), (Table::Cluster, b"clusterVersion")] {
-        let Some(version) = database.get(table, key)? else { continue };
-        let version = String::from_utf8_lossy(&version).into_owned();
-        if !matches!(minor(&version), Some(..=MINOR_MAX)) {
-            return Err(Error::Newer { found: version });
-        }
-    }
-    Ok(())
-}
-
-/// The minor version of an etcd 3.
-fn minor(version: &str) -> Option<u64> {
-    version.strip_prefix("3.")?.split('.').next()?.parse().ok()
 }
 
 /// The last entry in the database, if the log continues it.

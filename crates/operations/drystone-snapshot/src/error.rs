@@ -28,6 +28,18 @@ pub enum Error {
     /// The store changed between planning and writing. Use the same view for both.
     #[error("the store changed while the snapshot was being written")]
     Changed,
+    /// A newer etcd wrote the snapshot.
+    #[doc(hidden)]
+    #[error(
+        "the snapshot is from etcd {found}, but the newest supported version is 3.7. If its \
+         cluster is lost, first restore the snapshot with etcd's own etcdutl, and start that etcd. \
+         Then, {}, and save a new snapshot",
+        drystone_types::etcd::DOWNGRADE_ADVICE
+    )]
+    Newer {
+        /// The version.
+        found: String,
+    },
     /// A record is not one of etcd's.
     #[error("the snapshot is corrupted at key {key} in bucket {bucket}: {reason}")]
     Record {

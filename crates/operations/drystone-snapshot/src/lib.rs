@@ -51,6 +51,8 @@ mod standby;
 mod status;
 #[doc(hidden)]
 pub mod tenant;
+#[doc(hidden)]
+pub mod version;
 
 pub use drystone_bolt::trailer::Trailer;
 pub use error::Error;

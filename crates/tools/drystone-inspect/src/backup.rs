@@ -149,7 +149,10 @@ pub async fn snapshot_records(path: &Path, progress: &Progress) -> Result<(Snaps
 type Opener<T> = fn(&Path, String, &Progress) -> Result<T>;
 
 fn records(path: &Path, name: String, progress: &Progress) -> Result<(SnapshotFile, String)> {
-    Ok((crate::file::open_verified(path, &name, progress)?, name))
+    let file = crate::file::open_verified(path, &name, progress)?;
+    drystone_snapshot::version::refuse_newer(&file)
+        .map_err(|error| unreadable(&name, &error.to_string()))?;
+    Ok((file, name))
 }
 
 async fn open_snapshot_with<T: Send + 'static>(

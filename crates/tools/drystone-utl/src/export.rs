@@ -14,6 +14,7 @@ use drystone_backend::{Backend, Table};
 use drystone_datadir::DataDir;
 use drystone_datadir::etcd::{Database, write_data_dir};
 use drystone_snapshot::Export as Plan;
+use drystone_types::etcd::{self, MINOR_MAX, MINOR_MIN, MINOR_NEXT};
 use std::fs::{self, File, TryLockError};
 use std::ops::{Bound, ControlFlow};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -42,7 +43,7 @@ pub(crate) struct Export {
     #[arg(long, value_name = "DIR", requires = "to_data_dir")]
     to_wal_dir: Option<PathBuf>,
     /// The etcd minor version that will use --to-data-dir, such as 3.6. Must match the cluster
-    /// version.
+    /// version, except that 3.8 uses data for 3.7.
     #[arg(long, value_name = "X.Y", requires = "to_data_dir")]
     target_version: Option<String>,
 }
@@ -121,14 +122,7 @@ fn to_data_dir(args: &Export, from: &Path, to: &Path) -> anyhow::Result<()> {
     let view = store.view()?;
     let database = reading("computing the size", bytes, || Database::plan(view))?;
     let version = database.membership().version().unwrap_or_default().trim_end_matches(".0");
-    if let Some(target) = &args.target_version
-        && !target.trim_start_matches('v').split('.').take(2).eq(version.split('.'))
-    {
-        bail!(
-            "the cluster is in mixed mode for etcd {version}, not {target}. Start this \
-             member again, and run `drystone ctl migrate reopen --to {target}`"
-        );
-    }
+    args.target_version.iter().try_for_each(|target| check_version(version, target))?;
     advise_if_cancelled(format!(
         "{} is incomplete; empty the directory and run the export again",
         to.display()
@@ -146,6 +140,30 @@ fn to_data_dir(args: &Export, from: &Path, to: &Path) -> anyhow::Result<()> {
         database.bytes(),
         flags_for(to, to_wal, args.wal_dir.is_some())
     );
+    Ok(())
+}
+
+/// Whether etcd `target` can start from the data of a cluster that has `version`.
+fn check_version(version: &str, target: &str) -> anyhow::Result<()> {
+    let Some(minor @ MINOR_MIN..=MINOR_NEXT) = etcd::minor(target.trim_start_matches('v')) else {
+        bail!("--target-version must be from 3.{MINOR_MIN} to 3.{MINOR_NEXT}, not {target:?}");
+    };
+    // Like any upgrade of etcd, the next release starts from the data of the one before it.
+    let needed = minor.min(MINOR_MAX);
+    if etcd::minor(version) != Some(needed) {
+        bail!(
+            "the cluster is in mixed mode for etcd {version}, not {target}. Start this member \
+             again, and run `drystone ctl migrate reopen --to 3.{needed}`"
+        );
+    }
+
+    if minor > needed {
+        eprintln!(
+            "note: etcd {target} can start from data for etcd {version}. It upgrades the cluster \
+             once it runs on all members. A return to Drystone then needs `etcdctl downgrade \
+             enable {version}`"
+        );
+    }
     Ok(())
 }
 

@@ -77,7 +77,7 @@ pub(crate) fn finish(
     source: Arc<dyn Backend>,
     options: &RestoreOptions,
 ) -> anyhow::Result<()> {
-    drystone_datadir::version::refuse_newer_data(&*source)?;
+    drystone_snapshot::version::refuse_newer(&*source)?;
     if options.bump_revision == 0 && is_kubernetes(&*source)? {
         eprintln!(
             "note: this snapshot contains Kubernetes data, and Kubernetes components cache \
