@@ -2,12 +2,14 @@
 
 use crate::bundle::Bundle;
 use crate::certificate::Certificate;
+use crate::key_exchange::P521;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::refusal::{explain, is_refused_remotely};
 use crate::san::{Matcher, Resolver, SystemResolver};
 use crate::verify::ClientVerifier;
 use crate::{Error, Expiry, HANDSHAKE_MAX, Rejected, Revocable, Settings, san};
 use rustls::ServerConfig;
+use rustls::crypto::{CryptoProvider, SupportedKxGroup as _};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
 use std::fmt;
@@ -90,7 +92,7 @@ impl Acceptor {
         let materials = Arc::new(TlsFiles::open(settings, Side::Accepts)?);
         // Build everything except the revocation list now, to detect errors early.
         let pair = materials.load_without_revoked(settings.wants_client_certs())?;
-        configs(&materials, &pair)?;
+        configs(&materials, &pair, materials.chosen.provider.clone())?;
         let names = Matcher::new(names);
         Ok(Self { shared: Arc::new(Shared { materials, names, built: Mutex::new(None) }) })
     }
@@ -148,8 +150,12 @@ impl Acceptor {
         let hello = started.client_hello();
         let server_name = hello.server_name().map(str::to_owned);
         let is_ours = hello.alpn().is_none_or(|mut known| known.any(|p| PROTOCOLS.contains(&p)));
+        let groups = &self.shared.materials.chosen.provider.kx_groups;
+        let needs_p521 = hello.named_groups().is_some_and(|offered| {
+            offered.contains(&P521.name()) && !groups.iter().any(|it| offered.contains(&it.name()))
+        });
 
-        let configs = self.configs().await?;
+        let configs = self.configs(needs_p521).await?;
         let config = if is_ours { configs.usual } else { configs.silent };
         let stream = started.into_stream(config).await;
         let mut stream = stream.map_err(|error| rejected(&error, server_name.clone()))?;
@@ -178,14 +184,21 @@ impl Acceptor {
     }
 
     /// The configurations for the current files.
-    async fn configs(&self) -> Result<Configs, Error> {
+    async fn configs(&self, needs_p521: bool) -> Result<Configs, Error> {
         let mut built = self.shared.built.lock().await;
         let materials = &self.shared.materials;
         let found = materials.clone().reload(materials.settings.wants_client_certs()).await?;
+        let provider = &materials.chosen.provider;
+        // rustls would prefer this slow curve to X25519, so only a client that has nothing else gets it.
+        if needs_p521 {
+            let provider = CryptoProvider { kx_groups: vec![&P521], ..(**provider).clone() };
+            return configs(materials, &found, Arc::new(provider));
+        }
+
         if let Some((_, configs)) = built.as_ref().filter(|(files, _)| files.same(&found)) {
             return Ok(configs.clone());
         }
-        let configs = configs(materials, &found)?;
+        let configs = configs(materials, &found, provider.clone())?;
         *built = Some((found, configs.clone()));
         Ok(configs)
     }
@@ -197,9 +210,12 @@ impl fmt::Debug for Acceptor {
     }
 }
 
-fn configs(materials: &TlsFiles, found: &LoadedFiles) -> Result<Configs, Error> {
+fn configs(
+    materials: &TlsFiles,
+    found: &LoadedFiles,
+    provider: Arc<CryptoProvider>,
+) -> Result<Configs, Error> {
     let refused = |reason: String| Error::Refused { reason };
-    let provider = materials.chosen.provider.clone();
     let builder = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&materials.chosen.versions)
         .map_err(|error| refused(error.to_string()))?;

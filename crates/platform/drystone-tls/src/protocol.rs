@@ -108,9 +108,8 @@ impl Chosen {
         }
         #[expect(deprecated, reason = "ring has no post-quantum key exchange; it is added here")]
         let mut provider = rustls::crypto::ring::default_provider();
-        if crate::key_exchange::is_enabled(&std::env::var("GODEBUG").unwrap_or_default()) {
-            provider.kx_groups.insert(0, &crate::key_exchange::X25519MlKem768);
-        }
+        let hybrids = crate::key_exchange::hybrids(&std::env::var("GODEBUG").unwrap_or_default());
+        provider.kx_groups.splice(..0, hybrids);
         if chooses {
             provider.cipher_suites.retain(|suite| match suite {
                 SupportedCipherSuite::Tls12(_) => wanted.contains(&suite.suite()),
