@@ -117,7 +117,49 @@ fn write_pages(command: &Command, directory: &Path) -> std::io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::describe;
+    use super::{Command, Path, describe};
+    use clap::Arg;
+
+    const REFERENCE_START: &str = "\
+# Commands
+
+<!-- Generated. Update it with `UPDATE=1 cargo test -p drystone --bin drystone`. -->
+
+The commands of `drystone`, as `--help` and the man pages describe them. A command also takes the flags of the commands above it.
+Without a command, `drystone` runs the server, whose flags are in [Configuration](configuration.md).
+";
+
+    fn for_reference(arg: Arg) -> Arg {
+        let is_switch = arg.is_require_equals_set();
+        let arg = arg.hide_env_values(true);
+        if is_switch { arg.value_name("BOOL").hide_possible_values(true) } else { arg }
+    }
+
+    /// The sections of a command's subcommands, and of theirs.
+    fn sections(command: &Command, path: &str) -> String {
+        let heading = "#".repeat(1 + path.split(' ').count());
+        let visible = command.get_subcommands().filter(|it| !it.is_hide_set());
+        String::from_iter(visible.map(|subcommand| {
+            let path = format!("{path} {}", subcommand.get_name());
+            let alone = subcommand.clone().bin_name(&path).disable_help_subcommand(true);
+            let help = alone.mut_args(for_reference).term_width(120).render_help().to_string();
+            let help = String::from_iter(help.lines().flat_map(|line| [line.trim_end(), "\n"]));
+            format!("\n{heading} {path}\n\n```text\n{help}```\n{}", sections(subcommand, &path))
+        }))
+    }
+
+    #[test]
+    fn the_command_reference_is_current() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/commands.md");
+        let page = REFERENCE_START.to_owned() + &sections(&describe(), "drystone");
+        if std::env::var_os("UPDATE").is_some() {
+            std::fs::write(&path, &page).unwrap();
+        }
+        assert!(
+            std::fs::read_to_string(&path).is_ok_and(|found| found == page),
+            "docs/reference/commands.md is out of date: UPDATE=1 cargo test -p drystone --bin drystone"
+        );
+    }
 
     #[test]
     fn the_description_of_the_whole_binary_is_one_that_clap_accepts() {
