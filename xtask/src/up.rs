@@ -3,17 +3,21 @@
 use crate::prerequisites;
 use crate::process::Step;
 use anyhow::{Context, bail};
+use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// First client port of a local cluster; etcd's own.
 const CLIENT_PORT: u16 = 2379;
 /// Distance between the ports of two members.
 const PORT_STEP: u16 = 10_000;
-/// How long members usually take to elect a leader.
-const START_TIME: Duration = Duration::from_secs(3);
+/// How long the members may take to open their data and elect a leader.
+const START_MAX: Duration = Duration::from_secs(120);
+const POLL_PAUSE: Duration = Duration::from_millis(200);
+/// The lines of a log that are shown when its process fails.
+const LOG_LINES_SHOWN: usize = 5;
 /// What cargo is asked for. Another selection has other features of the shared crates, and compiles them again.
 struct Selection {
     /// The large libraries of the binary, which can be built before RocksDB is.
@@ -43,7 +47,7 @@ pub(crate) struct Args {
     /// Use the same build as the tests, which is the default.
     #[arg(long, conflicts_with = "release", hide = true)]
     debug: bool,
-    /// Directory for the members' data directories.
+    /// Directory for the members' data directories and logs.
     #[arg(long, default_value = "target/up")]
     data_dir: PathBuf,
 }
@@ -54,42 +58,69 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
     let members: Vec<Local> = (0..args.members).map(Local::new).collect();
     let cluster: Vec<String> =
         members.iter().map(|member| format!("{}={}", member.name, member.peer_url)).collect();
-    let mut children = Vec::new();
+    let dir = root.join(&args.data_dir);
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    let mut running = Running(Vec::new());
     for member in &members {
-        let data_dir = root.join(&args.data_dir).join(&member.name);
-        children.push(member.start(&binary, &data_dir, &cluster.join(","))?);
+        let mut command = member.command(&binary, &dir.join(&member.name), &cluster.join(","));
+        running.start(&mut command, dir.join(format!("{}.log", member.name)))?;
     }
+
     let endpoints: Vec<&str> = members.iter().map(|member| member.client_url.as_str()).collect();
+    let endpoints = endpoints.join(",");
+    wait_until_serving(&mut running)?;
+    let console = start_console(&mut running, &binary, &endpoints, dir.join("console.log"))?;
+
+    let shown = |path: &Path| path.strip_prefix(root).unwrap_or(path).display().to_string();
     eprintln!(
-        "up: {} member(s); try: {} ctl --endpoints {} put hello world",
-        members.len(),
-        binary.display(),
-        endpoints.join(",")
+        "\nDrystone is running. Press Ctrl-C to stop it.\n\n  \
+         Endpoint:  {endpoints}\n  \
+         Try:       {} ctl put hello world\n  \
+         Console:   {}\n  \
+         Log:       {}",
+        shown(&binary),
+        console.trim_end(),
+        shown(&running.0[0].log),
     );
-    let (console, address) = start_console(&binary, &endpoints.join(","))?;
-    children.push(console);
-    eprint!("up: the console is at {address}");
-    wait_for_any(&mut children)
+    while !running.has_ended()? {
+        std::thread::sleep(POLL_PAUSE);
+    }
+    Ok(())
+}
+
+/// Goes by the members' logs, because another server that has taken the port would answer a request too.
+fn wait_until_serving(running: &mut Running) -> anyhow::Result<()> {
+    let is_serving = |it: &Logged| {
+        fs::read_to_string(&it.log).is_ok_and(|log| log.contains("serving client traffic"))
+    };
+    let started = Instant::now();
+    while let Some(log) = running.0.iter().find(|it| !is_serving(it)).map(|it| it.log.clone()) {
+        if running.has_ended()? || started.elapsed() > START_MAX {
+            bail!("a member has not started serving; see {}", log.display());
+        }
+        std::thread::sleep(POLL_PAUSE);
+    }
+    Ok(())
 }
 
 /// Starts the console on a free port, and returns the line with its address.
-fn start_console(binary: &Path, endpoints: &str) -> anyhow::Result<(Child, String)> {
+fn start_console(
+    running: &mut Running,
+    binary: &Path,
+    endpoints: &str,
+    log: PathBuf,
+) -> anyhow::Result<String> {
     // `ETCDCTL_*` variables are meant for another cluster.
     let env =
         std::env::vars_os().filter(|(name, _)| !name.as_encoded_bytes().starts_with(b"ETCDCTL_"));
-    let mut console = Command::new(binary)
-        .args(["ui", "--write", "--endpoints", endpoints])
-        .env_clear()
-        .envs(env)
-        .stdout(Stdio::piped())
-        .spawn()
-        .context("cannot start the console")?;
+    let mut console = Command::new(binary);
+    console.args(["ui", "--write", "--endpoints", endpoints]).env_clear().envs(env);
+    let console = running.start(console.stdout(Stdio::piped()), log)?;
+
     let mut address = String::new();
     BufReader::new(console.stdout.take().context("the console has no output")?)
         .read_line(&mut address)?;
-    // The members log their start meanwhile, which would hide the address.
-    std::thread::sleep(START_TIME);
-    Ok((console, address))
+    Ok(address)
 }
 
 /// Installs the prerequisites, builds RocksDB if needed, and then builds the binary.
@@ -146,8 +177,9 @@ impl Local {
         }
     }
 
-    fn start(&self, binary: &Path, data_dir: &Path, cluster: &str) -> anyhow::Result<Child> {
-        Command::new(binary)
+    fn command(&self, binary: &Path, data_dir: &Path, cluster: &str) -> Command {
+        let mut command = Command::new(binary);
+        command
             .args(["--name", &self.name])
             .arg("--data-dir")
             .arg(data_dir)
@@ -156,27 +188,49 @@ impl Local {
             .args(["--listen-peer-urls", &self.peer_url])
             .args(["--initial-advertise-peer-urls", &self.peer_url])
             .args(["--initial-cluster", cluster])
-            .args(["--log-format", "console"])
-            .spawn()
-            .with_context(|| format!("cannot start {}", binary.display()))
+            .args(["--log-format", "console"]);
+        command
     }
 }
 
-/// Waits until a member ends, then ends the others.
-fn wait_for_any(children: &mut [Child]) -> anyhow::Result<()> {
-    loop {
-        let ended = children.iter_mut().find_map(|child| child.try_wait().ok().flatten());
-        if let Some(status) = ended {
-            for child in children.iter_mut() {
-                // This fails for members that have exited already, which is fine.
-                let _ = child.kill();
-                let _ = child.wait();
-            }
+struct Logged {
+    child: Child,
+    log: PathBuf,
+}
+
+/// The members and the console. Dropping it ends them.
+struct Running(Vec<Logged>);
+
+impl Running {
+    fn start(&mut self, command: &mut Command, log: PathBuf) -> anyhow::Result<&mut Child> {
+        let file =
+            File::create(&log).with_context(|| format!("cannot create {}", log.display()))?;
+        let child = command.stderr(file).spawn().context("cannot start drystone")?;
+        Ok(&mut self.0.push_mut(Logged { child, log }).child)
+    }
+
+    /// Whether one of them has ended. If it has failed, the error shows the end of its log.
+    fn has_ended(&mut self) -> anyhow::Result<bool> {
+        for Logged { child, log } in &mut self.0 {
+            let Some(status) = child.try_wait()? else { continue };
             if status.success() {
-                return Ok(());
+                return Ok(true);
             }
-            bail!("a member or the console ended: {status}");
+            let text = fs::read_to_string(&log).unwrap_or_default();
+            let lines = Vec::from_iter(text.lines());
+            let last = lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].join("\n");
+            bail!("drystone ended with {status}. The end of {}:\n{last}", log.display());
         }
-        std::thread::sleep(Duration::from_millis(200));
+        Ok(false)
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        for Logged { child, .. } in &mut self.0 {
+            // This fails for those that have exited already, which is fine.
+            let _ = child.kill();
+            let _ = child.wait();
+        }
     }
 }
