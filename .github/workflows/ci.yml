@@ -37,16 +37,16 @@ jobs:
           - { name: semver, rust: "1.100", run: cargo xtask semver }
           - { name: outside, rust: stable, run: cargo xtask outside }
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
         with:
           go-version-file: tests/drystone-cluster/go/go.mod
           cache-dependency-path: tests/drystone-cluster/go/go.sum
       - name: Cache RocksDB and etcd
-        uses: actions/cache@v4
+        uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: |
             ~/.cache/drystone/*

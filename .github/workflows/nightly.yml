@@ -96,16 +96,16 @@ jobs:
           - name: fuzzers
             run: cargo xtask fuzz --seconds 600
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
         with:
           go-version-file: tests/drystone-cluster/go/go.mod
           cache-dependency-path: tests/drystone-cluster/go/go.sum
       - name: Cache RocksDB, etcd and tools
-        uses: actions/cache@v4
+        uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/drystone
           key: nightly-${{ matrix.name }}-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
@@ -134,20 +134,20 @@ jobs:
         # A login shell has micromamba's programs in its PATH.
         shell: bash -leo pipefail {0}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           # One scenario upgrades from an earlier chart.
           fetch-depth: 0
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
         with:
           go-version-file: tests/drystone-cluster/go/go.mod
           cache: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           environment-name: kubelet
           create-args: kubernetes-helm=4 kubernetes-server=1.34 kubernetes-client=1.34
       - name: Cache RocksDB and etcd
-        uses: actions/cache@v4
+        uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: |
             ~/.cache/drystone/*
@@ -169,7 +169,7 @@ jobs:
         if: always()
         run: sudo chown -R "$USER" ~/.cache target
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: kubelet-logs
           path: target/kubelet/logs
@@ -180,9 +180,9 @@ jobs:
     container: rust:1.100-bookworm
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
       - name: Cache RocksDB
-        uses: actions/cache@v4
+        uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/drystone
           key: instructions-${{ hashFiles('Cargo.lock') }}
@@ -196,14 +196,14 @@ jobs:
     env:
       KUBERNETES: 1.37.2
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
       - uses: ./.github/actions/prepare
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
         with:
           go-version-file: tests/drystone-cluster/go/go.mod
           cache-dependency-path: tests/drystone-cluster/go/go.sum
       - name: Cache RocksDB, etcd and Kubernetes
-        uses: actions/cache@v4
+        uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/drystone
           key: kubernetes-${{ env.KUBERNETES }}-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}

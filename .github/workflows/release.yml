@@ -1,5 +1,7 @@
 # A tag publishes a release. Running this workflow by hand rehearses one: it does everything except publish, and
 # leaves the files in the artifact `dist`.
+#
+# The jobs that build those files restore no caches, because other workflows can write to them.
 name: Release
 
 on:
@@ -29,13 +31,7 @@ jobs:
     container: rust:1.100-bookworm
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
-      - name: Cache RocksDB
-        uses: actions/cache@v4
-        with:
-          path: ~/.cache/drystone
-          key: binary-${{ matrix.arch }}-${{ hashFiles('Cargo.lock') }}
-          restore-keys: binary-${{ matrix.arch }}-
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
       - name: Install Debian's security updates, which the container image may lack
         run: apt-get update && DEBIAN_FRONTEND=noninteractive apt-get upgrade --yes
       - name: Build
@@ -44,7 +40,7 @@ jobs:
           git config --global --add safe.directory "$PWD"
           cargo xtask optimize
           df -h .
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: ${{ matrix.arch }}
           path: target/release/drystone
@@ -54,24 +50,16 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/prepare
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
         with:
           go-version-file: tests/drystone-cluster/go/go.mod
-          cache-dependency-path: tests/drystone-cluster/go/go.sum
-      - name: Cache etcd and tools
-        uses: actions/cache@v4
-        with:
-          path: |
-            ~/.cache/drystone/*
-            !~/.cache/drystone/node
-          key: package-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
-          restore-keys: package-
-      - uses: actions/download-artifact@v4
+          cache: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           pattern: a*64
           path: target/binaries
@@ -95,10 +83,7 @@ jobs:
           tests/drystone-cluster/node/kind.sh "$RUNNER_TEMP/kind.conf"
           sudo -E env "PATH=$RUNNER_TEMP/kubernetes/bin:$PATH" "HOME=$HOME" cargo xtask kubelet --release target/dist \
             --kubeconfig "$RUNNER_TEMP/kind.conf" --load 'kind load image-archive --name drystone'
-      - name: Let the cache read what root has written
-        if: always()
-        run: mkdir -p ~/go && sudo chown -R "$USER" ~/.cache ~/go && df -h .
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: dist
           path: target/dist
@@ -115,12 +100,12 @@ jobs:
       id-token: write
       packages: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           name: dist
           path: dist
       - run: cd dist && sha256sum --check SHA256SUMS
-      - uses: actions/attest-build-provenance@v2
+      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with:
           subject-path: dist/*
       - name: Publish the images, if Cargo.toml names a registry
