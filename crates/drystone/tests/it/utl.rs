@@ -53,7 +53,7 @@ fn a_snapshot_has_the_status_and_the_hashes_that_etcd_gives() {
     let status = run(&["snap", "stat", "s.db", "-w", "fields"]);
     assert!(status.contains("\"Revision\" : 4\n\"Keys\" : 1\n"), "{status}");
     assert!(status.ends_with("\"Version\" : 3.7.0\n"), "{status}");
-    assert_eq!(run(&["version"]), "etcdutl version: 3.7.1\nAPI version: 3.7\n");
+    assert_eq!(run(&["version"]), "etcdutl version: 3.7.5\nAPI version: 3.7\n");
 }
 
 #[test]

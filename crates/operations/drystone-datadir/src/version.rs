@@ -8,7 +8,7 @@ use drystone_peer::{ApiVersion, VersionInfo};
 use drystone_types::etcd::MINOR_MIN;
 
 /// The server's own version, as other members see it.
-pub const OWN: ApiVersion = ApiVersion::new(3, 7, 1);
+pub const OWN: ApiVersion = ApiVersion::new(3, 7, 5);
 /// The storage version exists since etcd 3.6.
 const STORAGE_VERSION_SINCE: (u64, u64) = (3, 6);
 

@@ -3,7 +3,7 @@
 use super::flags::{FLAGS, Fate};
 
 /// The version of etcd that the server is compatible with and reports to clients.
-pub const ETCD_VERSION: &str = "3.7.1";
+pub const ETCD_VERSION: &str = "3.7.5";
 
 /// The usage, as etcd prints it before the flags.
 pub(super) const USAGE: &str = "\

@@ -31,7 +31,7 @@ use crate::exit::{Exit, Failure};
 use crate::tree::GLOBAL;
 
 /// The version of etcdctl with which this is compatible.
-const ETCDCTL_VERSION: &str = "3.7.1";
+const ETCDCTL_VERSION: &str = "3.7.5";
 const API_VERSION: &str = "3.7";
 
 pub(crate) async fn run(action: Action, context: &mut Context<'_>) -> Result<Exit, Failure> {

@@ -73,7 +73,7 @@ async fn the_version_and_the_variables_are_served() {
         }
     };
     let decided = tokio::time::timeout(super::ask::PATIENCE, decided).await.unwrap();
-    let versions = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#;
+    let versions = r#"{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}"#;
     assert_eq!(decided, versions);
     let answer = get(to, "/debug/vars").await;
     assert_eq!(answer.header("content-type"), "application/json; charset=utf-8");

@@ -193,7 +193,7 @@ impl Fields {
 
     fn status(&mut self, endpoint: &str, status: &pb::StatusResponse) {
         let (target, enabled) = downgrade(status);
-        // The raft term is in the header; etcdctl 3.7.1 prints it twice.
+        // The raft term is in the header.
         self.header(&status.header);
         self.quoted("Version", &status.version);
         self.quoted("StorageVersion", &status.storage_version);

@@ -256,7 +256,7 @@ async fn help_goes_to_standard_output() {
     }
     let (code, out, _) = line("version").await;
     assert_eq!(code, 0);
-    assert!(out.starts_with("etcdctl version: 3.7.1\nAPI version: 3.7\n"), "{out}");
+    assert!(out.starts_with("etcdctl version: 3.7.5\nAPI version: 3.7\n"), "{out}");
     // These ignore formats, endpoints and the environment.
     assert_eq!(line("version -w x --endpoints=").await.0, 0);
     assert!(line("options").await.1.contains("--endpoints"));
