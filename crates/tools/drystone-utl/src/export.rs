@@ -123,6 +123,8 @@ fn to_data_dir(args: &Export, from: &Path, to: &Path) -> anyhow::Result<()> {
     let database = reading("computing the size", bytes, || Database::plan(view))?;
     let version = database.membership().version().unwrap_or_default().trim_end_matches(".0");
     args.target_version.iter().try_for_each(|target| check_version(version, target))?;
+    let version = args.target_version.as_deref().unwrap_or(version);
+
     advise_if_cancelled(format!(
         "{} is incomplete; empty the directory and run the export again",
         to.display()
