@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 const CLIENT_PORT: u16 = 2379;
 /// Distance between the ports of two members.
 const PORT_STEP: u16 = 10_000;
-/// How long the members may take to open their data and elect a leader.
-const START_MAX: Duration = Duration::from_secs(120);
+/// How long members usually take at most to open their data and elect a leader.
+const START_TIME: Duration = Duration::from_secs(10);
 const POLL_PAUSE: Duration = Duration::from_millis(200);
 /// The lines of a log that are shown when its process fails.
 const LOG_LINES_SHOWN: usize = 5;
@@ -75,7 +75,7 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
     eprintln!(
         "\nDrystone is running. Press Ctrl-C to stop it.\n\n  \
          Endpoint:  {endpoints}\n  \
-         Try:       {} ctl put hello world\n  \
+         Try:       {} ctl --endpoints {endpoints} put hello world\n  \
          Console:   {}\n  \
          Log:       {}",
         shown(&binary),
@@ -94,9 +94,17 @@ fn wait_until_serving(running: &mut Running) -> anyhow::Result<()> {
         fs::read_to_string(&it.log).is_ok_and(|log| log.contains("serving client traffic"))
     };
     let started = Instant::now();
+    let mut has_warned = false;
     while let Some(log) = running.0.iter().find(|it| !is_serving(it)).map(|it| it.log.clone()) {
-        if running.has_ended()? || started.elapsed() > START_MAX {
-            bail!("a member has not started serving; see {}", log.display());
+        if running.has_ended()? {
+            bail!("a member stopped before it served clients; see {}", log.display());
+        }
+        if started.elapsed() > START_TIME && !std::mem::replace(&mut has_warned, true) {
+            eprintln!(
+                "up: still waiting; see {}. Data from an earlier run needs the same --members, or \
+                 use another --data-dir",
+                log.display()
+            );
         }
         std::thread::sleep(POLL_PAUSE);
     }
@@ -188,7 +196,10 @@ impl Local {
             .args(["--listen-peer-urls", &self.peer_url])
             .args(["--initial-advertise-peer-urls", &self.peer_url])
             .args(["--initial-cluster", cluster])
-            .args(["--log-format", "console"]);
+            .args(["--log-format", "console"])
+            // `wait_until_serving` needs the lines of the default level, in the file.
+            .env_remove("ETCD_LOG_LEVEL")
+            .env_remove("ETCD_LOG_OUTPUTS");
         command
     }
 }
