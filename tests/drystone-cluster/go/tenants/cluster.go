@@ -117,12 +117,14 @@ func issueFor(name string, subject pkix.Name) {
 	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	template := &x509.Certificate{
 		Subject: subject, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
 		IsCA: authority == nil, BasicConstraintsValid: true,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	if authority == nil {
 		template.KeyUsage = x509.KeyUsageCertSign
+		// Python rejects a certificate that does not identify the key of its CA.
+		template.SubjectKeyId = []byte(name)
 		authority, authorityKey = template, key
 	}
 	write := func(path, kind string, bytes []byte) {
