@@ -10,6 +10,7 @@
 //	apiserver  does the same for a kube-apiserver, and fills its quota
 //	move       measures how long a move holds writes
 //	neighbors  measures a tenant's latency beside another tenant's loads
+//	soak       serves Patroni and a kube-apiserver through faults and operator commands, with the backup on
 package main
 
 import (
@@ -32,6 +33,8 @@ var (
 	compaction = flag.Duration("compaction-interval", 0, "of the API servers, if not their default")
 	keyCount   = flag.Int("keys", 100_000, "keys of the large tenant in move and neighbors")
 	holdMax    = flag.Duration("hold-max", time.Second, "fail if a move holds a write for longer than this")
+	soakTime   = flag.Duration("duration", 90*time.Minute, "of the soak")
+	stepPause  = flag.Duration("step-pause", 2*time.Minute, "between two faults or commands of the soak")
 	loadName   = flag.String("load", "", "internal: be the process that runs this load")
 	floodKind  = flag.String("flood", "", "internal: be the process that floods")
 )
@@ -42,6 +45,7 @@ var trials = map[string]func(){
 	"apiserver": runAPIServer,
 	"move":      measureMove,
 	"neighbors": measureNeighbors,
+	"soak":      runSoak,
 }
 
 func main() {
@@ -60,7 +64,7 @@ func main() {
 	if flag.NArg() > 0 {
 		must.Do(flag.CommandLine.Parse(flag.Args()[1:]))
 	}
-	must.Hold(trial != nil && flag.NArg() == 0, "usage: tenants [patroni|apiserver|move|neighbors] [flags]")
+	must.Hold(trial != nil && flag.NArg() == 0, "usage: tenants [patroni|apiserver|move|neighbors|soak] [flags]")
 	must.Hold(*only == "" || *only == "memory" || *only == "floods" || *only == "kubernetes",
 		"-only takes memory, floods or kubernetes")
 

@@ -36,30 +36,48 @@ type commit struct {
 	begun, ended time.Time
 }
 
-// runPatroni restores and moves Patroni's tenant while clients try to write to both PostgreSQL servers.
-func runPatroni() {
-	l := newLifecycle("patroni")
-	l.home.addTenant(l.tenant, "100MiB")
-	l.home.setPassword(l.tenant)
+// startDatabase runs Patroni as a new tenant, and clients that try to write to both PostgreSQL servers.
+func startDatabase(c cluster, tenant string) (d *database, stop func()) {
+	c.addTenant(tenant, "100MiB")
+	c.setPassword(tenant)
 	// As in etcd, the JSON gateway refuses certificates that have a common name.
 	issueFor("nameless", pkix.Name{Organization: []string{"patroni"}})
 
-	first := startPostgres("pg1", l.home, l.tenant)
-	defer first.stop()
-	process.Await(first.checkPrimary)
-	process.Await(func() error {
-		_, err := first.query("create table if not exists ledger (id text)")
-		return err
-	})
-	second := startPostgres("pg2", l.home, l.tenant)
-	defer second.stop()
-
-	d := &database{primary: first, replica: second}
-	for _, node := range []*postgres{first, second} {
-		stop := repeat(200*time.Millisecond, func(n int) { d.insert(node, n) })
-		defer stop()
+	var stops []func()
+	stop = func() {
+		for _, it := range stops {
+			defer it()
+		}
 	}
-	d.check("startup")
+	err := must.Attempt(func() {
+		first := startPostgres("pg1", c, tenant)
+		stops = append(stops, first.stop)
+		process.Await(first.checkPrimary)
+		process.Await(func() error {
+			_, err := first.query("create table if not exists ledger (id text)")
+			return err
+		})
+		second := startPostgres("pg2", c, tenant)
+		stops = append(stops, second.stop)
+
+		d = &database{primary: first, replica: second}
+		for _, node := range []*postgres{first, second} {
+			stops = append(stops, repeat(200*time.Millisecond, func(n int) { d.insert(node, n) }))
+		}
+		d.check("startup")
+	})
+	if err != nil {
+		stop()
+		must.Do(err)
+	}
+	return d, stop
+}
+
+// runPatroni restores and moves Patroni's tenant.
+func runPatroni() {
+	l := newLifecycle("patroni")
+	d, stop := startDatabase(l.home, l.tenant)
+	defer stop()
 
 	for round := range faultRounds + 1 {
 		l.restore(round, d.switchOver)
@@ -71,7 +89,7 @@ func runPatroni() {
 			awaitMore("commits after the failover", &d.committed, 20)
 			d.primary.store.point(l.home.Endpoints()...)
 		} else {
-			l.move(round, first.store, second.store)
+			l.move(round, d.primary.store, d.replica.store)
 		}
 		d.check(fmt.Sprint("move ", round))
 	}
@@ -156,10 +174,10 @@ func (d *database) check(after string) {
 	})
 	d.checkOnePrimary()
 
-	rows := strings.Fields(text)
+	rows := slices.Sorted(strings.FieldsSeq(text))
 	var lost []string
 	for _, c := range commits {
-		if !slices.Contains(rows, c.row) {
+		if _, isFound := slices.BinarySearch(rows, c.row); !isFound {
 			lost = append(lost, c.row)
 		}
 	}
