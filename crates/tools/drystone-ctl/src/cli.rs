@@ -1,11 +1,9 @@
 //! The tree of commands and its help texts. `drystone_go::flags` reads the command line.
 
-mod action;
 mod command;
 mod examples;
 mod help;
 
-pub(crate) use action::Action;
-pub(crate) use command::{Command, Resolved, resolve};
+pub(crate) use command::{Command, Resolved, names, resolve};
 pub(crate) use drystone_go::flags::{Flag, Kind, ParseError, Values};
 pub(crate) use help::{help, usage};

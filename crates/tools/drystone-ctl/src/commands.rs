@@ -25,7 +25,8 @@ mod watch;
 
 pub(crate) use range::prefix_end;
 
-use crate::cli::Action;
+use futures::future::LocalBoxFuture;
+
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::tree::GLOBAL;
@@ -33,160 +34,140 @@ use crate::tree::GLOBAL;
 /// The version of etcdctl with which this is compatible.
 const ETCDCTL_VERSION: &str = "3.7.5";
 const API_VERSION: &str = "3.7";
+#[cfg(not(feature = "console"))]
+const NO_CONSOLE: &str = "the web console is not available, because this program was built without the `console` feature";
 
-pub(crate) async fn run(action: Action, context: &mut Context<'_>) -> Result<Exit, Failure> {
-    execute(action, context).await.map_err(|failure| match requirement(action) {
-        Some(needed) => failure.requiring(needed),
-        None => failure,
-    })
-}
+/// Runs a command. Behind a trait object, the commands are compiled once, in this crate, and the futures of the callers
+/// stay small.
+type Handler = for<'a> fn(&'a mut Context<'_>) -> LocalBoxFuture<'a, Result<Exit, Failure>>;
 
 /// What a user needs for one of Drystone's own commands. etcdctl's commands keep etcdctl's errors.
-fn requirement(action: Action) -> Option<&'static str> {
-    match action {
-        Action::Du | Action::Diff => Some("read permission on the entire prefix"),
-        Action::History => Some("read permission on the key"),
-        Action::Revert => Some("read and write permission on the entire prefix"),
-        Action::MemberPriorities => Some("an authenticated user"),
-        Action::ClusterStatus | Action::MemberCanStop => {
+pub(crate) fn requirement(names: &[&str]) -> Option<&'static str> {
+    match names {
+        ["du" | "diff"] => Some("read permission on the entire prefix"),
+        ["history"] => Some("read permission on the key"),
+        ["revert"] => Some("read and write permission on the entire prefix"),
+        ["member", "priorities"] => Some("an authenticated user"),
+        ["cluster", "status"] | ["member", "can-stop"] => {
             Some("the root role or the monitor privilege")
         }
-        Action::Top
-        | Action::Audit
-        | Action::ClusterRestore
-        | Action::ClusterRollback
-        | Action::ClusterDrop
-        | Action::MemberReplace
-        | Action::MigrateCheck
-        | Action::MigrateStatus
-        | Action::MigrateFinish
-        | Action::MigrateReopen
-        | Action::QuotaSet
-        | Action::QuotaList
-        | Action::QuotaRemove
-        | Action::TenantAdd
-        | Action::TenantList
-        | Action::TenantUpdate
-        | Action::TenantFreeze
-        | Action::TenantResume
-        | Action::TenantExport
-        | Action::TenantImport
-        | Action::TenantRestore
-        | Action::TenantMove
-        | Action::TenantRemove
-        | Action::TenantPurge
-        | Action::RoleGrantPrivilege
-        | Action::RoleRevokePrivilege => Some("the root role"),
+        ["top" | "audit"]
+        | ["cluster" | "migrate" | "quota" | "tenant", _]
+        | ["member", "replace"]
+        | ["role", "grant-privilege" | "revoke-privilege"] => Some("the root role"),
         _ => None,
     }
 }
 
-async fn execute(action: Action, context: &mut Context<'_>) -> Result<Exit, Failure> {
-    match action {
-        Action::Put => kv::put(context).await,
-        Action::Get => kv::get(context).await,
-        Action::Del => kv::del(context).await,
-        Action::Compaction => kv::compaction(context).await,
-        Action::Txn => txn::txn(context).await,
-        Action::Watch => watch::watch(context).await,
-        Action::LeaseGrant => lease::grant(context).await,
-        Action::LeaseRevoke => lease::revoke(context).await,
-        Action::LeaseTimeToLive => lease::time_to_live(context).await,
-        Action::LeaseList => lease::list(context).await,
-        Action::LeaseKeepAlive => lease::keep_alive(context).await,
-        Action::Lock => queue::lock(context).await,
-        Action::Elect => queue::elect(context).await,
-        Action::MemberList => member::list(context).await,
-        Action::MemberAdd => member::add(context).await,
-        Action::MemberRemove => member::remove(context).await,
-        Action::MemberUpdate => member::update(context).await,
-        Action::MemberPromote => member::promote(context).await,
-        Action::MemberPriorities => priority::list(context).await,
-        Action::MoveLeader => member::move_leader(context).await,
-        Action::AlarmList => alarm::list(context).await,
-        Action::AlarmDisarm => alarm::disarm(context).await,
-        Action::MakeMirror => mirror::make_mirror(context).await,
-        Action::CheckPerf => check::perf(context).await,
-        Action::CheckDatascale => check::datascale(context).await,
-        Action::SnapshotSave => snapshot::save(context).await,
-        Action::Defrag => endpoint::defrag(context).await,
-        Action::DowngradeValidate => downgrade::validate(context).await,
-        Action::DowngradeEnable => downgrade::enable(context).await,
-        Action::DowngradeCancel => downgrade::cancel(context).await,
-        Action::MigrateCheck => migrate::check(context).await,
-        Action::MigrateStatus => migrate::status(context).await,
-        Action::MigrateFinish => migrate::finish(context).await,
-        Action::MigrateReopen => migrate::reopen(context).await,
-        Action::Top => inspect::top(context).await,
-        Action::Du => inspect::du(context).await,
-        Action::History => inspect::history(context).await,
-        Action::Audit => inspect::audit(context).await,
-        Action::Diff => inspect::diff(context).await,
-        Action::Revert => inspect::revert(context).await,
-        Action::QuotaSet => quota::set(context).await,
-        Action::QuotaList => quota::list(context).await,
-        Action::QuotaRemove => quota::remove(context).await,
-        Action::TenantAdd => tenant::add(context).await,
-        Action::TenantList => tenant::list(context).await,
-        Action::TenantUpdate => tenant::update(context).await,
-        Action::TenantFreeze => tenant::freeze(context).await,
-        Action::TenantResume => tenant::resume(context).await,
-        Action::TenantExport => tenant::export(context).await,
-        Action::TenantImport => tenant::import(context).await,
-        Action::TenantRestore => tenant::restore(context).await,
-        Action::TenantMove => Box::pin(tenant::relocate(context)).await,
-        Action::TenantRemove => tenant::remove(context).await,
-        Action::TenantPurge => tenant::purge(context).await,
+/// The handler of the command with these names below the root. `help` and `completion` have none, because they
+/// describe the tree itself.
+pub(crate) fn handler(names: &[&str]) -> Option<Handler> {
+    let handler: Handler = match names {
+        ["put"] => |it| Box::pin(kv::put(it)),
+        ["get"] => |it| Box::pin(kv::get(it)),
+        ["del"] => |it| Box::pin(kv::del(it)),
+        ["compaction"] => |it| Box::pin(kv::compaction(it)),
+        ["txn"] => |it| Box::pin(txn::txn(it)),
+        ["watch"] => |it| Box::pin(watch::watch(it)),
+        ["lease", "grant"] => |it| Box::pin(lease::grant(it)),
+        ["lease", "revoke"] => |it| Box::pin(lease::revoke(it)),
+        ["lease", "timetolive"] => |it| Box::pin(lease::time_to_live(it)),
+        ["lease", "list"] => |it| Box::pin(lease::list(it)),
+        ["lease", "keep-alive"] => |it| Box::pin(lease::keep_alive(it)),
+        ["lock"] => |it| Box::pin(queue::lock(it)),
+        ["elect"] => |it| Box::pin(queue::elect(it)),
+        ["member", "list"] => |it| Box::pin(member::list(it)),
+        ["member", "add"] => |it| Box::pin(member::add(it)),
+        ["member", "remove"] => |it| Box::pin(member::remove(it)),
+        ["member", "update"] => |it| Box::pin(member::update(it)),
+        ["member", "promote"] => |it| Box::pin(member::promote(it)),
+        ["member", "priorities"] => |it| Box::pin(priority::list(it)),
+        ["move-leader"] => |it| Box::pin(member::move_leader(it)),
+        ["alarm", "list"] => |it| Box::pin(alarm::list(it)),
+        ["alarm", "disarm"] => |it| Box::pin(alarm::disarm(it)),
+        ["make-mirror"] => |it| Box::pin(mirror::make_mirror(it)),
+        ["check", "perf"] => |it| Box::pin(check::perf(it)),
+        ["check", "datascale"] => |it| Box::pin(check::datascale(it)),
+        ["snapshot", "save"] => |it| Box::pin(snapshot::save(it)),
+        ["defrag"] => |it| Box::pin(endpoint::defrag(it)),
+        ["downgrade", "validate"] => |it| Box::pin(downgrade::validate(it)),
+        ["downgrade", "enable"] => |it| Box::pin(downgrade::enable(it)),
+        ["downgrade", "cancel"] => |it| Box::pin(downgrade::cancel(it)),
+        ["migrate", "check"] => |it| Box::pin(migrate::check(it)),
+        ["migrate", "status"] => |it| Box::pin(migrate::status(it)),
+        ["migrate", "finish"] => |it| Box::pin(migrate::finish(it)),
+        ["migrate", "reopen"] => |it| Box::pin(migrate::reopen(it)),
+        ["top"] => |it| Box::pin(inspect::top(it)),
+        ["du"] => |it| Box::pin(inspect::du(it)),
+        ["history"] => |it| Box::pin(inspect::history(it)),
+        ["audit"] => |it| Box::pin(inspect::audit(it)),
+        ["diff"] => |it| Box::pin(inspect::diff(it)),
+        ["revert"] => |it| Box::pin(inspect::revert(it)),
+        ["quota", "set"] => |it| Box::pin(quota::set(it)),
+        ["quota", "list"] => |it| Box::pin(quota::list(it)),
+        ["quota", "remove"] => |it| Box::pin(quota::remove(it)),
+        ["tenant", "add"] => |it| Box::pin(tenant::add(it)),
+        ["tenant", "list"] => |it| Box::pin(tenant::list(it)),
+        ["tenant", "update"] => |it| Box::pin(tenant::update(it)),
+        ["tenant", "freeze"] => |it| Box::pin(tenant::freeze(it)),
+        ["tenant", "resume"] => |it| Box::pin(tenant::resume(it)),
+        ["tenant", "export"] => |it| Box::pin(tenant::export(it)),
+        ["tenant", "import"] => |it| Box::pin(tenant::import(it)),
+        ["tenant", "restore"] => |it| Box::pin(tenant::restore(it)),
+        ["tenant", "move"] => |it| Box::pin(tenant::relocate(it)),
+        ["tenant", "remove"] => |it| Box::pin(tenant::remove(it)),
+        ["tenant", "purge"] => |it| Box::pin(tenant::purge(it)),
+        ["endpoint", "status"] => |it| Box::pin(endpoint::status(it)),
+        ["endpoint", "health"] => |it| Box::pin(endpoint::health(it)),
+        ["endpoint", "hashkv"] => |it| Box::pin(endpoint::hash_kv(it)),
+        ["auth", "enable"] => |it| Box::pin(auth::enable(it)),
+        ["auth", "disable"] => |it| Box::pin(auth::disable(it)),
+        ["auth", "status"] => |it| Box::pin(auth::status(it)),
+        ["user", "add"] => |it| Box::pin(user::add(it)),
+        ["user", "delete"] => |it| Box::pin(user::delete(it)),
+        ["user", "get"] => |it| Box::pin(user::get(it)),
+        ["user", "list"] => |it| Box::pin(user::list(it)),
+        ["user", "passwd"] => |it| Box::pin(user::passwd(it)),
+        ["user", "grant-role"] => |it| Box::pin(user::grant_role(it)),
+        ["user", "revoke-role"] => |it| Box::pin(user::revoke_role(it)),
+        ["role", "add"] => |it| Box::pin(role::add(it)),
+        ["role", "delete"] => |it| Box::pin(role::delete(it)),
+        ["role", "get"] => |it| Box::pin(role::get(it)),
+        ["role", "list"] => |it| Box::pin(role::list(it)),
+        ["role", "grant-permission"] => |it| Box::pin(role::grant_permission(it)),
+        ["role", "revoke-permission"] => |it| Box::pin(role::revoke_permission(it)),
+        ["cluster", "status"] => |it| Box::pin(cluster::status(it)),
+        ["cluster", "restore"] => |it| Box::pin(cluster::restore(it)),
+        ["cluster", "rollback"] => |it| Box::pin(cluster::rollback(it)),
+        ["cluster", "drop"] => |it| Box::pin(cluster::drop_state(it)),
+        ["member", "replace"] => |it| Box::pin(cluster::replace(it)),
+        ["member", "can-stop"] => |it| Box::pin(cluster::can_stop(it)),
+        ["role", "grant-privilege"] => |it| Box::pin(role::grant_privilege(it)),
+        ["role", "revoke-privilege"] => |it| Box::pin(role::revoke_privilege(it)),
+        ["version"] => |it| Box::pin(async { version(it) }),
+        ["options"] => |it| Box::pin(async { options(it) }),
+        // `drystone ui` is the root of its own tree.
         #[cfg(feature = "console")]
-        Action::Ui => inspect::ui(context).await,
+        [] => |it| Box::pin(inspect::ui(it)),
         #[cfg(not(feature = "console"))]
-        Action::Ui => Err(Failure::feature(
-            "the web console is not available, because this program was built without the \
-             `console` feature",
-        )),
-        Action::EndpointStatus => endpoint::status(context).await,
-        Action::EndpointHealth => endpoint::health(context).await,
-        Action::EndpointHashKv => endpoint::hash_kv(context).await,
-        Action::AuthEnable => auth::enable(context).await,
-        Action::AuthDisable => auth::disable(context).await,
-        Action::AuthStatus => auth::status(context).await,
-        Action::UserAdd => user::add(context).await,
-        Action::UserDelete => user::delete(context).await,
-        Action::UserGet => user::get(context).await,
-        Action::UserList => user::list(context).await,
-        Action::UserPasswd => user::passwd(context).await,
-        Action::UserGrantRole => user::grant_role(context).await,
-        Action::UserRevokeRole => user::revoke_role(context).await,
-        Action::RoleAdd => role::add(context).await,
-        Action::RoleDelete => role::delete(context).await,
-        Action::RoleGet => role::get(context).await,
-        Action::RoleList => role::list(context).await,
-        Action::RoleGrantPermission => role::grant_permission(context).await,
-        Action::RoleRevokePermission => role::revoke_permission(context).await,
-        Action::ClusterStatus => Box::pin(cluster::status(context)).await,
-        Action::ClusterRestore => Box::pin(cluster::restore(context)).await,
-        Action::ClusterRollback => Box::pin(cluster::rollback(context)).await,
-        Action::ClusterDrop => Box::pin(cluster::drop_state(context)).await,
-        Action::MemberReplace => Box::pin(cluster::replace(context)).await,
-        Action::MemberCanStop => Box::pin(cluster::can_stop(context)).await,
-        Action::RoleGrantPrivilege => Box::pin(role::grant_privilege(context)).await,
-        Action::RoleRevokePrivilege => Box::pin(role::revoke_privilege(context)).await,
-        Action::Version => {
-            let own = env!("CARGO_PKG_VERSION");
-            context.out(format!(
-                "etcdctl version: {ETCDCTL_VERSION}\nAPI version: {API_VERSION}\n\
-                 drystone version: {own}\n"
-            ))?;
-            Ok(Exit::SUCCESS)
-        }
-        Action::Options => {
-            let flags = drystone_go::flags::help(&[], GLOBAL);
-            context.out(format!("Global flags, which every command accepts:\n\n{flags}"))?;
-            Ok(Exit::SUCCESS)
-        }
-        // Handled by `run`, which has the tree of commands.
-        Action::Completion | Action::Help => Ok(Exit::SUCCESS),
-    }
+        [] => |_| Box::pin(async { Err(Failure::feature(NO_CONSOLE)) }),
+        _ => return None,
+    };
+    Some(handler)
+}
+
+fn version(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let own = env!("CARGO_PKG_VERSION");
+    context.out(format!(
+        "etcdctl version: {ETCDCTL_VERSION}\nAPI version: {API_VERSION}\ndrystone version: {own}\n"
+    ))?;
+    Ok(Exit::SUCCESS)
+}
+
+fn options(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let flags = drystone_go::flags::help(&[], GLOBAL);
+    context.out(format!("Global flags, which every command accepts:\n\n{flags}"))?;
+    Ok(Exit::SUCCESS)
 }
 
 /// The arguments of a command that takes exactly `N`, as text.

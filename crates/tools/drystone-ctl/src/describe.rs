@@ -6,13 +6,13 @@ use crate::tree::{ROOT, UI};
 #[must_use]
 pub fn describe(name: &'static str) -> clap::Command {
     let program = if name == "ctl" { "drystone ctl" } else { name };
-    ROOT.describe(program).name(name)
+    ROOT.describe(program, &[]).name(name)
 }
 
 /// Describes `drystone ui`.
 #[must_use]
 pub fn describe_ui() -> clap::Command {
-    UI.describe("drystone ui")
+    UI.describe("drystone ui", &[])
 }
 
 #[cfg(test)]

@@ -4,9 +4,7 @@ use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::os::unix::ffi::OsStringExt;
 
-use futures::future::LocalBoxFuture;
-
-use crate::cli::{self, Action, Command, ParseError, Resolved, Values};
+use crate::cli::{self, Command, ParseError, Resolved, Values};
 use crate::commands;
 use crate::completion;
 use crate::connections::{Connections, SharedWriter};
@@ -79,15 +77,6 @@ fn run_tree(root: &'static Command, program: &str, args: Vec<Vec<u8>>) -> Exit {
     }
 }
 
-/// Behind a trait object, the commands are compiled once, in this crate, and the futures of the callers stay small.
-#[inline(never)]
-fn start<'a>(
-    action: Action,
-    context: &'a mut Context<'_>,
-) -> LocalBoxFuture<'a, Result<Exit, Failure>> {
-    Box::pin(commands::run(action, context))
-}
-
 async fn dispatch(
     root: &'static Command,
     program: &str,
@@ -108,32 +97,39 @@ async fn dispatch(
         }
         (Ok(flags), _) => flags,
     };
-    match resolved.command().action {
+
+    let names = cli::names(&resolved.path);
+    let is_group = !resolved.command().children.is_empty();
+    match names[..] {
         // After `--`, a word is not looked up as a command.
-        None if let Some(arg) = flags.args.first() => {
+        _ if is_group && let Some(arg) = flags.args.first() => {
             Err(unknown_command(program, &resolved.path, &String::from_utf8_lossy(arg)))
         }
-        None => print(io, cli::help(program, &resolved.path)),
-        Some(Action::Help) => {
+        _ if is_group => print(io, cli::help(program, &resolved.path)),
+        ["help"] => {
             let Resolved { path, unknown, .. } = cli::resolve(&ROOT, &flags.args);
             match unknown {
                 Some(arg) => Err(unknown_command(program, &path, &arg)),
                 None => print(io, cli::help(program, &path)),
             }
         }
-        Some(Action::Completion) => match completion::script(&flags.args) {
+        ["completion"] => match completion::script(&flags.args) {
             Ok(script) => print(io, script),
             Err(message) => Err(bad_usage(program, &resolved, message)),
         },
-        Some(action) => {
+        _ => {
+            let handler = commands::handler(&names).expect("a test finds one for every command");
             let connections = Connections::default();
             let stderr = SharedWriter::share(&mut io.stderr);
             let mut context =
                 Context { io, flags, shows_progress, connections: connections.clone() };
-            let command = start(action, &mut context);
+            let command = handler(&mut context);
             let result = connections.log_errors(stderr.clone(), command).await;
             io.stderr = stderr.take();
-            result
+            result.map_err(|failure| match commands::requirement(&names) {
+                Some(needed) => failure.requiring(needed),
+                None => failure,
+            })
         }
     }
 }

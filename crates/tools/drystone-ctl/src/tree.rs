@@ -6,7 +6,7 @@ mod tenancy;
 
 pub(crate) use inspect::{BACKUP, SELECTION, UI};
 
-use crate::cli::{Action, Command, Flag, Kind};
+use crate::cli::{Command, Flag, Kind};
 
 /// The root of all commands; its shared flags are the global ones.
 pub(crate) static ROOT: Command = Command {
@@ -16,7 +16,6 @@ pub(crate) static ROOT: Command = Command {
     flags: &[],
     shared: GLOBAL,
     children: COMMANDS,
-    action: None,
 };
 
 /// Global flags. Each can be set in the environment: `ETCDCTL_` and the name in capitals.
@@ -119,9 +118,8 @@ const fn leaf(
     arguments: &'static str,
     about: &'static str,
     flags: &'static [Flag],
-    action: Action,
 ) -> Command {
-    Command { name, arguments, about, flags, shared: &[], children: &[], action: Some(action) }
+    Command { name, arguments, about, flags, shared: &[], children: &[] }
 }
 
 const fn group(
@@ -130,13 +128,13 @@ const fn group(
     shared: &'static [Flag],
     children: &'static [Command],
 ) -> Command {
-    Command { name, arguments: "", about, flags: &[], shared, children, action: None }
+    Command { name, arguments: "", about, flags: &[], shared, children }
 }
 
 const COMMANDS: &[Command] = &[
-    leaf("put", "<key> [value]", "Write a key", PUT, Action::Put),
-    leaf("get", "<key> [range_end]", "Read a key or a range of keys", GET, Action::Get),
-    leaf("del", "<key> [range_end]", "Delete a key or a range of keys", DEL, Action::Del),
+    leaf("put", "<key> [value]", "Write a key", PUT),
+    leaf("get", "<key> [range_end]", "Read a key or a range of keys", GET),
+    leaf("del", "<key> [range_end]", "Delete a key or a range of keys", DEL),
     leaf(
         "txn",
         "",
@@ -161,30 +159,24 @@ around a key or value that contains spaces.
 
 The output is SUCCESS or FAILURE, followed by the results of the operations that ran.",
         &[Flag::bool("interactive", "Prompt for each section of the transaction").short('i')],
-        Action::Txn,
     ),
     leaf(
         "watch",
         "[key] [range_end] [-- command ...]",
         "Watch keys and print changes as they happen",
         WATCH,
-        Action::Watch,
     ),
     leaf(
         "compaction",
         "<revision>",
         "Discard the key history before a revision",
         &[Flag::bool("physical", "Wait until the old revisions are physically removed")],
-        Action::Compaction,
     ),
     group(
         "alarm",
         "Manage alarms",
         &[],
-        &[
-            leaf("list", "", "List all alarms", &[], Action::AlarmList),
-            leaf("disarm", "", "Clear all alarms", &[], Action::AlarmDisarm),
-        ],
+        &[leaf("list", "", "List all alarms", &[]), leaf("disarm", "", "Clear all alarms", &[])],
     ),
     leaf(
         "lock",
@@ -196,52 +188,26 @@ The output is SUCCESS or FAILURE, followed by the results of the operations that
             "10",
             "Lease TTL in seconds; a holder that crashes loses the lock after this time",
         )],
-        Action::Lock,
     ),
     leaf(
         "elect",
         "<election> [proposal]",
         "Campaign in a leader election, or observe the election",
         &[Flag::bool("listen", "Print each elected leader instead of campaigning").short('l')],
-        Action::Elect,
     ),
     group("lease", "Manage leases", &[], LEASE),
     group("cluster", "Check cluster health, or restore the cluster", &[], cluster::CLUSTER),
     group("member", "Manage cluster members", &[], MEMBER),
-    leaf(
-        "move-leader",
-        "<memberID|name>",
-        "Transfer leadership to a member",
-        &[],
-        Action::MoveLeader,
-    ),
+    leaf("move-leader", "<memberID|name>", "Transfer leadership to a member", &[]),
     group("endpoint", "Check individual endpoints", &[CLUSTER], ENDPOINT),
-    leaf(
-        "defrag",
-        "",
-        "Defragment server storage (Drystone does this automatically)",
-        &[CLUSTER],
-        Action::Defrag,
-    ),
+    leaf("defrag", "", "Defragment server storage (Drystone does this automatically)", &[CLUSTER]),
     group(
         "snapshot",
         "Save snapshots",
         &[],
-        &[leaf(
-            "save",
-            "<filename>",
-            "Save a snapshot from one server to a file",
-            &[],
-            Action::SnapshotSave,
-        )],
+        &[leaf("save", "<filename>", "Save a snapshot from one server to a file", &[])],
     ),
-    leaf(
-        "make-mirror",
-        "<destination>",
-        "Mirror keys to another cluster continuously",
-        MIRROR,
-        Action::MakeMirror,
-    ),
+    leaf("make-mirror", "<destination>", "Mirror keys to another cluster continuously", MIRROR),
     group("check", "Test cluster performance under load", &[], CHECK),
     group("downgrade", "Manage a downgrade to the previous minor version", &[], DOWNGRADE),
     group("migrate", "Migrate a running cluster from etcd to Drystone, or back", &[], MIGRATE),
@@ -266,11 +232,10 @@ The output is SUCCESS or FAILURE, followed by the results of the operations that
         "bash|zsh|fish|powershell",
         "Print a shell completion script for etcdctl",
         &[],
-        Action::Completion,
     ),
-    leaf("version", "", "Print the version", &[], Action::Version),
-    leaf("options", "", "List the global flags", &[], Action::Options),
-    leaf("help", "[command]", "Show help for a command", &[], Action::Help),
+    leaf("version", "", "Print the version", &[]),
+    leaf("options", "", "List the global flags", &[]),
+    leaf("help", "[command]", "Show help for a command", &[]),
 ];
 
 const MIRROR: &[Flag] = &[
@@ -320,7 +285,6 @@ const CHECK: &[Command] = &[
             AUTO_COMPACT,
             AUTO_DEFRAG,
         ],
-        Action::CheckPerf,
     ),
     leaf(
         "datascale",
@@ -336,20 +300,13 @@ const CHECK: &[Command] = &[
             AUTO_COMPACT,
             AUTO_DEFRAG,
         ],
-        Action::CheckDatascale,
     ),
 ];
 
 const DOWNGRADE: &[Command] = &[
-    leaf(
-        "validate",
-        "<target version>",
-        "Check whether a downgrade is possible",
-        &[],
-        Action::DowngradeValidate,
-    ),
-    leaf("enable", "<target version>", "Start a downgrade", &[], Action::DowngradeEnable),
-    leaf("cancel", "", "Cancel a downgrade in progress", &[], Action::DowngradeCancel),
+    leaf("validate", "<target version>", "Check whether a downgrade is possible", &[]),
+    leaf("enable", "<target version>", "Start a downgrade", &[]),
+    leaf("cancel", "", "Cancel a downgrade in progress", &[]),
 ];
 
 const MIGRATE: &[Command] = &[
@@ -362,22 +319,14 @@ const MIGRATE: &[Command] = &[
             "Compare hashes even if the database is over 64 MiB (each etcd member pauses while \
              it computes its hash)",
         )],
-        Action::MigrateCheck,
     ),
     leaf(
         "status",
         "",
         "Show each member's software, whether the members' data matches, and the next step",
         &[],
-        Action::MigrateStatus,
     ),
-    leaf(
-        "finish",
-        "",
-        "Leave mixed mode, so that etcd members can no longer join",
-        &[],
-        Action::MigrateFinish,
-    ),
+    leaf("finish", "", "Leave mixed mode, so that etcd members can no longer join", &[]),
     leaf(
         "reopen",
         "",
@@ -394,14 +343,13 @@ const MIGRATE: &[Command] = &[
                 "Discard any quotas and tenants instead of refusing to return to mixed mode",
             ),
         ],
-        Action::MigrateReopen,
     ),
 ];
 
 const AUTH: &[Command] = &[
-    leaf("enable", "", "Enable authentication", &[], Action::AuthEnable),
-    leaf("disable", "", "Disable authentication", &[], Action::AuthDisable),
-    leaf("status", "", "Show whether authentication is enabled", &[], Action::AuthStatus),
+    leaf("enable", "", "Enable authentication", &[]),
+    leaf("disable", "", "Disable authentication", &[]),
+    leaf("status", "", "Show whether authentication is enabled", &[]),
 ];
 
 const INTERACTIVE: Flag = Flag::new(
@@ -424,52 +372,36 @@ const USER: &[Command] = &[
                 "Create a user that can authenticate only with a client certificate",
             ),
         ],
-        Action::UserAdd,
     ),
-    leaf("delete", "<user name>", "Delete a user", &[], Action::UserDelete),
+    leaf("delete", "<user name>", "Delete a user", &[]),
     leaf(
         "get",
         "<user name>",
         "Show a user's roles",
         &[Flag::bool("detail", "Also show the permissions of each role")],
-        Action::UserGet,
     ),
-    leaf("list", "", "List all users", &[], Action::UserList),
-    leaf("passwd", "<user name>", "Change a user's password", &[INTERACTIVE], Action::UserPasswd),
-    leaf(
-        "grant-role",
-        "<user name> <role name>",
-        "Grant a role to a user",
-        &[],
-        Action::UserGrantRole,
-    ),
-    leaf(
-        "revoke-role",
-        "<user name> <role name>",
-        "Revoke a role from a user",
-        &[],
-        Action::UserRevokeRole,
-    ),
+    leaf("list", "", "List all users", &[]),
+    leaf("passwd", "<user name>", "Change a user's password", &[INTERACTIVE]),
+    leaf("grant-role", "<user name> <role name>", "Grant a role to a user", &[]),
+    leaf("revoke-role", "<user name> <role name>", "Revoke a role from a user", &[]),
 ];
 
 const ROLE: &[Command] = &[
-    leaf("add", "<role name>", "Add a role", &[], Action::RoleAdd),
-    leaf("delete", "<role name>", "Delete a role", &[], Action::RoleDelete),
-    leaf("get", "<role name>", "Show a role's permissions", &[], Action::RoleGet),
-    leaf("list", "", "List all roles", &[], Action::RoleList),
+    leaf("add", "<role name>", "Add a role", &[]),
+    leaf("delete", "<role name>", "Delete a role", &[]),
+    leaf("get", "<role name>", "Show a role's permissions", &[]),
+    leaf("list", "", "List all roles", &[]),
     leaf(
         "grant-permission",
         "<role name> <permission type> <key> [endkey]",
         "Grant a permission to a role",
         &[PREFIX, FROM_KEY],
-        Action::RoleGrantPermission,
     ),
     leaf(
         "revoke-permission",
         "<role name> <key> [endkey]",
         "Revoke a permission from a role",
         &[PREFIX, FROM_KEY],
-        Action::RoleRevokePermission,
     ),
     leaf(
         "grant-privilege",
@@ -482,14 +414,12 @@ A privilege allows specific operations without the root role:
   maintenance  compaction and defrag
   monitor      cluster status, member can-stop, endpoint hashkv, and all metrics on a client port",
         &[],
-        Action::RoleGrantPrivilege,
     ),
     leaf(
         "revoke-privilege",
         "<role name> snapshot|maintenance|monitor",
         "Revoke a privilege from a role",
         &[],
-        Action::RoleRevokePrivilege,
     ),
 ];
 
@@ -508,9 +438,8 @@ const MEMBER: &[Command] = &[
                 "Add the member as a learner, which does not vote until it is promoted",
             ),
         ],
-        Action::MemberAdd,
     ),
-    leaf("remove", "<memberID|name>", "Remove a member", &[], Action::MemberRemove),
+    leaf("remove", "<memberID|name>", "Remove a member", &[]),
     leaf(
         "update",
         "<memberID|name>",
@@ -524,55 +453,44 @@ const MEMBER: &[Command] = &[
                  becomes leader. Priority 0 makes the member an arbiter",
             ),
         ],
-        Action::MemberUpdate,
     ),
-    leaf("promote", "<memberID|name>", "Promote a learner to a voter", &[], Action::MemberPromote),
+    leaf("promote", "<memberID|name>", "Promote a learner to a voter", &[]),
     cluster::REPLACE,
     cluster::CAN_STOP,
-    leaf("list", "", "List all members", &[CONSISTENCY], Action::MemberList),
+    leaf("list", "", "List all members", &[CONSISTENCY]),
     leaf(
         "priorities",
         "",
         "Show leader priorities, and whether writes wait for an arbiter (a member with priority 0)",
         &[],
-        Action::MemberPriorities,
     ),
 ];
 
 const LEASE: &[Command] = &[
-    leaf("grant", "<ttl>", "Grant a lease", &[], Action::LeaseGrant),
-    leaf("revoke", "<leaseID>", "Revoke a lease and delete its keys", &[], Action::LeaseRevoke),
+    leaf("grant", "<ttl>", "Grant a lease", &[]),
+    leaf("revoke", "<leaseID>", "Revoke a lease and delete its keys", &[]),
     leaf(
         "timetolive",
         "<leaseID>",
         "Show the remaining TTL of a lease",
         &[Flag::bool("keys", "Also list the keys attached to the lease")],
-        Action::LeaseTimeToLive,
     ),
-    leaf("list", "", "List all leases", &[], Action::LeaseList),
+    leaf("list", "", "List all leases", &[]),
     leaf(
         "keep-alive",
         "<leaseID>",
         "Keep a lease alive",
         &[Flag::bool("once", "Renew the lease once and exit")],
-        Action::LeaseKeepAlive,
     ),
 ];
 
 const ENDPOINT: &[Command] = &[
-    leaf(
-        "health",
-        "",
-        "Check whether each endpoint can commit proposals",
-        &[],
-        Action::EndpointHealth,
-    ),
-    leaf("status", "", "Show the status of each endpoint", &[], Action::EndpointStatus),
+    leaf("health", "", "Check whether each endpoint can commit proposals", &[]),
+    leaf("status", "", "Show the status of each endpoint", &[]),
     leaf(
         "hashkv",
         "",
         "Show the hash of each endpoint's keys and values",
         &[Flag::int("rev", "Revision to hash up to (0 means the latest)")],
-        Action::EndpointHashKv,
     ),
 ];

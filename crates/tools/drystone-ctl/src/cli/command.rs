@@ -1,7 +1,6 @@
 //! The tree of commands.
 
 use super::Flag;
-use super::action::Action;
 use super::examples::examples;
 
 /// A command or a group of commands.
@@ -15,9 +14,8 @@ pub(crate) struct Command {
     pub(crate) flags: &'static [Flag],
     /// Flags that subcommands have too.
     pub(crate) shared: &'static [Flag],
+    /// Only a group has any.
     pub(crate) children: &'static [Command],
-    /// The implementation; `None` for a group.
-    pub(crate) action: Option<Action>,
 }
 
 /// The command that a command line selects.
@@ -43,16 +41,22 @@ impl Resolved {
     }
 }
 
+/// The names that select the last command of `path`, such as `["lease", "grant"]`. They identify it.
+pub(crate) fn names(path: &[&Command]) -> Vec<&'static str> {
+    path.iter().skip(1).map(|command| command.name).collect()
+}
+
 /// Walks down the tree, using arguments that are not flags or their values.
 pub(crate) fn resolve(root: &'static Command, args: &[Vec<u8>]) -> Resolved {
     // etcdctl accepts these abbreviations. Here `top`, `history`, `revert` and `audit` begin with them too.
-    let described = root.describe(root.name).mut_subcommands(|command| match command.get_name() {
-        "txn" => command.alias("t"),
-        "help" => command.alias("h"),
-        "role" => command.alias("r"),
-        "auth" => command.alias("au"),
-        _ => command,
-    });
+    let described =
+        root.describe(root.name, &[]).mut_subcommands(|command| match command.get_name() {
+            "txn" => command.alias("t"),
+            "help" => command.alias("h"),
+            "role" => command.alias("r"),
+            "auth" => command.alias("au"),
+            _ => command,
+        });
     let found = drystone_go::flags::find(&described, args);
     let mut path = vec![root];
     for name in found.names() {
@@ -67,17 +71,19 @@ impl Command {
         self.about.lines().next().unwrap_or("")
     }
 
-    /// The command and all below it for `clap`. `program` is the program's name in examples.
-    pub(crate) fn describe(&self, program: &str) -> clap::Command {
+    /// The command and all below it for `clap`. `program` is the program's name in examples, and `names` are the
+    /// command's [`names`].
+    pub(crate) fn describe(&self, program: &str, names: &[&str]) -> clap::Command {
         let arguments = (!self.arguments.is_empty()).then(|| {
             // The usage line shows the arguments as in the table.
             let rest = clap::Arg::new("arguments").value_name(self.arguments);
             rest.num_args(0..).hide(true)
         });
         let mut command = clap::Command::new(self.name);
-        if let Some(action) = self.action {
-            command = command.after_help(examples(program, action));
+        if self.children.is_empty() {
+            command = command.after_help(examples(program, names));
         }
+        let describe = |child: &Self| child.describe(program, &[names, &[child.name]].concat());
         command
             .about(self.summary())
             .long_about(self.about)
@@ -85,7 +91,7 @@ impl Command {
             .args(self.shared.iter().map(|flag| flag.arg().global(true)))
             .args(arguments)
             .disable_help_subcommand(true)
-            .subcommands(self.children.iter().map(|child| child.describe(program)))
+            .subcommands(self.children.iter().map(describe))
     }
 
     /// Commands with similar names, like cobra's suggestions.
@@ -110,7 +116,7 @@ mod tests {
     fn lead(line: &str) -> (String, String, Option<String>) {
         let args: Vec<Vec<u8>> = line.split_whitespace().map(|w| w.as_bytes().to_vec()).collect();
         let resolved = resolve(&ROOT, &args);
-        let path: Vec<&str> = resolved.path.iter().skip(1).map(|command| command.name).collect();
+        let path = names(&resolved.path);
         let args: Vec<_> =
             resolved.args.iter().map(|arg| String::from_utf8_lossy(arg).into_owned()).collect();
         (path.join(" "), args.join(" "), resolved.unknown)

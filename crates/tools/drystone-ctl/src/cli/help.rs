@@ -3,13 +3,15 @@
 use drystone_go::flags;
 
 use super::examples::examples;
-use super::{Command, Flag};
+use super::{Command, Flag, names};
 
 /// The output of `--help` for a command.
 pub(crate) fn help(program: &str, path: &[&'static Command]) -> String {
-    let about = path.last().map_or("", |command| command.about);
-    let action = path.last().and_then(|command| command.action);
-    let section = action.map(|it| format!("\n{}", examples(program, it))).unwrap_or_default();
+    let Some(Command { about, children, .. }) = path.last() else { return String::new() };
+    let section = match children {
+        [] => format!("\n{}", examples(program, &names(path))),
+        _ => String::new(),
+    };
     let more = match path {
         [only] if only.children.is_empty() => String::new(),
         _ => format!("\nRun \"{program} options\" to list the global flags.\n"),
@@ -21,7 +23,7 @@ pub(crate) fn help(program: &str, path: &[&'static Command]) -> String {
 pub(crate) fn usage(program: &str, path: &[&'static Command]) -> String {
     let Some(command) = path.last() else { return String::new() };
     let mut words = vec![program];
-    words.extend(path[1..].iter().map(|command| command.name));
+    words.extend(names(path));
     words.push(command.arguments);
     words.push(if command.children.is_empty() { "[OPTIONS]" } else { "<COMMAND>" });
     words.retain(|word| !word.is_empty());

@@ -1,7 +1,7 @@
 //! The commands for operator tasks.
 
 use super::leaf;
-use crate::cli::{Action, Command, Flag, Kind};
+use crate::cli::{Command, Flag, Kind};
 
 const YES: Flag = Flag::bool("yes", "Skip the confirmation prompt").short('y');
 const DRY_RUN: Flag =
@@ -29,7 +29,6 @@ pub(super) const CLUSTER: &[Command] = &[
 The exit code is 0 if the cluster is healthy, 1 if there is a warning, and 2 if there is an outage
 or the cluster's state is unknown.",
         &[DATA_DIR],
-        Action::ClusterStatus,
     ),
     leaf(
         "restore",
@@ -73,7 +72,6 @@ that cluster.",
             DRY_RUN,
             YES,
         ],
-        Action::ClusterRestore,
     ),
     leaf(
         "rollback",
@@ -93,7 +91,6 @@ current state is kept as well, so you can return to it. Repeating a rollback cha
             DRY_RUN,
             YES,
         ],
-        Action::ClusterRollback,
     ),
     leaf(
         "drop",
@@ -103,7 +100,6 @@ current state is kept as well, so you can return to it. Repeating a rollback cha
 `cluster status` lists the previous states and any unfinished restore. The current data is not
 affected.",
         &[DRY_RUN, YES],
-        Action::ClusterDrop,
     ),
 ];
 
@@ -133,7 +129,6 @@ You can also use this command to add back a recently removed member, for example
         DRY_RUN,
         YES,
     ],
-    Action::MemberReplace,
 );
 
 pub(super) const CAN_STOP: Command = leaf(
@@ -144,5 +139,4 @@ pub(super) const CAN_STOP: Command = leaf(
 The command succeeds only if the other members keep a quorum without this member. With --data-dir,
 you can omit the name to check the local member.",
     &[Flag::bool("wait", "Wait until the member can be stopped"), WAIT_TIMEOUT, DATA_DIR],
-    Action::MemberCanStop,
 );

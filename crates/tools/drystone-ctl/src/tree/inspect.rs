@@ -1,7 +1,7 @@
 //! The commands of `docs/operate/inspect.md`, and the console.
 
 use super::{GLOBAL, leaf};
-use crate::cli::{Action, Command, Flag, Kind};
+use crate::cli::{Command, Flag, Kind};
 
 const MATCH: Flag = Flag::new(
     "match",
@@ -90,7 +90,6 @@ pub(super) const TOP: Command = leaf(
             "Group keys by this many leading path segments (0 means all segments)",
         ),
     ],
-    Action::Top,
 );
 
 pub(super) const DU: Command = with_backup(leaf(
@@ -114,7 +113,6 @@ pub(super) const DU: Command = with_backup(leaf(
         ),
         SNAPSHOT,
     ],
-    Action::Du,
 ));
 
 pub(super) const HISTORY: Command = with_backup(leaf(
@@ -138,7 +136,6 @@ pub(super) const HISTORY: Command = with_backup(leaf(
         SECRETS,
         SNAPSHOT,
     ],
-    Action::History,
 ));
 
 pub(super) const AUDIT: Command = leaf(
@@ -168,7 +165,6 @@ first. With --write-out json, the audit log entries are printed unmodified.",
         Flag::text("member", "", "Member whose audit log to search (default: the leader)"),
         PREFIX,
     ],
-    Action::Audit,
 );
 
 pub(super) const DIFF: Command = with_backup(leaf(
@@ -192,7 +188,6 @@ pub(super) const DIFF: Command = with_backup(leaf(
         SECRETS,
         SNAPSHOT,
     ],
-    Action::Diff,
 ));
 
 pub(super) const REVERT: Command = with_backup(leaf(
@@ -239,7 +234,6 @@ pub(super) const REVERT: Command = with_backup(leaf(
         Flag::bool("dry-run", "Show the plan without changing anything"),
         Flag::bool("yes", "Skip the confirmation prompt").short('y'),
     ],
-    Action::Revert,
 ));
 
 /// `drystone ui`, a tree of one command.
@@ -303,6 +297,5 @@ pub(crate) static UI: Command = Command {
             BACKUP[2],
             BACKUP[3],
         ],
-        Action::Ui,
     )
 };

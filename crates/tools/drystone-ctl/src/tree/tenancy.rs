@@ -2,7 +2,7 @@
 
 use super::inspect::{SNAPSHOT, with_backup};
 use super::leaf;
-use crate::cli::{Action, Command, Flag, Kind};
+use crate::cli::{Command, Flag, Kind};
 
 pub(super) const QUOTA: &[Command] = &[
     leaf(
@@ -15,10 +15,9 @@ The quota covers both live data and history. Specify a size such as 200MiB or 1G
             "per-folder",
             "Apply the quota separately to each folder directly under the prefix",
         )],
-        Action::QuotaSet,
     ),
-    leaf("list", "", "List quotas and their usage", &[], Action::QuotaList),
-    leaf("remove", "<prefix>", "Remove a prefix's quota", &[], Action::QuotaRemove),
+    leaf("list", "", "List quotas and their usage", &[]),
+    leaf("remove", "<prefix>", "Remove a prefix's quota", &[]),
 ];
 
 const SIZE: Flag =
@@ -67,17 +66,15 @@ its prefix, as if they were the entire store.",
             WRITES,
             READS,
         ],
-        Action::TenantAdd,
     ),
-    leaf("list", "", "List tenants and their usage", &[], Action::TenantList),
+    leaf("list", "", "List tenants and their usage", &[]),
     leaf(
         "update",
         "<name>",
         "Change a tenant's quota or limits",
         &[SIZE, LEASES, WATCHES, WRITES, READS],
-        Action::TenantUpdate,
     ),
-    leaf("freeze", "<name>", "Make a tenant read-only", &[], Action::TenantFreeze),
+    leaf("freeze", "<name>", "Make a tenant read-only", &[]),
     leaf(
         "resume",
         "<name>",
@@ -99,7 +96,6 @@ its prefix, as if they were the entire store.",
             ),
             YES,
         ],
-        Action::TenantResume,
     ),
     with_backup(leaf(
         "export",
@@ -114,7 +110,6 @@ its prefix, as if they were the entire store.",
             ),
             SNAPSHOT,
         ],
-        Action::TenantExport,
     )),
     leaf(
         "import",
@@ -137,7 +132,6 @@ its prefix, as if they were the entire store.",
             SAVE,
             YES,
         ],
-        Action::TenantImport,
     ),
     with_backup(leaf(
         "restore",
@@ -153,7 +147,6 @@ its prefix, as if they were the entire store.",
             SAVE,
             YES,
         ],
-        Action::TenantRestore,
     )),
     leaf(
         "move",
@@ -188,15 +181,8 @@ its prefix, as if they were the entire store.",
             ),
             YES,
         ],
-        Action::TenantMove,
     ),
-    leaf(
-        "remove",
-        "<name>",
-        "Block all of a tenant's requests, but keep its data",
-        &[YES],
-        Action::TenantRemove,
-    ),
+    leaf("remove", "<name>", "Block all of a tenant's requests, but keep its data", &[YES]),
     leaf(
         "purge",
         "<name>",
@@ -209,6 +195,5 @@ its prefix, as if they were the entire store.",
             ),
             YES,
         ],
-        Action::TenantPurge,
     ),
 ];
