@@ -12,7 +12,7 @@ pub use msgapp::{MSGAPP_HEARTBEAT, MsgAppDecoder, MsgAppEncoder};
 #[doc(hidden)]
 pub use stream::{StreamDecoder, StreamEncoder};
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 /// One item of a stream.
 #[expect(clippy::large_enum_variant, reason = "an item is taken apart where it is made")]
@@ -51,16 +51,21 @@ pub enum CodecError {
     Checksum,
 }
 
-/// Takes a big-endian length from the front if it is complete and within bounds.
-fn take_length(buf: &mut BytesMut, bytes_max: usize) -> Result<Option<usize>, CodecError> {
-    if buf.len() < 8 {
+/// Takes `u64 length | bytes` from the front of `buf` once all of it has arrived. A length above `bytes_max` is refused
+/// at once.
+pub(crate) fn take_frame(
+    buf: &mut BytesMut,
+    bytes_max: usize,
+) -> Result<Option<Bytes>, CodecError> {
+    let Some((announced, rest)) = buf.split_first_chunk() else { return Ok(None) };
+    let bytes = u64::from_be_bytes(*announced);
+    let length = usize::try_from(bytes).ok().filter(|length| *length <= bytes_max);
+    let length = length.ok_or(CodecError::TooLong { bytes, bytes_max })?;
+    if rest.len() < length {
         return Ok(None);
     }
-    let bytes = buf.get_u64();
-    match usize::try_from(bytes) {
-        Ok(length) if length <= bytes_max => Ok(Some(length)),
-        _ => Err(CodecError::TooLong { bytes, bytes_max }),
-    }
+    buf.advance(8);
+    Ok(Some(buf.split_to(length).freeze()))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The message stream: repeated `u64 length | Message`.
 
 use super::message::is_link_heartbeat;
-use super::{CodecError, Item, take_length};
+use super::{CodecError, Item, take_frame};
 use bytes::{BufMut, BytesMut};
 use drystone_raft::Message;
 use drystone_raft::codec::{decode_message, encode_message};
@@ -22,14 +22,13 @@ pub fn encode_frame(message: &Message, out: &mut BytesMut) {
 #[derive(Debug)]
 pub struct FrameDecoder {
     frame_bytes_max: usize,
-    length: Option<usize>,
 }
 
 impl FrameDecoder {
     /// A decoder at the start of a stream that refuses longer frames.
     #[must_use]
     pub fn new(frame_bytes_max: usize) -> Self {
-        Self { frame_bytes_max, length: None }
+        Self { frame_bytes_max }
     }
 
     /// Takes the next item from the front of `buf`; `None` when more bytes are needed. Does not
@@ -38,15 +37,7 @@ impl FrameDecoder {
     /// # Errors
     /// When the stream is invalid from here on.
     pub fn decode(&mut self, buf: &mut BytesMut) -> Result<Option<Item>, CodecError> {
-        if self.length.is_none() {
-            self.length = take_length(buf, self.frame_bytes_max)?;
-        }
-        let Some(length) = self.length else { return Ok(None) };
-        if buf.len() < length {
-            return Ok(None);
-        }
-        self.length = None;
-        let body = buf.split_to(length).freeze();
+        let Some(body) = take_frame(buf, self.frame_bytes_max)? else { return Ok(None) };
         if is_link_heartbeat(&body) {
             return Ok(Some(Item::Heartbeat));
         }

@@ -4,7 +4,7 @@
 
 use super::frames::encode_frame;
 use super::message::append_of;
-use super::{CodecError, Item, take_length};
+use super::{CodecError, Item, take_frame};
 use bytes::{Buf, BufMut, BytesMut};
 use drystone_raft::codec::{decode_entry, decode_message, encode_entry};
 use drystone_raft::{Message, MessageKind};
@@ -75,9 +75,9 @@ impl MsgAppEncoder {
 #[derive(Debug)]
 enum State {
     Kind,
-    Full { length: Option<usize> },
+    Full,
     Count,
-    Entries { left: u64, length: Option<usize> },
+    Entries { left: u64 },
     Commit,
 }
 
@@ -114,6 +114,7 @@ impl MsgAppDecoder {
     /// # Errors
     /// When the stream is invalid from here on.
     pub fn decode(&mut self, buf: &mut BytesMut) -> Result<Option<Item>, CodecError> {
+        let bytes_max = self.item_bytes_max;
         loop {
             match &mut self.state {
                 State::Kind => {
@@ -124,19 +125,14 @@ impl MsgAppDecoder {
                         HEARTBEAT => return Ok(Some(Item::Heartbeat)),
                         SHORT if self.context.term == Term(0) => return Err(CodecError::NoContext),
                         SHORT => self.state = State::Count,
-                        FULL => self.state = State::Full { length: None },
+                        FULL => self.state = State::Full,
                         other => return Err(CodecError::UnknownItem(other)),
                     }
                 }
-                State::Full { length } => {
-                    if length.is_none() {
-                        *length = take_length(buf, self.item_bytes_max)?;
-                    }
-                    let Some(length) = length.filter(|length| buf.len() >= *length) else {
-                        return Ok(None);
-                    };
+                State::Full => {
+                    let Some(frame) = take_frame(buf, bytes_max)? else { return Ok(None) };
                     self.state = State::Kind;
-                    let message = decode_message(buf.split_to(length).freeze())?;
+                    let message = decode_message(frame)?;
                     if message.kind != MessageKind::Append {
                         return Err(super::MessageError::Kind(i32::from(message.kind as u8)).into());
                     }
@@ -144,46 +140,30 @@ impl MsgAppDecoder {
                     return Ok(Some(Item::Message(message)));
                 }
                 State::Count => {
-                    if buf.len() < 8 {
-                        return Ok(None);
-                    }
-                    let left = buf.get_u64();
+                    let Ok(left) = buf.try_get_u64() else { return Ok(None) };
                     self.entries.clear();
                     self.item_bytes = 0;
-                    self.state = State::Entries { left, length: None };
+                    self.state = State::Entries { left };
                 }
-                State::Entries { left: 0, .. } => self.state = State::Commit,
-                State::Entries { .. } => {
-                    if !self.take_entry(buf)? {
-                        return Ok(None);
+                State::Entries { left: 0 } => self.state = State::Commit,
+                State::Entries { left } => {
+                    let Some(frame) = take_frame(buf, bytes_max)? else { return Ok(None) };
+                    self.item_bytes = self.item_bytes.saturating_add(8 + frame.len());
+                    if self.item_bytes > bytes_max {
+                        return Err(CodecError::TooLong {
+                            bytes: self.item_bytes as u64,
+                            bytes_max,
+                        });
                     }
+                    *left -= 1;
+                    self.entries.push(decode_entry(frame)?);
                 }
                 State::Commit => {
-                    if buf.len() < 8 {
-                        return Ok(None);
-                    }
-                    return self.finish(LogIndex(buf.get_u64())).map(Some);
+                    let Ok(commit) = buf.try_get_u64() else { return Ok(None) };
+                    return self.finish(LogIndex(commit)).map(Some);
                 }
             }
         }
-    }
-
-    fn take_entry(&mut self, buf: &mut BytesMut) -> Result<bool, CodecError> {
-        let State::Entries { left, length } = &mut self.state else { return Ok(false) };
-        if length.is_none() {
-            let Some(next) = take_length(buf, self.item_bytes_max)? else { return Ok(false) };
-            self.item_bytes = self.item_bytes.saturating_add(next).saturating_add(8);
-            if self.item_bytes > self.item_bytes_max {
-                let bytes = self.item_bytes as u64;
-                return Err(CodecError::TooLong { bytes, bytes_max: self.item_bytes_max });
-            }
-            *length = Some(next);
-        }
-        let Some(bytes) = length.filter(|length| buf.len() >= *length) else { return Ok(false) };
-        *length = None;
-        *left -= 1;
-        self.entries.push(decode_entry(buf.split_to(bytes).freeze())?);
-        Ok(true)
     }
 
     fn finish(&mut self, commit: LogIndex) -> Result<Item, CodecError> {
