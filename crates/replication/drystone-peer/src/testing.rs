@@ -1,8 +1,8 @@
 //! The decoders of snapshots and renewals without a network, for fuzzing.
 
 use crate::renewals;
-use crate::snapshot::frame::{Decoder, Event};
-use bytes::BytesMut;
+use crate::snapshot::frame::{Decoder, FrameError};
+use std::io::BufReader;
 
 /// Limits on files and bytes of a snapshot.
 const FILES_MAX: u32 = 16;
@@ -14,25 +14,19 @@ const BYTES_MAX: u64 = 1 << 20;
 /// # Errors
 /// Why the stream is invalid.
 pub fn read_snapshot(stream: &[u8], piece_bytes: usize) -> Result<Vec<(String, Vec<u8>)>, String> {
-    let mut decoder = Decoder::new(FILES_MAX, BYTES_MAX);
-    let mut buf = BytesMut::new();
+    let input = BufReader::with_capacity(piece_bytes.min(stream.len()), stream);
+    let mut decoder = Decoder::new(input, FILES_MAX, BYTES_MAX);
     let mut files = Vec::new();
-    for piece in stream.chunks(piece_bytes) {
-        buf.extend_from_slice(piece);
-        while let Some(event) = decoder.next(&mut buf).map_err(|error| error.to_string())? {
-            match event {
-                Event::File(name) => files.push((name, Vec::new())),
-                Event::Data(data) => {
-                    if let Some((_, content)) = files.last_mut() {
-                        content.extend_from_slice(&data);
-                    }
-                }
-                Event::FileEnd => {}
-                Event::End => return Ok(files),
-            }
+    let mut read = || {
+        while let Some((name, bytes)) = decoder.next_file()? {
+            decoder.copy_file(bytes, &mut files.push_mut((name, Vec::new())).1)?;
         }
+        Ok(())
+    };
+    match read() {
+        Ok(()) | Err(FrameError::Truncated | FrameError::Trailing) => Ok(files),
+        Err(error) => Err(error.to_string()),
     }
-    Ok(files)
 }
 
 /// The numbers in a body of `/drystone/leases`; `None` if it is invalid.

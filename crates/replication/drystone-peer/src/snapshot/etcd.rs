@@ -1,16 +1,16 @@
 //! Snapshots in etcd's form: the MsgSnap, then a bbolt database up to the end of the body.
 
 use super::dir::Partial;
-use super::receive::{PIECES_WAITING, Reader, ReceiveError};
+use super::receive::{Pieces, Reader, ReceiveError};
 use crate::EtcdSnapshots;
 use crate::peer::Shared;
 use crate::server::Answer;
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use drystone_raft::Message;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// As [`super::receive::receive`]. The conversion goes on if the future is dropped, and keeps `permit`.
 pub(crate) async fn receive(
@@ -22,13 +22,13 @@ pub(crate) async fn receive(
 ) -> Result<(Message, PathBuf), ReceiveError> {
     let mut message = reader.message().await?;
     admit(&message).map_err(ReceiveError::Refused)?;
-    let (pieces, waiting) = mpsc::channel(PIECES_WAITING);
+    let (sender, mut pieces) = Pieces::channel();
     let parent = shared.handler.snapshots.snapshot_dir();
     let convert = move || -> io::Result<_> {
         let _permit = permit;
         let scratch = Partial::create(&parent, "etcd")?;
         let converted = scratch.path().join("converted");
-        converter.read(&message, &mut Pieces { waiting, rest: Some(Bytes::new()) }, &converted)?;
+        converter.read(&message, &mut pieces, &converted)?;
         if let Some(snapshot) = &mut message.snapshot {
             // The members are in the converted state now.
             snapshot.data = Bytes::new();
@@ -38,13 +38,7 @@ pub(crate) async fn receive(
         Ok((message, dir))
     };
     let converting = shared.tasks.spawn_blocking_on(convert, &shared.runtime);
-    // If the converter takes no more, its error has the reason.
-    while pieces.send(Some(reader.buf.split().freeze())).await.is_ok() {
-        if !reader.more().await.map_err(ReceiveError::Save)? {
-            let _ = pieces.send(None).await;
-            break;
-        }
-    }
+    reader.pass_rest(sender).await?;
     let completed = async {
         let (message, dir) = converting.await??;
         let completing = shared.tasks.spawn_blocking_on(|| dir.complete(), &shared.runtime);
@@ -60,20 +54,4 @@ pub(crate) async fn receive(
 /// Delays a refusal: etcd sends the next snapshot as soon as it has the response.
 pub(crate) async fn hold_back(shared: &Shared) {
     shared.stop.run_until_cancelled(tokio::time::sleep(shared.config.snapshot_no_room_pause)).await;
-}
-
-/// A body for a blocking reader. `None` is its end.
-struct Pieces {
-    waiting: mpsc::Receiver<Option<Bytes>>,
-    rest: Option<Bytes>,
-}
-
-impl io::Read for Pieces {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        while self.rest.as_ref().is_some_and(Bytes::is_empty) {
-            let interrupted = || io::Error::other("the transfer was interrupted");
-            self.rest = self.waiting.blocking_recv().ok_or_else(interrupted)?;
-        }
-        self.rest.as_mut().map_or(Ok(0), |rest| rest.reader().read(out))
-    }
 }

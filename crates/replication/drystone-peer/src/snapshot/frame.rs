@@ -8,7 +8,8 @@
 //! 4 | u32 files  | u64 bytes | u32 crc              all of it; crc over the three before
 //! ```
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
+use std::io::{self, Read, Write};
 
 const FILE: u8 = 1;
 const DATA: u8 = 2;
@@ -22,8 +23,8 @@ pub(crate) const NAME_BYTES_MAX: usize = 255;
 /// Deepest nesting of directories in a name.
 const NAME_PARTS_MAX: usize = 8;
 
-/// Why a stream of files is invalid.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+/// Why a stream of files is invalid, or cannot be read or written.
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum FrameError {
     #[error("unknown frame {0}")]
     Unknown(u8),
@@ -43,6 +44,12 @@ pub(crate) enum FrameError {
     TooManyBytes(u64),
     #[error("the received totals differ from the announced totals")]
     Totals,
+    #[error("unexpected EOF")]
+    Truncated,
+    #[error("unexpected data after the end of the snapshot")]
+    Trailing,
+    #[error(transparent)]
+    Io(#[from] io::Error),
 }
 
 /// Accepts relative paths of plain names: without `..`, not absolute, and without characters that a
@@ -96,77 +103,40 @@ pub(crate) fn put_end(out: &mut BytesMut, files: u32, bytes: u64) {
     put_crc(out, start);
 }
 
-/// The next item of a stream.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
-    /// A file of this name begins.
-    File(String),
-    /// The next bytes of the file, verified.
-    Data(Bytes),
-    /// The file is complete, verified.
-    FileEnd,
-    /// The snapshot is complete, verified.
-    End,
-}
-
+/// Decodes a stream of files. Holds one piece at most.
 #[derive(Debug)]
-struct OpenFile {
-    bytes_left: u64,
-    crc: u32,
-}
-
-/// Decodes a stream of files from a buffer to which the caller appends. Holds one piece at most.
-#[derive(Debug)]
-pub(crate) struct Decoder {
+pub(crate) struct Decoder<R> {
+    input: R,
     files_max: u32,
     bytes_max: u64,
     files: u32,
     bytes: u64,
-    open: Option<OpenFile>,
-    ended: bool,
+    /// What has been read of the current frame.
+    frame: Vec<u8>,
 }
 
-impl Decoder {
+impl<R: Read> Decoder<R> {
     /// Accepts at most this many files and bytes; 0 bytes is no limit.
-    pub(crate) fn new(files_max: u32, bytes_max: u64) -> Self {
-        Self { files_max, bytes_max, files: 0, bytes: 0, open: None, ended: false }
+    pub(crate) fn new(input: R, files_max: u32, bytes_max: u64) -> Self {
+        Self { input, files_max, bytes_max, files: 0, bytes: 0, frame: Vec::new() }
     }
 
-    /// The next event; `None` when more bytes are needed.
-    pub(crate) fn next(&mut self, buf: &mut BytesMut) -> Result<Option<Event>, FrameError> {
-        let Some(&kind) = buf.first() else { return Ok(None) };
-        match (kind, self.open.is_some(), self.ended) {
-            (FILE, false, false) => self.file(buf),
-            (DATA, true, false) => self.data(buf),
-            (FILE_END, true, false) => self.file_end(buf),
-            (END, false, false) => self.end(buf),
-            (FILE..=END, _, _) => Err(FrameError::OutOfPlace),
-            (other, _, _) => Err(FrameError::Unknown(other)),
+    /// The name and the size of the next file, which [`Self::copy_file`] must read next. `None` once the whole
+    /// snapshot is verified.
+    pub(crate) fn next_file(&mut self) -> Result<Option<(String, u64)>, FrameError> {
+        if self.begin_frame([FILE, END])? == END {
+            return self.end().map(|()| None);
         }
-    }
 
-    fn file(&mut self, buf: &mut BytesMut) -> Result<Option<Event>, FrameError> {
-        const HEAD: usize = 1 + 2 + 8;
-        if buf.len() < HEAD {
-            return Ok(None);
-        }
-        let name_bytes = usize::from(u16::from_be_bytes([buf[1], buf[2]]));
+        let name_bytes = usize::from(self.take(2)?.get_u16());
         if name_bytes > NAME_BYTES_MAX {
             return Err(FrameError::Name);
         }
-        if buf.len() < HEAD + name_bytes + 4 {
-            return Ok(None);
-        }
-        let mut frame = buf.split_to(HEAD + name_bytes + 4).freeze();
-        let crc = crc32c::crc32c(&frame[..HEAD + name_bytes]);
-        frame.advance(3);
-        let bytes = frame.get_u64();
-        let name = frame.split_to(name_bytes);
-        if frame.get_u32() != crc {
-            return Err(FrameError::Checksum("a file header"));
-        }
-        let name = std::str::from_utf8(&name).ok().filter(|name| is_name(name));
-        let name = name.ok_or(FrameError::Name)?.to_owned();
+        let bytes = self.take(8)?.get_u64();
+        let name = String::from_utf8(self.take(name_bytes)?.to_vec());
+        self.check_frame("a file header")?;
+        let name = name.ok().filter(|name| is_name(name)).ok_or(FrameError::Name)?;
+
         if self.files >= self.files_max {
             return Err(FrameError::TooManyFiles(self.files_max));
         }
@@ -174,68 +144,66 @@ impl Decoder {
         let total = total.filter(|total| self.bytes_max == 0 || *total <= self.bytes_max);
         self.bytes = total.ok_or(FrameError::TooManyBytes(self.bytes_max))?;
         self.files += 1;
-        self.open = Some(OpenFile { bytes_left: bytes, crc: 0 });
-        Ok(Some(Event::File(name)))
+        Ok(Some((name, bytes)))
     }
 
-    fn data(&mut self, buf: &mut BytesMut) -> Result<Option<Event>, FrameError> {
-        const HEAD: usize = 1 + 4 + 4;
-        if buf.len() < HEAD {
-            return Ok(None);
-        }
-        let length = u32::from_be_bytes([buf[1], buf[2], buf[3], buf[4]]);
-        let length = usize::try_from(length).unwrap_or(usize::MAX);
-        if length == 0 || length > PIECE_BYTES_MAX {
-            return Err(FrameError::Piece(length));
-        }
-        if buf.len() < HEAD + length {
-            return Ok(None);
-        }
-        buf.advance(5);
-        let crc = buf.get_u32();
-        let data = buf.split_to(length).freeze();
-        let file = self.open.as_mut().ok_or(FrameError::OutOfPlace)?;
-        if crc32c::crc32c(&data) != crc {
-            return Err(FrameError::Checksum("a file chunk"));
-        }
-        let left = file.bytes_left.checked_sub(length as u64);
-        file.bytes_left = left.ok_or(FrameError::FileBytes)?;
-        file.crc = crc32c::crc32c_append(file.crc, &data);
-        Ok(Some(Event::Data(data)))
-    }
+    /// Copies a file of `bytes` to `out`. Each piece is verified before it is written.
+    pub(crate) fn copy_file(&mut self, bytes: u64, out: &mut impl Write) -> Result<(), FrameError> {
+        let mut bytes_left = bytes;
+        let mut file_crc = 0;
+        while self.begin_frame([DATA, FILE_END])? == DATA {
+            let length = usize::try_from(self.take(4)?.get_u32()).unwrap_or(usize::MAX);
+            if length == 0 || length > PIECE_BYTES_MAX {
+                return Err(FrameError::Piece(length));
+            }
+            let crc = self.take(4)?.get_u32();
+            let data = self.take(length)?;
+            if crc32c::crc32c(data) != crc {
+                return Err(FrameError::Checksum("a file chunk"));
+            }
 
-    fn file_end(&mut self, buf: &mut BytesMut) -> Result<Option<Event>, FrameError> {
-        if buf.len() < 5 {
-            return Ok(None);
+            bytes_left = bytes_left.checked_sub(length as u64).ok_or(FrameError::FileBytes)?;
+            file_crc = crc32c::crc32c_append(file_crc, data);
+            out.write_all(data)?;
         }
-        buf.advance(1);
-        let crc = buf.get_u32();
-        let file = self.open.take().ok_or(FrameError::OutOfPlace)?;
-        if file.bytes_left != 0 {
+
+        let crc = self.take(4)?.get_u32();
+        if bytes_left != 0 {
             return Err(FrameError::FileBytes);
         }
-        if file.crc != crc {
-            return Err(FrameError::Checksum("a file"));
-        }
-        Ok(Some(Event::FileEnd))
+        if crc == file_crc { Ok(()) } else { Err(FrameError::Checksum("a file")) }
     }
 
-    fn end(&mut self, buf: &mut BytesMut) -> Result<Option<Event>, FrameError> {
-        const HEAD: usize = 1 + 4 + 8;
-        if buf.len() < HEAD + 4 {
-            return Ok(None);
-        }
-        let crc = crc32c::crc32c(&buf[..HEAD]);
-        buf.advance(1);
-        let totals = (buf.get_u32(), buf.get_u64());
-        if buf.get_u32() != crc {
-            return Err(FrameError::Checksum("the end frame"));
-        }
+    fn end(&mut self) -> Result<(), FrameError> {
+        let totals = (self.take(4)?.get_u32(), self.take(8)?.get_u64());
+        self.check_frame("the end frame")?;
         if totals != (self.files, self.bytes) {
             return Err(FrameError::Totals);
         }
-        self.ended = true;
-        Ok(Some(Event::End))
+        if self.input.read(&mut [0])? == 0 { Ok(()) } else { Err(FrameError::Trailing) }
+    }
+
+    /// Reads the kind of the next frame, which must be among those `allowed`.
+    fn begin_frame(&mut self, allowed: [u8; 2]) -> Result<u8, FrameError> {
+        self.frame.clear();
+        match self.take(1)?[0] {
+            kind if allowed.contains(&kind) => Ok(kind),
+            FILE..=END => Err(FrameError::OutOfPlace),
+            other => Err(FrameError::Unknown(other)),
+        }
+    }
+
+    /// Reads a checksum, and compares it with that of the frame so far.
+    fn check_frame(&mut self, what: &'static str) -> Result<(), FrameError> {
+        let crc = crc32c::crc32c(&self.frame);
+        if self.take(4)?.get_u32() == crc { Ok(()) } else { Err(FrameError::Checksum(what)) }
+    }
+
+    /// The next bytes of the frame. Memory is allocated as they arrive, not for the announced length.
+    fn take(&mut self, length: usize) -> Result<&[u8], FrameError> {
+        let start = self.frame.len();
+        let read = self.input.by_ref().take(length as u64).read_to_end(&mut self.frame)?;
+        if read == length { Ok(&self.frame[start..]) } else { Err(FrameError::Truncated) }
     }
 }
 

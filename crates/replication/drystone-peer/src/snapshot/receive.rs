@@ -1,8 +1,8 @@
 //! Incoming snapshots: verified and synced before the member gets them.
 
 use super::dir::{Partial, sync_dir};
-use super::frame::{Decoder, Event, FrameError};
-use crate::codec::{MessageError, decode_message};
+use super::frame::{Decoder, FrameError};
+use crate::codec::{MessageError, decode_message, take_frame};
 use crate::peer::Shared;
 use crate::server::Answer;
 use bytes::{Buf, Bytes, BytesMut};
@@ -12,7 +12,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::path::PathBuf;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use tokio::sync::mpsc;
@@ -21,7 +21,7 @@ use tokio::time::timeout;
 /// The largest MsgSnap, as in etcd 3.7.1.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// The most pieces that wait for the disk.
-pub(super) const PIECES_WAITING: usize = 4;
+const PIECES_WAITING: usize = 4;
 /// The most written files that wait to be synced. A disk with slow syncs delays the sender only
 /// when it is this many files behind.
 const UNSYNCED_MAX: usize = 4;
@@ -45,9 +45,27 @@ impl From<MessageError> for ReceiveError {
     }
 }
 
-impl From<FrameError> for ReceiveError {
-    fn from(error: FrameError) -> Self {
-        Self::Save(error.to_string())
+/// The rest of a body for a blocking reader. `None` is its end.
+pub(super) struct Pieces {
+    waiting: mpsc::Receiver<Option<Bytes>>,
+    rest: Option<Bytes>,
+}
+
+impl Pieces {
+    /// The sender is for [`Reader::pass_rest`].
+    pub(super) fn channel() -> (mpsc::Sender<Option<Bytes>>, Self) {
+        let (sender, waiting) = mpsc::channel(PIECES_WAITING);
+        (sender, Self { waiting, rest: Some(Bytes::new()) })
+    }
+}
+
+impl io::Read for Pieces {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        while self.rest.as_ref().is_some_and(Bytes::is_empty) {
+            let interrupted = || io::Error::other("the transfer was interrupted");
+            self.rest = self.waiting.blocking_recv().ok_or_else(interrupted)?;
+        }
+        self.rest.as_mut().map_or(Ok(0), |rest| rest.reader().read(out))
     }
 }
 
@@ -56,7 +74,7 @@ pub(crate) struct Reader<'a> {
     shared: &'a Shared,
     headers: &'a HeaderMap,
     body: Incoming,
-    pub(super) buf: BytesMut,
+    buf: BytesMut,
 }
 
 impl<'a> Reader<'a> {
@@ -65,7 +83,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Waits for more bytes. False at the end of the body.
-    pub(super) async fn more(&mut self) -> Result<bool, String> {
+    async fn more(&mut self) -> Result<bool, String> {
         let after = self.shared.config.snapshot_read_timeout;
         loop {
             let frame = timeout(after, self.body.frame()).await;
@@ -81,18 +99,12 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) async fn message(&mut self) -> Result<Message, ReceiveError> {
-        let mut length = None;
         loop {
-            if length.is_none() && self.buf.len() >= 8 {
+            let message = take_frame(&mut self.buf, MESSAGE_BYTES_MAX).map_err(|_| {
                 let announced = self.buf.get_u64();
-                let fits = usize::try_from(announced).ok().filter(|n| *n <= MESSAGE_BYTES_MAX);
-                let too_long = || {
-                    ReceiveError::Message(format!("a message of {announced} bytes is too large"))
-                };
-                length = Some(fits.ok_or_else(too_long)?);
-            }
-            if let Some(length) = length.filter(|length| self.buf.len() >= *length) {
-                let message = self.buf.split_to(length).freeze();
+                ReceiveError::Message(format!("a message of {announced} bytes is too large"))
+            })?;
+            if let Some(message) = message {
                 if !crate::checksum::matches(self.headers, &message) {
                     return Err(ReceiveError::Damaged);
                 }
@@ -102,6 +114,25 @@ impl<'a> Reader<'a> {
                 return Err(ReceiveError::Message("unexpected EOF".to_owned()));
             }
         }
+    }
+
+    /// Passes the rest of the body to its [`Pieces`]. Also succeeds if their reader has ended, because its own error
+    /// has the reason.
+    pub(super) async fn pass_rest(
+        &mut self,
+        pieces: mpsc::Sender<Option<Bytes>>,
+    ) -> Result<(), ReceiveError> {
+        while pieces.send(Some(self.buf.split().freeze())).await.is_ok() {
+            let has_more = tokio::select! {
+                more = self.more() => more.map_err(ReceiveError::Save)?,
+                () = pieces.closed() => break,
+            };
+            if !has_more {
+                let _ = pieces.send(None).await;
+                break;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -118,98 +149,60 @@ pub(crate) async fn receive(
     let (index, term) = meta.map_or((0, 0), |meta| (meta.index.0, meta.term.0));
     let parent = shared.handler.snapshots.snapshot_dir();
     let stem = format!("{term:016x}-{index:016x}");
-    let (pieces, waiting) = mpsc::channel(PIECES_WAITING);
+    let (sender, pieces) = Pieces::channel();
+    let config = &shared.config;
+    let decoder = Decoder::new(pieces, config.snapshot_files_max, config.snapshot_bytes_max);
     let writer = shared
         .tasks
-        .spawn_blocking_on(move || Writer::create(&parent, &stem)?.run(waiting), &shared.runtime);
-    let read = read_files(&mut reader, &pieces).await;
-    // Without an end item, the writer deletes what it has written.
-    drop(pieces);
-    let written = writer.await.map_err(|_| ReceiveError::Save("stopped".to_owned()))?;
-    match (read, written) {
-        (Err(error), _) => Err(error),
-        (Ok(()), Ok(dir)) => Ok((message, dir)),
-        (Ok(()), Err(error)) => Err(ReceiveError::Save(error.to_string())),
-    }
-}
+        .spawn_blocking_on(move || Writer::create(&parent, &stem)?.run(decoder), &shared.runtime);
 
-/// Passes the pieces to the writer. Succeeds if the writer has ended: its own error has the reason.
-async fn read_files(
-    reader: &mut Reader<'_>,
-    pieces: &mpsc::Sender<Event>,
-) -> Result<(), ReceiveError> {
-    let config = &reader.shared.config;
-    let mut decoder = Decoder::new(config.snapshot_files_max, config.snapshot_bytes_max);
-    loop {
-        while let Some(event) = decoder.next(&mut reader.buf)? {
-            let end = event == Event::End;
-            if end {
-                // Bytes after the end are an error.
-                let clean =
-                    reader.buf.is_empty() && !reader.more().await.map_err(ReceiveError::Save)?;
-                if !clean {
-                    return Err(ReceiveError::Save(
-                        "unexpected data after the end of the snapshot".to_owned(),
-                    ));
-                }
-            }
-            if pieces.send(event).await.is_err() || end {
-                return Ok(());
-            }
-        }
-        if !reader.more().await.map_err(ReceiveError::Save)? {
-            return Err(ReceiveError::Save("unexpected EOF".to_owned()));
-        }
-    }
+    // After an error, the writer must have deleted its files before the sender is told.
+    let read = reader.pass_rest(sender).await;
+    let written = writer.await.map_err(|_| ReceiveError::Save("stopped".to_owned()))?;
+    read?;
+    Ok((message, written.map_err(|error| ReceiveError::Save(error.to_string()))?))
 }
 
 /// Writes files on a blocking thread; another one syncs them.
 struct Writer {
     dir: Partial,
     dirs: BTreeSet<PathBuf>,
-    file: Option<File>,
 }
 
 impl Writer {
     fn create(parent: &std::path::Path, stem: &str) -> io::Result<Self> {
         let dir = Partial::create(parent, stem)?;
         let dirs = BTreeSet::from([dir.path().to_owned()]);
-        Ok(Self { dir, dirs, file: None })
+        Ok(Self { dir, dirs })
     }
 
-    fn run(mut self, pieces: mpsc::Receiver<Event>) -> io::Result<PathBuf> {
+    fn run(mut self, decoder: Decoder<Pieces>) -> Result<PathBuf, FrameError> {
         let (written, unsynced) = sync_channel::<File>(UNSYNCED_MAX);
         let sync = move || unsynced.iter().try_for_each(|file| file.sync_all());
         let syncing = std::thread::Builder::new().name("snapshot-sync".to_owned()).spawn(sync)?;
-        let outcome = self.write_files(pieces, written);
+        let outcome = self.write_files(decoder, written);
         let synced =
             syncing.join().map_err(|_| io::Error::other("the sync to disk was interrupted"))?;
         // Writing stops when syncing has failed, and the sync error has the reason.
-        synced.and(outcome)?;
-        self.complete()
+        synced?;
+        outcome?;
+        Ok(self.complete()?)
     }
 
     fn write_files(
         &mut self,
-        mut pieces: mpsc::Receiver<Event>,
+        mut decoder: Decoder<Pieces>,
         written: SyncSender<File>,
-    ) -> io::Result<()> {
-        while let Some(event) = pieces.blocking_recv() {
-            match event {
-                Event::File(name) => self.open(&name)?,
-                Event::Data(data) => self.write(&data)?,
-                Event::FileEnd => {
-                    if let Some(file) = self.file.take() {
-                        written.send(file).map_err(io::Error::other)?;
-                    }
-                }
-                Event::End => return Ok(()),
-            }
+    ) -> Result<(), FrameError> {
+        while let Some((name, bytes)) = decoder.next_file()? {
+            let mut file = self.create_file(&name)?;
+            decoder.copy_file(bytes, &mut file)?;
+            written.send(file).map_err(io::Error::other)?;
         }
-        Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the transfer was interrupted"))
+        Ok(())
     }
 
-    fn open(&mut self, name: &str) -> io::Result<()> {
+    fn create_file(&mut self, name: &str) -> io::Result<File> {
         let path = self.dir.path().join(name);
         let mut parent = path.parent();
         while let Some(dir) = parent.filter(|dir| *dir != self.dir.path()) {
@@ -217,13 +210,7 @@ impl Writer {
             self.dirs.insert(dir.to_owned());
             parent = dir.parent();
         }
-        self.file = Some(File::create_new(path)?);
-        Ok(())
-    }
-
-    fn write(&mut self, data: &Bytes) -> io::Result<()> {
-        let file = self.file.as_mut().ok_or_else(|| io::Error::other("no file is open"))?;
-        file.write_all(data)
+        File::create_new(path)
     }
 
     fn complete(self) -> io::Result<PathBuf> {

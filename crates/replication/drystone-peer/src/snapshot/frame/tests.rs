@@ -20,17 +20,17 @@ fn encode(files: &[(&str, Vec<Vec<u8>>)]) -> BytesMut {
 }
 
 /// Decodes bytes that arrive in pieces of `step`.
-fn decode(bytes: &[u8], step: usize) -> Result<Vec<Event>, FrameError> {
-    let mut decoder = Decoder::new(100, 1 << 20);
-    let mut buf = BytesMut::new();
-    let mut events = Vec::new();
-    for piece in bytes.chunks(step.max(1)) {
-        buf.extend_from_slice(piece);
-        while let Some(event) = decoder.next(&mut buf)? {
-            events.push(event);
-        }
+fn decode(bytes: &[u8], step: usize) -> Result<Vec<(String, Vec<u8>)>, FrameError> {
+    let empty: Box<dyn Read> = Box::new(io::empty());
+    let input = bytes.chunks(step).fold(empty, |input, piece| Box::new(input.chain(piece)));
+    let mut decoder = Decoder::new(input, 100, 1 << 20);
+    let mut files = Vec::new();
+    while let Some((name, bytes)) = decoder.next_file()? {
+        let mut content = Vec::new();
+        decoder.copy_file(bytes, &mut content)?;
+        files.push((name, content));
     }
-    Ok(events)
+    Ok(files)
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn frames_out_of_place_are_refused() {
     let refuse = |make: &dyn Fn(&mut BytesMut), expected: FrameError| {
         let mut out = BytesMut::new();
         make(&mut out);
-        assert_eq!(decode(&out, 1 << 20).unwrap_err(), expected);
+        assert_eq!(decode(&out, 1 << 20).unwrap_err().to_string(), expected.to_string());
     };
     refuse(&|out| put_data(out, b"x"), FrameError::OutOfPlace);
     refuse(&|out| put_file_end(out, 0), FrameError::OutOfPlace);
@@ -87,7 +87,7 @@ fn frames_out_of_place_are_refused() {
         put_end(out, 0, 0);
         put_file(out, "a", 0);
     };
-    refuse(&after_end, FrameError::OutOfPlace);
+    refuse(&after_end, FrameError::Trailing);
     let huge_piece = |out: &mut BytesMut| {
         put_file(out, "a", 1);
         out.put_slice(&[DATA, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0]);
@@ -102,13 +102,15 @@ fn pieces() -> impl Strategy<Value = Vec<Vec<u8>>> {
 proptest! {
     #[test]
     fn round_trip(a in pieces(), b in pieces(), step in 1usize..40) {
-        let events = decode(&encode(&[("a", a.clone()), ("d/b", b.clone())]), step).unwrap();
-        let mut expected = vec![Event::File("a".into())];
-        expected.extend(a.into_iter().map(|piece| Event::Data(piece.into())));
-        expected.extend([Event::FileEnd, Event::File("d/b".into())]);
-        expected.extend(b.into_iter().map(|piece| Event::Data(piece.into())));
-        expected.extend([Event::FileEnd, Event::End]);
-        prop_assert_eq!(events, expected);
+        let files = decode(&encode(&[("a", a.clone()), ("d/b", b.clone())]), step).unwrap();
+        prop_assert_eq!(files, [("a".to_owned(), a.concat()), ("d/b".to_owned(), b.concat())]);
+    }
+
+    #[test]
+    fn a_truncated_stream_never_passes(a in pieces(), at in any::<prop::sample::Index>()) {
+        let bytes = encode(&[("a", a)]);
+        let outcome = decode(&bytes[..at.index(bytes.len())], 7);
+        prop_assert!(matches!(outcome, Err(FrameError::Truncated)));
     }
 
     #[test]
@@ -116,8 +118,7 @@ proptest! {
         let mut bytes = encode(&[("a", a)]);
         let at = at.index(bytes.len());
         bytes[at] ^= 1 << bit;
-        let outcome = decode(&bytes, 1 << 20);
-        prop_assert!(!outcome.is_ok_and(|events| events.contains(&Event::End)));
+        prop_assert!(decode(&bytes, 1 << 20).is_err());
     }
 
     #[test]
