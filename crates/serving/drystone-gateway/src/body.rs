@@ -2,12 +2,12 @@
 
 use crate::scan::{Progress, Scanner, SyntaxError};
 use bytes::{Buf, Bytes};
-use http_body::Body;
+use http_body::Body as _;
 use http_body_util::BodyExt;
 use std::sync::Arc;
 use std::time::Duration;
-use thiserror::Error;
 use tonic::Status;
+use tonic::body::Body;
 
 /// How much longer a request may be as JSON than as a protobuf message: base64 makes four bytes of
 /// three, the rest is for field names and punctuation.
@@ -27,35 +27,16 @@ impl std::fmt::Debug for Meter {
     }
 }
 
-/// Why there is no value.
-#[derive(Debug, Error)]
-pub(crate) enum ReadError {
-    #[error(transparent)]
-    Syntax(#[from] SyntaxError),
-    #[error("the request body contains a value larger than {limit} bytes")]
-    TooLong { found: usize, limit: usize },
-    #[error("the request body is incomplete")]
-    Broken(#[source] Box<dyn std::error::Error + Send + Sync>),
-}
-
-impl ReadError {
-    /// The status for the client. A layer that counts bytes may have ended the body with a status
-    /// of its own.
-    pub(crate) fn into_status(self) -> Status {
-        match self {
-            Self::Syntax(error) => Status::invalid_argument(error.to_string()),
-            Self::TooLong { found, limit } => Status::resource_exhausted(format!(
-                "grpc: received message larger than max ({found} vs. {limit})"
-            )),
-            Self::Broken(source) => Status::from_error(source),
-        }
+impl From<SyntaxError> for Status {
+    fn from(error: SyntaxError) -> Self {
+        Self::invalid_argument(error.to_string())
     }
 }
 
 /// Splits a body into JSON values.
 #[derive(Debug)]
-pub(crate) struct Values<B> {
-    body: B,
+pub(crate) struct Values {
+    body: Body,
     scanner: Scanner,
     /// Received bytes after the last returned value.
     rest: Bytes,
@@ -67,13 +48,9 @@ pub(crate) struct Values<B> {
     pub(crate) is_broken: bool,
 }
 
-impl<B> Values<B>
-where
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
+impl Values {
     /// Values of at most this many bytes.
-    pub(crate) fn new(body: B, bytes_max: usize, meter: Option<Meter>) -> Self {
+    pub(crate) fn new(body: Body, bytes_max: usize, meter: Option<Meter>) -> Self {
         let (rest, value) = (Bytes::new(), Vec::new());
         Self { body, scanner: Scanner::new(), rest, value, bytes_max, meter, is_broken: false }
     }
@@ -87,20 +64,19 @@ where
     }
 
     /// The next value; none at the end of the body.
-    pub(crate) async fn next(&mut self) -> Result<Option<Vec<u8>>, ReadError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<u8>>, Status> {
         loop {
             if self.rest.is_empty() {
                 // An empty remainder would keep the whole frame.
                 self.rest = Bytes::new();
-                self.report(0).map_err(|refusal| ReadError::Broken(refusal.into()))?;
+                self.report(0)?;
                 let Some(frame) = self.body.frame().await else {
                     let ends = self.scanner.finish()?;
                     return Ok(ends.then(|| std::mem::take(&mut self.value)));
                 };
                 self.is_broken |= frame.is_err();
-                let frame = frame.map_err(|error| ReadError::Broken(error.into()))?;
                 // Trailers are ignored.
-                self.rest = frame.into_data().unwrap_or_default();
+                self.rest = frame?.into_data().unwrap_or_default();
             }
             if let Some(value) = self.scan()? {
                 return Ok(Some(value));
@@ -113,15 +89,13 @@ where
     pub(crate) async fn discard_rest(&mut self) {
         if self.body.size_hint().exact().is_some_and(|bytes| bytes <= DISCARDED_BYTES_MAX) {
             self.value = Vec::new();
-            let discard = async {
-                while let Some(Ok(_)) = self.body.frame().await.map(|frame| frame.map_err(drop)) {}
-            };
+            let discard = async { while let Some(Ok(_)) = self.body.frame().await {} };
             let _ = tokio::time::timeout(DISCARD_MAX, discard).await;
         }
     }
 
     /// Continues with the received bytes.
-    fn scan(&mut self) -> Result<Option<Vec<u8>>, ReadError> {
+    fn scan(&mut self) -> Result<Option<Vec<u8>>, Status> {
         if !self.scanner.has_begun() {
             let is_space = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
             let spaces = self.rest.iter().take_while(|byte| is_space(byte)).count();
@@ -134,7 +108,10 @@ where
         };
         let found = self.value.len() + taken;
         if found > self.bytes_max {
-            return Err(ReadError::TooLong { found, limit: self.bytes_max });
+            return Err(Status::resource_exhausted(format!(
+                "grpc: received message larger than max ({found} vs. {})",
+                self.bytes_max
+            )));
         }
         self.value.extend_from_slice(&self.rest[..taken]);
         self.rest.advance(taken);
@@ -151,12 +128,12 @@ mod tests {
     use http_body_util::StreamBody;
     use std::convert::Infallible;
 
-    fn body(pieces: &[&str]) -> impl Body<Data = Bytes, Error = Infallible> + Unpin + use<> {
+    fn body(pieces: &[&str]) -> Body {
         let frames: Vec<Result<_, Infallible>> = pieces
             .iter()
             .map(|piece| Ok(Frame::data(Bytes::copy_from_slice(piece.as_bytes()))))
             .collect();
-        StreamBody::new(stream::iter(frames))
+        Body::new(StreamBody::new(stream::iter(frames)))
     }
 
     async fn values(pieces: &[&str], bytes_max: usize) -> (Vec<String>, Option<String>) {
@@ -166,7 +143,7 @@ mod tests {
             match values.next().await {
                 Ok(Some(value)) => found.push(String::from_utf8(value).unwrap()),
                 Ok(None) => return (found, None),
-                Err(error) => return (found, Some(error.into_status().message().to_owned())),
+                Err(error) => return (found, Some(error.message().to_owned())),
             }
         }
     }

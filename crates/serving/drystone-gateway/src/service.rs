@@ -16,7 +16,6 @@ use http_body::{Body as HttpBody, Frame};
 use http_body_util::{Full, StreamBody};
 use percent_encoding::percent_decode_str;
 use std::convert::Infallible;
-use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::time::Instant;
 use tonic::body::Body;
@@ -78,24 +77,22 @@ where
             if request.method() != Method::POST {
                 return Ok(refusal(&Status::unimplemented("Method Not Allowed")));
             }
-            let answer = transcode(grpc, binding, request, value_bytes_max).await;
+            let answer = transcode(grpc, binding, request.map(Body::new), value_bytes_max).await;
             Ok(answer.unwrap_or_else(|status| refusal(&status)))
         })
     }
 }
 
-async fn transcode<S, B>(
+async fn transcode<S>(
     grpc: S,
     binding: &'static Binding,
-    request: Request<B>,
+    request: Request<Body>,
     value_bytes_max: usize,
 ) -> Result<Response<Body>, Status>
 where
     S: GrpcService<Body>,
     S::ResponseBody: HttpBody<Data = Bytes> + Send + 'static,
     <S::ResponseBody as HttpBody>::Error: Into<BoxError>,
-    B: HttpBody<Data = Bytes> + Send + 'static,
-    B::Error: Into<BoxError>,
 {
     let (mut parts, body) = request.into_parts();
     let named = parts.headers.get(HOST).and_then(|host| host.to_str().ok());
@@ -104,7 +101,7 @@ where
     let timeout = metadata::deadline(&parts.headers)?;
     let deadline = Deadline(timeout.and_then(|timeout| Instant::now().checked_add(timeout)));
 
-    let mut values = Values::new(Box::pin(body), value_bytes_max, parts.extensions.remove());
+    let mut values = Values::new(body, value_bytes_max, parts.extensions.remove());
     let requests = if binding.requests_stream {
         let first = next_request(binding, &mut values).await?;
         stream_of(binding, first, values)
@@ -127,15 +124,7 @@ where
 
 /// The requests after the first one. An invalid one ends them, as in etcd: earlier requests are
 /// still processed. A broken body ends the whole call, because nothing else reveals that its client has gone.
-fn stream_of<B>(
-    binding: &'static Binding,
-    first: Option<Bytes>,
-    values: Values<Pin<Box<B>>>,
-) -> Body
-where
-    B: HttpBody<Data = Bytes> + Send + 'static,
-    B::Error: Into<BoxError>,
-{
+fn stream_of(binding: &'static Binding, first: Option<Bytes>, values: Values) -> Body {
     let Some(first) = first else { return Body::empty() };
     let rest = stream::try_unfold(values, move |mut values| async move {
         match next_request(binding, &mut values).await {
@@ -148,17 +137,11 @@ where
 }
 
 /// The next request as a gRPC frame.
-async fn next_request<B>(
+async fn next_request(
     binding: &'static Binding,
-    values: &mut Values<Pin<Box<B>>>,
-) -> Result<Option<Bytes>, Status>
-where
-    B: HttpBody<Data = Bytes>,
-    B::Error: Into<BoxError>,
-{
-    let Some(json) = values.next().await.map_err(|error| error.into_status())? else {
-        return Ok(None);
-    };
+    values: &mut Values,
+) -> Result<Option<Bytes>, Status> {
+    let Some(json) = values.next().await? else { return Ok(None) };
     let request = to_protobuf(&binding.input, &json);
     let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
     values.report(request.len())?;
