@@ -66,6 +66,9 @@ impl Kv {
         let mut sent = Instant::now();
         let granted = self.client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await?;
         let ttl = seconds(granted.ttl);
+        if ttl.is_zero() {
+            return Err(Error::SessionLost);
+        }
 
         // After an outage or a slow sync, little of the TTL is certain to be left. A renewal restarts it.
         if sent.elapsed() > ttl / 2 {

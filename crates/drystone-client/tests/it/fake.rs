@@ -223,7 +223,7 @@ impl Lease for Fake {
         &self,
         _: Request<pb::LeaseGrantRequest>,
     ) -> Answer<pb::LeaseGrantResponse> {
-        Err(Status::unimplemented("lease_grant"))
+        Ok(Response::new(pb::LeaseGrantResponse { id: 7, ttl: 0, ..Default::default() }))
     }
 
     async fn lease_revoke(

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use drystone_client::Error;
 use tonic::Status;
 
 use crate::fake::{Fake, client};
@@ -38,4 +39,13 @@ async fn once() {
     fake.ttls.lock().unwrap().extend([Ok(0)]);
     let client = client(&[fake.serve().await]);
     assert_eq!(client.keep_alive_once(7).await.unwrap().ttl, 0);
+}
+
+#[tokio::test]
+async fn a_session_that_is_granted_no_time_is_lost_at_once() {
+    let fake = Fake::default();
+    let kv = client(&[fake.serve().await]).kv();
+    let ttl = Duration::from_secs(5);
+    assert!(matches!(kv.session(ttl).await, Err(Error::SessionLost)));
+    assert!(matches!(kv.patient_session(ttl).await, Err(Error::SessionLost)));
 }
