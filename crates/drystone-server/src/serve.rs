@@ -522,3 +522,6 @@ async fn end(tasks: impl Iterator<Item = tokio::task::JoinHandle<()>>, limit: Du
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

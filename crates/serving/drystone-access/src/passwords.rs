@@ -186,6 +186,22 @@ mod tests {
         assert!(running + waiting <= LOGINS_MAX, "{running} + {waiting}");
     }
 
+    #[tokio::test]
+    async fn one_password_per_two_processors_is_hashed_at_a_time() {
+        let passwords = Passwords::new(4);
+        let threads = (drystone_go::process::processors() / 2).clamp(2, 4);
+        for pool in [&passwords.logins, &passwords.changes] {
+            let mut jobs = Vec::new();
+            for _ in 0..10 {
+                let (release, released) = std::sync::mpsc::channel::<()>();
+                let mut job = Box::pin(pool.run(ClientId::default(), 1, move || released.recv()));
+                let _ = job.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+                jobs.push((job, release));
+            }
+            assert_eq!(pool.load(), (threads, 10 - threads));
+        }
+    }
+
     /// Regression: the 65th login was refused, and etcd's client does not retry it.
     #[tokio::test]
     async fn hundreds_that_log_in_at_once_wait_for_each_other() {

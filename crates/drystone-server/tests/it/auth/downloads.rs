@@ -5,23 +5,29 @@ use maintenance_client::MaintenanceClient;
 
 const SLOTS: usize = 8;
 
+/// A server on which Alice is root too, and a client whose downloads stall unless they are read.
+async fn start(flags: &[&str]) -> (Guarded, MaintenanceClient<Channel>) {
+    let guarded = Guarded::start(flags).await;
+    let root = Some(guarded.root.as_str());
+    let promote = AuthUserGrantRoleRequest { user: ALICE.into(), role: ROOT.into() };
+    guarded.auth().user_grant_role(by(root, promote)).await.unwrap();
+    // More than the buffers of a stream, even when it is compressed.
+    let value = Bytes::from_iter(rand::random_iter::<u8>().take(1 << 20));
+    for key in ["a", "b"] {
+        let put = PutRequest { value: value.clone(), ..put(key, "", 0) };
+        guarded.kv().put(by(root, put)).await.unwrap();
+    }
+
+    let address = format!("http://{}", guarded.server.client_addresses()[0]);
+    let endpoint = Channel::from_shared(address).unwrap().initial_stream_window_size(1 << 10);
+    (guarded, MaintenanceClient::new(endpoint.connect().await.unwrap()))
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_that_is_deleted_while_its_download_waits_gets_no_data() {
     for flags in [&[][..], &["--native-snapshot"]] {
-        let guarded = Guarded::start(flags).await;
+        let (guarded, mut client) = start(flags).await;
         let root = Some(guarded.root.as_str());
-        let promote = AuthUserGrantRoleRequest { user: ALICE.into(), role: ROOT.into() };
-        guarded.auth().user_grant_role(by(root, promote)).await.unwrap();
-        // More than the buffers of a stream, even when it is compressed.
-        let value = Bytes::from_iter(rand::random_iter::<u8>().take(1 << 20));
-        for key in ["a", "b"] {
-            let put = PutRequest { value: value.clone(), ..put(key, "", 0) };
-            guarded.kv().put(by(root, put)).await.unwrap();
-        }
-
-        let address = format!("http://{}", guarded.server.client_addresses()[0]);
-        let endpoint = Channel::from_shared(address).unwrap().initial_stream_window_size(1 << 10);
-        let mut client = MaintenanceClient::new(endpoint.connect().await.unwrap());
         let mut stalled = Vec::new();
         for _ in 0..SLOTS {
             stalled.push(client.snapshot(by(root, SnapshotRequest {})).await.unwrap());
@@ -41,20 +47,8 @@ async fn a_user_that_is_deleted_while_its_download_waits_gets_no_data() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_download_outlasts_its_user_unless_another_client_waits() {
     for is_wanted in [false, true] {
-        let guarded = Guarded::start(&[]).await;
+        let (guarded, mut client) = start(&[]).await;
         let root = Some(guarded.root.as_str());
-        let promote = AuthUserGrantRoleRequest { user: ALICE.into(), role: ROOT.into() };
-        guarded.auth().user_grant_role(by(root, promote)).await.unwrap();
-        // More than the buffers of a stream.
-        let value = Bytes::from_iter(rand::random_iter::<u8>().take(1 << 20));
-        for key in ["a", "b"] {
-            let put = PutRequest { value: value.clone(), ..put(key, "", 0) };
-            guarded.kv().put(by(root, put)).await.unwrap();
-        }
-
-        let address = format!("http://{}", guarded.server.client_addresses()[0]);
-        let endpoint = Channel::from_shared(address).unwrap().initial_stream_window_size(1 << 10);
-        let mut client = MaintenanceClient::new(endpoint.connect().await.unwrap());
         let request = by(Some(&guarded.alice), SnapshotRequest {});
         let mut hers = client.snapshot(request).await.unwrap().into_inner();
         let mut stalled = Vec::new();

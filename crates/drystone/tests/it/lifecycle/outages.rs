@@ -10,6 +10,7 @@ use std::fs;
 use std::io::Read as _;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 const OFTEN: &str = "--backup-interval=100ms";
 const BUCKET: &str = "--backup-url=s3://bucket/prefix";
@@ -28,8 +29,15 @@ fn starts_serves_and_stops(site: &mut Site, server: Command, flags: &[&str]) {
     site.start_command(server, 0, &[0], flags);
     site.ask(0, "put new v");
     assert_eq!(site.ask(0, "get old"), "old\nv\n");
-    site.terminate(0);
+    stops_in_time(site);
     assert!(site.log(0).contains("closed etcd server"), "{}", site.log(0));
+}
+
+/// The documented delays add up to 12 seconds. The rest of Kubernetes' grace period is for a busy machine.
+fn stops_in_time(site: &mut Site) {
+    let began = Instant::now();
+    site.terminate(0);
+    assert!(began.elapsed() < Duration::from_secs(30), "{:?}: {}", began.elapsed(), site.log(0));
 }
 
 fn fifo(site: &Site, name: &str) -> String {
@@ -181,7 +189,7 @@ fn a_member_serves_and_stops_while_nobody_reads_its_output() {
     site.start_command(server, 0, &[0], &["--drystone-access-log=stdout"]);
     // Their lines overflow the pipe.
     put_many(&site, &["--total=500"]);
-    site.terminate(0);
+    stops_in_time(&mut site);
 }
 
 #[test]
@@ -198,7 +206,7 @@ fn a_member_serves_and_stops_while_a_reader_of_its_audit_log_hangs() {
     reader.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
 
     site.ask(0, "put new v");
-    site.terminate(0);
+    stops_in_time(&mut site);
     reader.kill().unwrap();
     reader.wait().unwrap();
     assert!(site.log(0).contains("closed etcd server"), "{}", site.log(0));
