@@ -10,8 +10,8 @@ permissions:
 
 env:
   CARGO_INCREMENTAL: 0
-  # The commit or tag that the job "upgrade" starts from. This commit is 0.3.0, which has no tag.
-  PREVIOUS_RELEASE: a53ac09a0d3910108d70a5bde7c58182bf96a77c
+  # The commit or tag that the job "upgrade" starts from. This commit is 0.4.0, which has no tag.
+  PREVIOUS_RELEASE: dcd89fef5ed7dcb548501e40266adadebb210c34
 
 jobs:
   run:
