@@ -31,7 +31,7 @@ const PREPAID_PIN_BYTES: usize = 1_536;
 /// The reserves are measured in these parts of the limit.
 const PARTS: usize = 40;
 /// How far the total may be above the limit and the separate reserves for each of these to grow. Large calls stop
-/// first, so whatever they release goes to watchers and connections before it goes to the next call.
+/// first, so whatever they release goes to events, watchers and connections before it goes to the next call.
 const LARGE_PARTS: usize = 4;
 const LASTING_PARTS: usize = 6;
 /// Separate reserves for small requests, small responses, small events, state, renewals and connections, so that
@@ -306,7 +306,11 @@ impl Ledger {
         // If these events alone exceed the limit, others have needed the overdraft only since they were encoded.
         // Two huge revisions at once would take too much memory, though.
         let excess = self.usage.bytes().saturating_sub(self.limit);
-        let is_cause = excess <= bytes && self.usage.oversized <= self.limit / 4;
+        // What does not fit twice into the room for events would wait for as long as other calls keep the reserves full.
+        let part = self.limit / PARTS;
+        let reserves = LASTING_PARTS * part + self.borrowed[..OVERSIZED].iter().sum::<usize>();
+        let excused = if 2 * bytes > (LASTING_PARTS - LARGE_PARTS) * part { reserves } else { 0 };
+        let is_cause = excess <= bytes + excused && self.usage.oversized <= self.limit / 4;
         self.overdrafts[1].take_if(|_| is_cause);
 
         let is_next = is_cause || self.waiters.is_empty();
@@ -415,9 +419,13 @@ impl Ledger {
         let is_cause = is_open_ended && self.usage.lasting > self.limit;
         let lasting = if is_cause { holder.usage.lasting } else { 0 };
         if is_large {
-            let has_room = fits(holder.usage.busy[1], excess, LARGE_PARTS);
+            // Events have no place in the line, whose calls would take all of their room as soon as it is free.
+            let is_behind_oversized = kind == Kind::Pinned && self.entries[id].usage.oversized > 0;
+            let goes_first = kind == Kind::Pinned && !is_behind_oversized;
+            let parts = if goes_first { LASTING_PARTS } else { LARGE_PARTS };
+            let has_room = fits(holder.usage.busy[1], excess, parts);
             // What queues behind an oversized revision stays for long, and must not take the room of others.
-            if has_room && kind == Kind::Pinned && self.entries[id].usage.oversized > 0 {
+            if has_room && is_behind_oversized {
                 self.lend(id, OVERSIZED, bytes);
             }
             return has_room;

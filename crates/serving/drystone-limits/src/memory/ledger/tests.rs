@@ -377,6 +377,42 @@ fn what_large_calls_release_goes_to_watchers_however_long_their_line_is() {
     assert!(!ledger.waiters.is_empty() && watchers > 20_000, "{watchers}");
 }
 
+/// Regression: a stream got no events at all for as long as others kept the line of large calls filled.
+#[test]
+fn a_revision_of_any_size_has_room_however_long_the_line_of_large_calls_is() {
+    for call_bytes in [70_000, 100_000, MIB] {
+        for bytes in (1..100).map(|it| it * it * 10_000) {
+            let ledger = &mut Ledger::new(LIMIT);
+            (0..1_000).for_each(|user| _ = ask(ledger, &user.to_string(), call_bytes));
+            flood(ledger, "small", Kind::Call, 9_000);
+            assert!(!ledger.waiters.is_empty());
+
+            let [events, stream] =
+                ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
+            ledger.add(events, Kind::Call, bytes);
+            assert!(pin(ledger, stream, bytes).is_some(), "{bytes} beside calls of {call_bytes}");
+        }
+    }
+}
+
+#[test]
+fn revisions_that_keep_taking_the_overdraft_do_not_pile_up_the_calls_that_had_it() {
+    let ledger = &mut Ledger::new(LIMIT);
+    (0..1_000).for_each(|user| _ = ask(ledger, &user.to_string(), MIB));
+    let [events, stream] = ["events", "watcher"].map(|it| ledger.open_connection(it.into()));
+    ledger.add(stream, Kind::State, 1);
+
+    for _ in 0..100 {
+        ledger.add(events, Kind::Call, 3 * MIB);
+        if let Some(oversized) = pin(ledger, stream, 3 * MIB) {
+            ledger.release(stream, Kind::Oversized, oversized);
+            ledger.release(stream, Kind::Pinned, 3 * MIB);
+        }
+        ledger.release(events, Kind::Call, 3 * MIB);
+    }
+    assert!(ledger.usage.bytes() <= LIMIT + LIMIT / PARTS * LASTING_PARTS + 2 * MIB);
+}
+
 #[test]
 fn slow_readers_leave_room_for_a_smaller_request() {
     let ledger = &mut Ledger::new(LIMIT);
