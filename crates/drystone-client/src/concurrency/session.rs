@@ -130,11 +130,15 @@ impl Lease {
         *self.expires.lock() - Instant::now()
     }
 
+    /// Whether so little of the TTL is left that a lock would be lost at once.
+    fn is_stale(&self) -> bool {
+        *self.expires.lock() - Instant::now() < self.ttl / 3
+    }
+
     /// Call before a lock is handed out. A holder must give up when its renewals fail.
     pub(super) async fn end_patience(&self) -> Result<(), Error> {
-        // After an outage, the turn can come before the next renewal, without which the lock would be lost at once.
-        let is_stale = || *self.expires.lock() - Instant::now() < self.ttl / 3;
-        while self.outlasts_outages.load(Ordering::SeqCst) && is_stale() {
+        // After an outage, the turn can come before the next renewal.
+        while self.outlasts_outages.load(Ordering::SeqCst) && self.is_stale() {
             self.ended.run_until_cancelled(sleep(RENEW_PAUSE)).await.ok_or(Error::SessionLost)?;
         }
         self.outlasts_outages.store(false, Ordering::SeqCst);
@@ -188,7 +192,10 @@ impl Lease {
             let sent = Instant::now();
             // The time that is left allows tries at three members.
             let answer = if is_patient {
-                keeper.renew_anywhere(ttl / 4, ttl.min(self.time_left())).await
+                // Unless the lease is stale, a lock can be handed out meanwhile, and its holder must give up in time.
+                let limit =
+                    if self.is_stale() { ttl.min(self.time_left()) } else { expires - sent };
+                keeper.renew_anywhere(ttl / 4, limit).await
             } else {
                 keeper.renew_within((ttl / 4).min(self.time_left())).await
             };
@@ -220,4 +227,39 @@ impl Lease {
 /// A TTL of the server, limited so that it can be added to a time.
 fn seconds(ttl: i64) -> Duration {
     Duration::from_secs(ttl.clamp(0, u32::MAX.into()).unsigned_abs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Client, Config};
+
+    /// Regression: a renewal that began during the wait kept the holder going for a third of a TTL too long.
+    #[tokio::test(start_paused = true)]
+    async fn a_waiter_that_gets_its_turn_while_a_renewal_hangs_is_lost_with_its_lease() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let config = Config::parse([silent.local_addr().unwrap().to_string()]).unwrap();
+        let ttl = Duration::from_secs(9);
+        let expires = Instant::now() + ttl;
+        let lease = Arc::new(Lease {
+            kv: Client::new(config.with_connect_timeout(10 * ttl)).unwrap().kv(),
+            id: 7,
+            ttl,
+            expires: Mutex::new(expires),
+            outlasts_outages: true.into(),
+            ended: CancellationToken::new(),
+            revoked: tokio::sync::OnceCell::new(),
+            turns: Mutex::default(),
+        });
+        tokio::spawn(lease.clone().run(true));
+
+        sleep(ttl / 2).await;
+        lease.end_patience().await.unwrap();
+        lease.ended.cancelled().await;
+        assert!(
+            expires.elapsed() <= RENEW_PAUSE && Instant::now() >= expires,
+            "{:?}",
+            expires.elapsed()
+        );
+    }
 }
