@@ -8,6 +8,8 @@ pub const RECORD: &[u8] = b"drystoneStandby/deleted";
 const BYTES: usize = (1 << u16::BITS) / 8;
 
 /// A Bloom filter, so that an abandoned restore does not make it grow. It is part of the replicated state.
+///
+/// The first lookalike appends a second filter. In the first one, lookalikes would make a switch copy unrelated keys.
 #[derive(Debug)]
 pub(crate) struct DeletedKeys {
     bits: Vec<u8>,
@@ -21,7 +23,7 @@ impl DeletedKeys {
 
     pub(crate) fn load(store: &dyn Read) -> Result<Option<Self>, BackendError> {
         let Some(bits) = store.get(Table::Meta, RECORD)? else { return Ok(None) };
-        if bits.len() != BYTES {
+        if ![BYTES, 2 * BYTES].contains(&bits.len()) {
             return Err(BackendError::corrupt(
                 "table meta",
                 "the filter of deleted keys is malformed",
@@ -41,14 +43,32 @@ impl DeletedKeys {
     }
 
     pub(crate) fn insert(&mut self, key: &[u8]) {
-        for (at, bit) in positions(key) {
-            self.is_stored &= self.bits[at] & bit != 0;
-            self.bits[at] |= bit;
-        }
+        self.set(0, key);
+    }
+
+    pub(crate) fn insert_lookalike(&mut self, key: &[u8]) {
+        self.bits.resize(2 * BYTES, 0);
+        self.set(BYTES, key);
     }
 
     pub(crate) fn may_contain(&self, key: &[u8]) -> bool {
-        positions(key).iter().all(|(at, bit)| self.bits[*at] & bit != 0)
+        self.is_set(0, key)
+    }
+
+    /// Whether the key may be a lookalike, or may have been deleted.
+    pub(crate) fn suspects(&self, key: &[u8]) -> bool {
+        self.is_set(0, key) || self.bits.len() > BYTES && self.is_set(BYTES, key)
+    }
+
+    fn set(&mut self, filter: usize, key: &[u8]) {
+        for (at, bit) in positions(key) {
+            self.is_stored &= self.bits[filter + at] & bit != 0;
+            self.bits[filter + at] |= bit;
+        }
+    }
+
+    fn is_set(&self, filter: usize, key: &[u8]) -> bool {
+        positions(key).iter().all(|(at, bit)| self.bits[filter + at] & bit != 0)
     }
 }
 

@@ -58,13 +58,13 @@ impl Store {
     }
 
     /// Remembers the `pairs` of another state that have the numbers of a live key, but not its value. That happens
-    /// after an earlier restore, and the index alone does not show it. They share the filter of deleted keys.
+    /// after an earlier restore, and the index alone does not show it.
     pub fn track_lookalikes(&mut self, out: &mut Batch, pairs: &[KeyValue]) -> Result<(), Error> {
         for pair in pairs {
             if self.has_numbers(&pair.key, pair.create_revision, pair.version)
                 && self.pair(&pair.key)?.is_some_and(|it| it.value != pair.value)
             {
-                self.deleted_keys.iter_mut().for_each(|it| it.insert(&pair.key));
+                self.deleted_keys.iter_mut().for_each(|it| it.insert_lookalike(&pair.key));
             }
         }
         self.deleted_keys.iter_mut().for_each(|it| it.store_if_changed(out));
@@ -87,7 +87,7 @@ impl Store {
                 // The switch has already written it.
             } else if !live.has_numbers(key, numbers.create_revision, numbers.version) {
                 certain.push(entry.newest_pair());
-            } else if live.deleted_keys.as_ref().is_none_or(|it| it.may_contain(key)) {
+            } else if live.deleted_keys.as_ref().is_none_or(|it| it.suspects(key)) {
                 suspected.push(entry.newest_pair());
             }
         });
@@ -152,6 +152,38 @@ mod tests {
             }
             assert_eq!(staged.changed_revisions(&live).len(), expected);
         }
+    }
+
+    /// Regression: lookalikes filled the filter of deleted keys, so a switch copied the keys that the live state lacked.
+    #[test]
+    fn lookalikes_are_renumbered_after_a_restart_and_make_no_other_key_outdated() {
+        const KEYS: i64 = 5_000;
+        let backend = Arc::new(MemBackend::new());
+        let open = || Store::open(backend.clone(), Config::default()).unwrap();
+        let (mut live, out) = (open(), &mut Batch::new());
+        for number in 0..KEYS {
+            live.put(out, &Put::new(format!("both/{number}"), "new"), &NoLeases).unwrap();
+        }
+        let pair = |number| live.pair(format!("both/{number}").as_bytes()).unwrap().unwrap();
+        let lookalikes =
+            Vec::from_iter((0..KEYS).map(|it| KeyValue { value: "old".into(), ..pair(it) }));
+
+        let reserved = live.revision() + 1..live.revision() + 1 + 2 * KEYS;
+        live.reserve(out, reserved.clone());
+        live.track_deletes(out);
+        live.track_lookalikes(out, &lookalikes).unwrap();
+        let mut staged = live.open_standby(reserved.clone().into()).unwrap();
+        for pair in &lookalikes {
+            staged.carry_over(out, pair.clone()).unwrap();
+            staged
+                .put(out, &Put::new([&pair.key[..], b"/only"].concat(), "old"), &NoLeases)
+                .unwrap();
+        }
+        backend.write(out).unwrap();
+
+        let live = open();
+        assert_eq!(staged.changed_revisions(&live).len(), 2 * lookalikes.len());
+        assert_eq!(staged.outdated_revisions(&live, reserved.end), []);
     }
 
     #[test]
