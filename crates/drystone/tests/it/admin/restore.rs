@@ -46,6 +46,19 @@ fn a_restore_keeps_locks_ends_watches_and_reaches_a_member_that_was_down() {
     site.assert_equal_hashes();
 }
 
+/// Regression: the plan's data exceeded gRPC's default limit for a response.
+#[test]
+fn a_restore_and_its_rollback_work_with_more_than_4_mib_of_roles() {
+    let site = Site::started(1, "");
+    site.ok("key=$(printf %0100000d 7); for n in $(seq 45); do ctl role add r$n; ctl role grant-permission r$n read $key; done");
+    site.ok("ctl put k old; ctl snapshot save s.db; ctl put k new");
+
+    site.ok("ctl cluster restore s.db -y");
+    assert_eq!(site.contents(), "k old");
+    site.ok("ctl cluster rollback -y");
+    assert_eq!(site.contents(), "k new");
+}
+
 #[test]
 fn an_interrupted_restore_changes_nothing_and_continues() {
     // One member's request limit makes the restore slow, and the short log makes that member need a snapshot.

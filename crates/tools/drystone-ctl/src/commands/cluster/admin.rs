@@ -6,6 +6,7 @@ use drystone_admin::survey::healthiest;
 use drystone_api::adminpb::{self as pb, admin_client::AdminClient};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
+use drystone_api::limits::RESPONSE_BYTES_MAX;
 use drystone_client::{Client, Code, Error, ErrorKind};
 use drystone_inspect::tenancy::persistently;
 use drystone_inspect::{Inspector, Progress};
@@ -26,7 +27,10 @@ pub(super) struct Admin {
 macro_rules! call {
     ($client:expr, $method:ident, $request:expr) => {
         $client.read_with("admin", $request, |to, request| async {
-            AdminClient::new(to).$method(request).await
+            AdminClient::new(to)
+                .max_decoding_message_size(RESPONSE_BYTES_MAX)
+                .$method(request)
+                .await
         })
     };
 }
