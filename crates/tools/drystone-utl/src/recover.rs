@@ -9,6 +9,7 @@ use drystone_admin::replace::how_to_add;
 use drystone_admin::restore::has_safe_switch;
 use drystone_admin::survey::{details, has_urls, label, labels};
 use drystone_api::adminpb::{Archived, ClusterSurvey, Member};
+use drystone_machine::FeatureLevel;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -97,10 +98,19 @@ fn how_to_regrow(before: &ClusterSurvey, after: &ClusterSurvey) -> String {
         return String::new();
     }
 
+    // Once it is alone, the survivor raises the feature level, and older members can no longer join.
+    let is_upgrading =
+        !after.is_mixed && FeatureLevel(before.feature_level) < FeatureLevel::SUPPORTED;
+    let upgrade = if is_upgrading {
+        "First upgrade the other members to this member's release.\n"
+    } else {
+        ""
+    };
+
     let is_recorded = |member: &&Member| after.former_members.iter().any(|it| it.id == member.id);
     if let Some(how) = how_to_add(after, missing.iter().all(is_recorded)) {
         return format!(
-            "Add the other members ({}) again, one at a time: {how}.\n",
+            "{upgrade}Add the other members ({}) again, one at a time: {how}.\n",
             labels(missing)
         );
     }
@@ -110,7 +120,7 @@ fn how_to_regrow(before: &ClusterSurvey, after: &ClusterSurvey) -> String {
             label(member)
         )
     }));
-    format!("Replace and start the other members, one at a time:\n{commands}")
+    format!("{upgrade}Replace and start the other members, one at a time:\n{commands}")
 }
 
 fn effect_on_clients(before: &ClusterSurvey, after: &ClusterSurvey) -> &'static str {
@@ -281,6 +291,18 @@ mod tests {
             assert!(!mixed.contains("--join") && !mixed.contains("replace"), "{mixed}");
         }
         assert_eq!(advice(&[1, 12, 13], removed, false), "");
+    }
+
+    #[test]
+    fn after_a_recovery_during_an_upgrade_the_others_must_be_upgraded_first() {
+        let newest = FeatureLevel::SUPPORTED.0;
+        for (feature_level, is_advised) in [(newest - 1, true), (newest, false)] {
+            let before = ClusterSurvey { feature_level, ..survey(&[1, 2, 3]) };
+            assert_eq!(
+                how_to_regrow(&before, &survey(&[1])).starts_with("First upgrade"),
+                is_advised
+            );
+        }
     }
 
     #[test]
