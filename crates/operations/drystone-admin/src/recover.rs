@@ -2,7 +2,9 @@
 
 use crate::quorum::{has_quorum, majority};
 use crate::restore::has_safe_switch;
-use crate::survey::{details, label, labels, require_space, runs_older_release, voters};
+use crate::survey::{
+    copy_bytes_max, details, label, labels, require_space, runs_older_release, voters,
+};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use drystone_machine::FeatureLevel;
 use drystone_machine::restore::check_level;
@@ -68,7 +70,7 @@ pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
     if let Some(it) = details(best).filter(|_| has_safe_switch(survey)) {
         require_space(
             "the recovery",
-            it.used_bytes.min(it.store_bytes),
+            it.used_bytes.min(copy_bytes_max(it)),
             &label(best),
             it.store_room_bytes,
         )

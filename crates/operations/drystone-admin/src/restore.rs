@@ -6,7 +6,7 @@
 )]
 
 use crate::source::Source;
-use crate::survey::{details, label, require_space};
+use crate::survey::{WAITING_FOR_DISK, copy_bytes_max, details, label, problem, require_space};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{
     Begin, ClusterSurvey, CopyKeys, Details, Empty, Kept, Member, RestoreStep, Restores, Staged,
@@ -89,8 +89,7 @@ impl Restore<'_> {
         let request_bytes = self.source.item_bytes_max as u64 + ENTRY_OVERHEAD_BYTES;
 
         let mut chunk_bytes = CHUNK_BYTES_MAX;
-        for (name, member) in survey.members.iter().filter_map(|it| Some((label(it), details(it)?)))
-        {
+        for (name, member) in measured_members(survey) {
             require_space("the restore", disk_bytes, &name, member.free_bytes)?;
             check_switch("the restore", plan, disk_bytes, survey, (&name, member))?;
             if member.max_request_bytes + drystone_machine::restore::REQUEST_SLACK_BYTES
@@ -157,6 +156,15 @@ impl Restore<'_> {
     }
 }
 
+/// The members whose free space is known. One whose file system hangs reports none, and the plan names it instead.
+fn measured_members(survey: &ClusterSurvey) -> impl Iterator<Item = (String, &Details)> {
+    survey.members.iter().filter_map(|member| {
+        let facts = details(member)?;
+        let is_unknown = facts.free_bytes == 0 && problem(member) == Some(WAITING_FOR_DISK);
+        (!is_unknown).then(|| (label(member), facts))
+    })
+}
+
 /// Fails if a member has no room for the copy that a rollback makes.
 pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept, plan: &Plan) -> Result<(), String> {
     let prepared = survey.restores.as_ref().and_then(unfinished_rollback);
@@ -164,10 +172,8 @@ pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept, plan: &Plan) -> Resul
         prepared.filter(|it| it.kept_revision == kept.revision).map_or(0, |it| it.copied_keys);
     let percent_left = 100 - (100 * copied / kept.keys.max(1)).min(100);
 
-    let members = survey.members.iter().filter(|_| has_safe_switch(survey));
-    members.filter_map(|it| Some((label(it), details(it)?))).try_for_each(|(name, member)| {
-        // The store's files are compressed, and contain the state.
-        let needed_bytes = kept.bytes.min(member.store_bytes) * percent_left / 100;
+    measured_members(survey).filter(|_| has_safe_switch(survey)).try_for_each(|(name, member)| {
+        let needed_bytes = kept.bytes.min(copy_bytes_max(member)) * percent_left / 100;
         check_switch("the rollback", plan, needed_bytes, survey, (&name, member))
     })
 }
@@ -193,7 +199,7 @@ fn check_switch(
     let copied_bytes = match FeatureLevel(survey.feature_level) {
         level if level < FeatureLevel::SAFE_SWITCH => return Ok(()),
         FeatureLevel::SAFE_SWITCH => plan.copied_bytes,
-        _ => plan.copied_bytes.min(member.store_bytes + earlier_bytes),
+        _ => plan.copied_bytes.min(copy_bytes_max(member) + earlier_bytes),
     };
     require_space(task, earlier_bytes + copied_bytes, name, member.store_room_bytes)
 }

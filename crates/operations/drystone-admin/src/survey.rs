@@ -53,7 +53,7 @@ pub fn problem(member: &Member) -> Option<&str> {
     }
 }
 
-pub(crate) fn is_waiting_for_disk(report: &Report) -> bool {
+pub fn is_waiting_for_disk(report: &Report) -> bool {
     report.problem == WAITING_FOR_DISK
         || report.details.as_ref().is_some_and(|it| it.wal_stalled_ms >= RESPONSE_MS_MAX)
 }
@@ -85,8 +85,8 @@ pub fn is_current(member: &Member) -> bool {
     member.report.as_ref().is_some_and(|report| report.is_current)
 }
 
-/// The survey to go by. A member that is behind may have an old membership, etcd's API shows no links, and a member
-/// that sees few healthy ones may be on the wrong side of a partition.
+/// The survey to go by. A member that is behind may have an old membership, etcd's API and Drystone 0.4 pass on no
+/// links or other newer facts, and a member that sees few healthy ones may be on the wrong side of a partition.
 pub fn healthiest<'a>(
     surveys: impl IntoIterator<Item = &'a ClusterSurvey>,
 ) -> Option<&'a ClusterSurvey> {
@@ -95,7 +95,7 @@ pub fn healthiest<'a>(
         let healthy = survey.members.iter().filter(|it| problem(it).is_none()).count();
         (
             own.is_some_and(is_current),
-            own.and_then(details).is_some(),
+            own.and_then(details).map(|it| !it.links.is_empty()),
             healthy,
             survey.feature_level,
         )
@@ -139,6 +139,12 @@ pub fn not_found(members: &[Member], text: &str) -> String {
 /// Whether the member responds without [`details`], as etcd and Drystone 0.2 do.
 pub(crate) fn runs_older_release(member: &Member) -> bool {
     member.report.is_some() && details(member).is_none()
+}
+
+/// The most that a copy of keys can add to a member's store, however large their values are. The store may hold similar
+/// values as one base and its deltas. A copy stores the first of them whole, and makes only the second a base.
+pub(crate) fn copy_bytes_max(member: &Details) -> u64 {
+    member.store_bytes.saturating_mul(2)
 }
 
 /// Fails if the member `name` has too little disk space for `task`.
