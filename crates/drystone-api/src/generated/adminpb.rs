@@ -224,6 +224,9 @@ pub struct Details {
     pub is_audit_failing: bool,
     #[prost(uint64, optional, tag = "47")]
     pub audit_gap_age_seconds: ::core::option::Option<u64>,
+    /// What backup_age_seconds can reach although nothing is wrong. It follows from --backup-interval.
+    #[prost(uint64, tag = "48")]
+    pub backup_usual_age_seconds: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Disk {

@@ -49,6 +49,7 @@ impl Surveyor {
             is_mixed_without_etcd: is_mixed && cluster.can_finish_migration.load(Ordering::Relaxed),
 
             backup_age_seconds: cluster.config.backup.as_ref().map(|_| backup_age.as_secs()),
+            backup_usual_age_seconds: backup.report.usual_lag.as_secs(),
             backup_error: backup.error,
             backup_gap_age_seconds: age_seconds(backup.report.gap_ms / 1_000),
             backup_image_overdue_seconds: backup.report.base_overdue.as_secs(),

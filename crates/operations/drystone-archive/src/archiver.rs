@@ -120,6 +120,9 @@ pub struct Report {
     /// The age of the newest state that is known to be restorable. On a follower it is zero only while
     /// its checks find in the archive what it has applied.
     pub lag: Duration,
+    /// What `lag` can reach although nothing is wrong: twice the time between the member's rounds or checks.
+    #[doc(hidden)]
+    pub usual_lag: Duration,
     /// On the leader, the timeline and the last entry of that state, while nothing is known to be wrong.
     pub restorable: Option<(u64, LogIndex)>,
     /// On the leader, when the newest image was made, in milliseconds since 1970.

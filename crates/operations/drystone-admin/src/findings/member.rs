@@ -67,7 +67,7 @@ fn independent_checks(facts: &Details, is_hung: bool) -> Vec<Outcome> {
         (OtherLineage, flag(facts.has_peers_of_other_lineage)),
         (MembersDiffer, flag(facts.has_differing_peers)),
         (MixedMode, flag(facts.is_mixed_without_etcd)),
-        check_backup(facts.backup_age_seconds.unwrap_or(0), &facts.backup_error),
+        check_backup(facts),
         (BackupGap, recently(facts.backup_gap_age_seconds)),
         (BackupImageOverdue, over(overdue_seconds, IMAGE_OVERDUE_SECONDS_MAX, format_seconds)),
         (AuditFailing, flag(facts.is_audit_failing)),
@@ -111,8 +111,10 @@ pub fn nearly_used_quota(used_bytes: u64, quota_bytes: u64) -> Option<String> {
     (quota_bytes > 0 && used_bytes > quota_bytes / 10 * 9).then(|| format_bytes(quota_bytes))
 }
 
-fn check_backup(age_seconds: u64, error: &str) -> Outcome {
-    if age_seconds > BACKUP_AGE_SECONDS_MAX {
+fn check_backup(facts: &Details) -> Outcome {
+    let age_seconds = facts.backup_age_seconds.unwrap_or(0);
+    let error = &facts.backup_error;
+    if age_seconds > BACKUP_AGE_SECONDS_MAX.max(facts.backup_usual_age_seconds) {
         let separator = if error.is_empty() { "" } else { ": " };
         (BackupBehind, Some(format!("{} behind{separator}{error}", format_seconds(age_seconds))))
     } else {

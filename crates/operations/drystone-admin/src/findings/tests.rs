@@ -1,6 +1,6 @@
 use super::*;
 use crate::quorum::can_stop;
-use crate::survey::combine;
+use crate::survey::{combine, healthiest};
 use crate::tests::{cluster, details};
 use drystone_api::adminpb::{Details, Disk, Link, MemoryHolder};
 
@@ -26,7 +26,7 @@ fn disks(sizes: [(u64, u64); 2]) -> Vec<Disk> {
 #[test]
 fn each_fact_has_its_finding_and_none_below_its_limit() {
     type Fact = fn(&mut Details, u64);
-    let facts: [(&str, u64, Fact); 13] = [
+    let facts: [(&str, u64, Fact); 14] = [
         ("wal_stalled 2, no_tolerance", 2_000, |it, n| it.wal_stalled_ms = n),
         ("apply_stalled 2", 5_000, |it, n| it.apply_stalled_ms = n),
         ("writes_stalled 2", 5_000, |it, n| it.commit_stalled_ms = n),
@@ -37,6 +37,9 @@ fn each_fact_has_its_finding_and_none_below_its_limit() {
         ("disk_low 2", 1, |it, n| it.disks = disks([((4 << 30) - n, 1 << 40), (50, 60)])),
         ("data_unconfirmed 2", 901, |it, n| it.unconfirmed_seconds = n),
         ("backup_behind 2", 301, |it, n| it.backup_age_seconds = Some(n)),
+        ("backup_behind 2", 1_441, |it, n| {
+            (it.backup_age_seconds, it.backup_usual_age_seconds) = (Some(n), 1_440);
+        }),
         ("backup_image_overdue 2", 21_601, |it, n| it.backup_image_overdue_seconds = n),
         ("repaired 2", 1, |it, n| it.repair_age_seconds = Some(86_400 - n)),
         ("memory_short 2", 1, |it, n| it.memory_holder = (n > 0).then(MemoryHolder::default)),
@@ -63,6 +66,17 @@ fn a_hung_disk_hides_its_symptoms_but_no_other_problem() {
     let text = "m3: a WAL sync has not finished for 4m58s. Check its disk";
     assert_eq!(findings(&survey)[0].text, text);
     assert!(can_stop(&survey, &survey.members[1]).unwrap_err().contains("waiting for its disk"));
+}
+
+/// Regression: the survey of a 0.4 member won, because it had dropped the facts that showed a problem.
+#[test]
+fn a_survey_with_the_newer_facts_is_preferred_to_one_without() {
+    let of_old_member = cluster("hhh");
+    let mut of_new_member = cluster("hhb");
+    details(&mut of_new_member, 0).links.push(Link::default());
+    for surveys in [[&of_old_member, &of_new_member], [&of_new_member, &of_old_member]] {
+        assert_eq!(healthiest(surveys), Some(&of_new_member));
+    }
 }
 
 #[test]

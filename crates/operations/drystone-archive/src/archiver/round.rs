@@ -117,7 +117,12 @@ impl<S: Source> Archiver<S> {
     pub(super) fn report(&self) -> Report {
         let now = self.source.now().steady_ms;
         let age_ms = now - self.restorable_ms;
-        let mut report = Report { lag: Duration::from_millis(age_ms), ..self.report };
+        let period = match self.role {
+            Role::Leader(_) => self.config.interval,
+            Role::Follower(_) => Duration::from_millis(self.schedule.check_period_ms()),
+        };
+        let usual_lag = period.saturating_mul(2);
+        let mut report = Report { lag: Duration::from_millis(age_ms), usual_lag, ..self.report };
         match (&self.role, self.position) {
             (Role::Leader(_), Some(position)) => {
                 report.base_ms = position.image.map_or(0, |image| image.time_ms);

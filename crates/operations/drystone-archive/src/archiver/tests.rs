@@ -227,6 +227,23 @@ async fn a_followers_lag_is_zero_only_while_it_finds_its_entries() {
     }
 }
 
+/// Regression: with a long interval, a follower that had just started was reported as behind.
+#[tokio::test(start_paused = true)]
+async fn the_lag_of_a_working_backup_is_never_more_than_usual() {
+    let bucket = Bucket::new(Rules::default());
+    let leader = Member::new(1);
+    let follower = leader.follower();
+    let _running = [&follower, &leader].map(|member| member.run(&bucket, config(3_600, 0)));
+    for _ in 0..20 {
+        write_for(&[&leader], 3).await;
+        for (member, period) in [(&leader, SECOND), (&follower, PERIOD)] {
+            let report = member.last_report();
+            assert_eq!(report.usual_lag, 2 * period);
+            assert!(report.lag <= report.usual_lag, "{report:?}");
+        }
+    }
+}
+
 /// Writes entries that leave the log before the archiver sees them.
 fn overrun(member: &Member) {
     (0..3).for_each(|_| member.write(8));
