@@ -6,6 +6,8 @@ use crate::member::snapshots::{room, room_beside_new_log};
 use drystone_api::adminpb as pb;
 use drystone_config::Listeners;
 use drystone_datadir::space::{disk_bytes, free_bytes, lacks_inodes};
+use drystone_metrics::{Registry, metric};
+use drystone_tls::Expiry;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -43,9 +45,18 @@ impl<T: Clone + Send + Sync + 'static> Probe<T> {
 
 impl Surveyor {
     /// The free space, the certificates and the last repair. `None` if the disk hangs.
+    ///
+    /// It also sets the metrics of the last two, so that a scrape does not have to read files itself.
     pub(super) async fn check_files(&self) -> Option<pb::Details> {
         let (layout, listeners) = (self.cluster.layout.clone(), self.listeners.clone());
+        let registry = self.cluster.metrics.registry.clone();
         let check = move || {
+            let repaired = layout.repairs().pop().unwrap_or_default();
+            let gauge = registry.gauge(metric!("drystone_repair_seconds"), &[]);
+            gauge.set(Duration::from_secs(repaired).as_secs_f64());
+            let certificate_seconds_left =
+                listeners.get().map(|it| check_certificates(it, &registry)).unwrap_or_default();
+
             let for_store = room(&layout).unwrap_or(0);
             let for_log = free_bytes(layout.wal()).unwrap_or(0);
             let disks = [(layout.member(), for_store), (layout.wal(), for_log)]
@@ -56,8 +67,8 @@ impl Surveyor {
                 disks: disks.into(),
                 store_room_bytes: for_store,
                 successor_room_bytes: room_beside_new_log(&layout, [0, 0]).ok(),
-                certificate_seconds_left: listeners.get().map(seconds_left).unwrap_or_default(),
-                repair_age_seconds: layout.repairs().pop().and_then(age_seconds),
+                certificate_seconds_left,
+                repair_age_seconds: age_seconds(repaired),
                 ..pb::Details::default()
             }
         };
@@ -65,12 +76,18 @@ impl Surveyor {
     }
 }
 
-fn seconds_left(listeners: &Listeners) -> BTreeMap<String, i64> {
-    let unix = |time: SystemTime| time.duration_since(UNIX_EPOCH).map_or(0, |it| it.as_secs());
-    BTreeMap::from_iter(listeners.expiries().into_iter().map(|(side, expiry)| {
-        let left = unix(expiry.at).cast_signed() - unix(SystemTime::now()).cast_signed();
-        (format!("{side} {}", expiry.of.replace('_', " ")), left)
-    }))
+/// The seconds that each certificate has left.
+fn check_certificates(listeners: &Listeners, registry: &Registry) -> BTreeMap<String, i64> {
+    let unix = |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now_seconds = unix(SystemTime::now()).as_secs().cast_signed();
+    let mut seconds_left = BTreeMap::new();
+    for (side, Expiry { of, at, .. }) in listeners.expiries() {
+        let name = metric!("drystone_certificate_expiry_seconds");
+        registry.gauge(name, &[&format!("{side}_{of}")]).set(unix(at).as_secs_f64());
+        let left = unix(at).as_secs().cast_signed() - now_seconds;
+        seconds_left.insert(format!("{side} {}", of.replace('_', " ")), left);
+    }
+    seconds_left
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use drystone_metrics::{Registry, metric};
 use drystone_observability::metrics::{peers, process};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Updates all sampled metrics. May take milliseconds, and reads small files.
+/// Updates all sampled metrics. May take milliseconds. Those that need files, which may hang, were set for the report.
 pub(super) fn sample(services: &Services, report: Report) {
     let metrics = &services.cluster.metrics;
     let registry = &*metrics.registry;
@@ -27,7 +27,6 @@ pub(super) fn sample(services: &Services, report: Report) {
             peers::sample(registry, services.cluster.member, &peer);
         }
     }
-    certificates(services, registry);
     process::sample(registry);
 }
 
@@ -119,23 +118,10 @@ fn member(cluster: &Cluster, registry: &Registry) {
     let refused = cluster.mismatches().len() as u64;
     number(registry, metric!("drystone_members_of_other_history"), refused);
     flag(registry, metric!("drystone_log_damaged"), cluster.integrity.is_log_damaged());
-    let repaired = cluster.layout.repairs().pop().unwrap_or_default();
-    number(registry, metric!("drystone_repair_seconds"), repaired);
     let quarantine = cluster.quarantine.get().map_or(0, |quarantine| quarantine.revision);
     flag(registry, metric!("drystone_digest_set_aside"), cluster.quarantine.get().is_some());
     let revision = u64::try_from(quarantine).unwrap_or_default();
     number(registry, metric!("drystone_digest_differing_revision"), revision);
-}
-
-fn certificates(services: &Services, registry: &Registry) {
-    let Some(listeners) = services.listeners.get() else { return };
-    for (endpoint, expiry) in listeners.expiries() {
-        let used = format!("{endpoint}_{}", expiry.of);
-        let ends = expiry.at.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        registry
-            .gauge(metric!("drystone_certificate_expiry_seconds"), &[&used])
-            .set(ends.as_secs_f64());
-    }
 }
 
 fn raft(proposer: &Proposer, registry: &Registry) {
