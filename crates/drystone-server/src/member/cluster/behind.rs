@@ -60,7 +60,13 @@ impl Cluster {
             return;
         }
 
-        let arrived = self.transport.get().map_or(0, |it| it.large_message_bytes());
+        // What arrives is no progress if the member cannot write or apply what it has already.
+        let stalled = *self.raft.stalled_ticks.lock();
+        let is_hung = self.time_of_ticks(stalled.log.max(stalled.apply)) >= EVIDENCE_MAX;
+        let arrived = match self.transport.get() {
+            Some(transport) if !is_hung => transport.large_message_bytes(),
+            _ => 0,
+        };
         let partial = [self.view().apply_progress.load(Ordering::Relaxed), arrived];
         let own = Own { applied: self.applied.index(), partial };
         self.behind.lock().observe(revision, own, self.now(), self.config.request_timeout());
