@@ -6,6 +6,9 @@ use drystone_api::health::{HealthCheckRequest, health_client::HealthClient};
 use drystone_process::{Process, Signal, awaited};
 use std::process::Command;
 
+const CURL: &str =
+    "curl -sm 20 --noproxy '*' --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY";
+
 impl Site {
     /// Waits for a finding, and returns its message.
     fn finding(&self, name: &str) -> String {
@@ -21,17 +24,21 @@ impl Site {
 
     fn wait_for_metric(&self, n: u8, finding: &str) {
         self.eventually(&format!(
-            "curl -s --noproxy '*' --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY \
-             https://{}/metrics | grep '^drystone_finding{{finding=\"{finding}\".* 1$'",
+            "{CURL} https://{}/metrics | grep '^drystone_finding{{finding=\"{finding}\".* 1$'",
             self.address(n)
         ));
     }
 
     /// Makes every sync of a member hang, until the returned process ends.
     fn hang_disk(&self, n: u8) -> Process {
-        let (pid, syncs) = (self.running[&n].pid(), "fsync,fdatasync");
+        self.hang(n, "fsync,fdatasync", "")
+    }
+
+    /// The same for any system calls, with further flags for strace.
+    fn hang(&self, n: u8, calls: &str, flags: &str) -> Process {
+        let pid = self.running[&n].pid();
         let script = format!(
-            "exec strace -f -o /dev/null -p {pid} -e trace={syncs} -e inject={syncs}:delay_enter=600s"
+            "exec strace -f -o /dev/null -p {pid} {flags} -e trace={calls} -e inject={calls}:delay_enter=600s"
         );
         let mut tracer = self.spawn(&format!("strace{n}"), &script);
         let log = self.path(&format!("strace{n}.log"));
@@ -95,19 +102,61 @@ async fn clients_leave_a_member_that_is_left_behind_but_not_a_stalled_cluster() 
 
     // While nobody commits, there is no better member to go to.
     let tracers = [2, 3].map(|n| site.hang_disk(n));
+    // Large values keep arriving at the hung member, which is no progress.
+    let put = "head -c 100000 /dev/zero | tr '\\0' w | ctl put k";
     let _writer = site
-        .spawn("writer", "first; for n in $(seq 2000); do ctl put k w || true; sleep 0.3; done");
+        .spawn("writer", &format!("first; for n in $(seq 2000); do {put} || true; sleep 1; done"));
     site.eventually("ctl cluster status | grep 'no write has been committed for [1-9][0-9]s'");
     assert_eq!(watch.ended(), None);
 
     let [mut second, mut third] = tracers;
     second.end(Signal::KILL);
+    let revision = site.revision();
     assert_eq!(next_status().await, ServingStatus::NotServing);
+    assert!(site.revision() < revision + 60, "it must not take until the leader stops sending");
     watch.wait_for_end();
     assert!(watch.log().contains("no leader"), "{}", watch.log());
 
     third.end(Signal::KILL);
     assert_eq!(next_status().await, ServingStatus::Serving);
+}
+
+/// Regression: it logged in at every endpoint for each poll, which costs a degraded cluster a password hash each time.
+#[test]
+fn a_waiting_can_stop_logs_in_once_and_a_wrong_password_is_named() {
+    let mut site = Site::started(3, "--bcrypt-cost 4");
+    site.ok("ctl user add alice:secret; ctl user grant-role alice root");
+    site.kill(3);
+    site.wait_for_voters(2);
+
+    let [first, second] = [1, 2].map(|n| site.address(n));
+    let alice = format!("--endpoints https://{first},https://{second} --user alice");
+    site.fails(
+        &format!("ctl member can-stop m1 --wait --wait-timeout 5s {alice}:secret"),
+        "cannot stop m1",
+    );
+    let logins = site.ok(&format!(
+        "{CURL} https://{first}/metrics https://{second}/metrics | \
+         awk '/^grpc_server_started_total.*Authenticate/ {{ sum += $NF }} END {{ print sum }}'"
+    ));
+    assert!((1..=8).contains(&logins.trim().parse().unwrap()), "{logins}");
+
+    site.fails(&format!("ctl cluster status {alice}:wrong"), "because the request was denied");
+}
+
+#[test]
+fn a_scrape_reads_no_file_while_the_file_system_hangs() {
+    if !can_trace() {
+        return;
+    }
+    let site = Site::started(3, "");
+    site.eventually("ctl move-leader m1 && ctl cluster status");
+
+    // The member names its files through the descriptor of its directory.
+    let paths =
+        String::from_iter((3..100).map(|fd| format!(" -P /proc/self/fd/{fd}/repairs.json")));
+    let _tracer = site.hang(3, "openat", &paths);
+    site.wait_for_metric(3, "wal_stalled");
 }
 
 #[test]

@@ -54,7 +54,7 @@ impl<'a, 'b> Task<'a, 'b> {
     async fn connect_for_change(&mut self) -> Result<Admin, Failure> {
         let endpoints = self.context.endpoints(&self.settings).await?;
         if endpoints.len() > 1 {
-            self.wait(status::ask_one_cluster(&self.settings.clone(), endpoints)).await?;
+            self.wait(status::Endpoints::new(&self.settings, endpoints).ask_one_cluster()).await?;
         }
         self.connect().await
     }

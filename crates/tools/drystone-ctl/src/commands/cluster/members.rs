@@ -2,7 +2,7 @@
 
 use super::Task;
 use super::admin::{Admin, POLL_INTERVAL, explain, try_survey};
-use super::status::{ask_one_cluster, healthiest};
+use super::status::{Endpoints, healthiest};
 use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -61,6 +61,7 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
     let admin = if data_dir.is_empty() { Some(task.connect().await?) } else { None };
     let settings = task.settings.clone();
     let endpoints = if admin.is_some() { task.context.endpoints(&settings).await? } else { vec![] };
+    let endpoints = Endpoints::new(&settings, endpoints);
 
     // Waiting is pointless in a cluster that is too small, unless it is about to get a member back.
     let began = Instant::now();
@@ -73,7 +74,7 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
 
     let check = || async {
         let survey = if let Some(admin) = &admin {
-            let responses = match ask_one_cluster(&settings, endpoints.clone()).await {
+            let responses = match endpoints.ask_one_cluster().await {
                 Ok(responses) => responses,
                 Err(split) => return Ok(Err(split.message)),
             };

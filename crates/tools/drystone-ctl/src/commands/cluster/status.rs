@@ -16,10 +16,13 @@ use drystone_admin::quorum::{failures_tolerated, has_quorum};
 use drystone_admin::restore::unfinished_rollback;
 use drystone_admin::survey::{self, cluster_id, details, is_leader, label, problem, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
+use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::MemberListRequest;
+use drystone_client::Client;
 use drystone_go::format_bytes;
 use serde_json::{Value, json};
 use std::path::Path;
+use tokio::sync::OnceCell;
 
 const NO_RESPONSE: &str = "the state of the cluster is unknown: see the warnings below. If the \
                            cluster has lost quorum, logins fail and restarted members do not \
@@ -50,7 +53,8 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
 
     let responses = if data_dir.is_empty() {
         let endpoints = task.context.endpoints(&task.settings).await?;
-        task.wait(ask_each(&task.settings.clone(), endpoints)).await?
+        let endpoints = Endpoints::new(&task.settings, endpoints);
+        task.wait(async { Ok::<_, Failure>(endpoints.ask_each().await) }).await?
     } else {
         vec![(
             data_dir.clone(),
@@ -85,28 +89,12 @@ pub(super) fn healthiest(responses: &[Response]) -> Option<&ClusterSurvey> {
     survey::healthiest(surveys(responses))
 }
 
-/// Fails if the endpoints belong to several clusters.
-pub(super) async fn ask_one_cluster(
-    settings: &Settings,
-    endpoints: Vec<String>,
-) -> Result<Vec<Response>, Failure> {
-    let responses = ask_each(settings, endpoints).await?;
-    let mut found =
-        responses.iter().filter_map(|response| check_endpoint(healthiest(&responses), response));
-    match found.find(|it| it.check == Check::SeparateCluster) {
-        Some(Finding { text, .. }) => {
-            Err(format!("all --endpoints must belong to one cluster: {text}").into())
-        }
-        None => Ok(responses),
-    }
-}
-
 /// An endpoint whose member is up to date.
 pub(crate) async fn pick_endpoint(
     settings: &Settings,
     endpoints: Vec<String>,
 ) -> Result<String, Failure> {
-    let responses = ask_one_cluster(settings, endpoints).await?;
+    let responses = Endpoints::new(settings, endpoints).ask_one_cluster().await?;
     // The survey that an etcd endpoint gives may be another member's.
     let is_healthy = |(endpoint, survey): &&Response| {
         let own = survey.as_ref().ok().and_then(survey::surveyor);
@@ -137,36 +125,73 @@ pub(crate) async fn pick_endpoint(
     .into())
 }
 
-/// Each endpoint is asked, because they may not belong to one cluster.
-async fn ask_each(settings: &Settings, endpoints: Vec<String>) -> Result<Vec<Response>, Failure> {
-    let settings = &settings.clone().without_retries().reporting_to(Connections::default());
-    // A learner takes no login, but accepts a token from another member.
-    let token = &settings.client(&endpoints).await.ok().and_then(|client| client.token());
+/// The endpoints of a command. They keep their clients, so that a command that waits does not log in again and again.
+pub(super) struct Endpoints {
+    settings: Settings,
+    urls: Vec<String>,
+    /// Each with the record of its connection errors.
+    clients: Vec<OnceCell<(Client, Connections)>>,
+    any: OnceCell<Client>,
+}
 
-    let responses = endpoints.iter().map(|endpoint| async move {
-        let connections = Connections::default();
-        let settings = settings.clone().reporting_to(connections.clone());
-        let one = std::slice::from_ref(endpoint);
-        let client = match settings.client(one).await {
-            Err(_) if token.is_some() => {
-                settings.clone().with_token(token.clone()).client(one).await
+impl Endpoints {
+    pub(super) fn new(settings: &Settings, urls: Vec<String>) -> Self {
+        let settings = settings.clone().without_retries().reporting_to(Connections::default());
+        let clients = urls.iter().map(|_| OnceCell::new()).collect();
+        Self { settings, urls, clients, any: OnceCell::new() }
+    }
+
+    /// Fails if the endpoints belong to several clusters.
+    pub(super) async fn ask_one_cluster(&self) -> Result<Vec<Response>, Failure> {
+        let responses = self.ask_each().await;
+        let mut found = responses
+            .iter()
+            .filter_map(|response| check_endpoint(healthiest(&responses), response));
+        match found.find(|it| it.check == Check::SeparateCluster) {
+            Some(Finding { text, .. }) => {
+                Err(format!("all --endpoints must belong to one cluster: {text}").into())
             }
-            client => client,
-        };
-        let survey = match client {
-            Ok(client) => try_survey(&client)
-                .await
-                .map_err(|error| NoSurvey { is_denied: is_denied(&error), error: explain(error) }),
-            Err(failure) => Err(failure.message.into()),
-        };
+            None => Ok(responses),
+        }
+    }
 
-        // A connection error says more than the timeout that it causes.
-        (
-            endpoint.clone(),
-            survey.map_err(|error| connections.errors().pop().map_or(error, NoSurvey::from)),
-        )
-    });
-    Ok(futures::future::join_all(responses).await)
+    /// Each endpoint is asked, because they may not belong to one cluster.
+    async fn ask_each(&self) -> Vec<Response> {
+        // A learner takes no login, but accepts a token from another member.
+        let any = self.any.get_or_try_init(|| self.settings.client(&self.urls)).await;
+        let token = &any.ok().and_then(Client::token);
+
+        let responses = self.urls.iter().zip(&self.clients).map(async |(url, kept)| {
+            let new = Connections::default();
+            let settings = self.settings.clone().reporting_to(new.clone());
+            let one = std::slice::from_ref(url);
+            let log_in = async || settings.client(one).await.map(|client| (client, new.clone()));
+            let (client, connections) = match kept.get_or_try_init(log_in).await {
+                Ok((client, connections)) => (Ok(client.clone()), connections),
+                Err(_) if token.is_some() => {
+                    (settings.with_token(token.clone()).client(one).await, &new)
+                }
+                Err(failure) => (Err(failure), &new),
+            };
+            let survey = match client {
+                Ok(client) => try_survey(&client).await.map_err(|error| NoSurvey {
+                    is_denied: is_denied(&error),
+                    error: explain(error),
+                }),
+                Err(Failure { message, .. }) => Err(NoSurvey {
+                    is_denied: message == EtcdError::AuthFailed.message(),
+                    error: message,
+                }),
+            };
+
+            // A connection error says more than the timeout that it causes.
+            (
+                url.clone(),
+                survey.map_err(|error| connections.errors().pop().map_or(error, NoSurvey::from)),
+            )
+        });
+        futures::future::join_all(responses).await
+    }
 }
 
 fn check_endpoint(
