@@ -6,7 +6,7 @@ use crate::{Program, free_ports};
 use anyhow::{Context as _, bail};
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_client::{Client, Config, Pair, TlsSettings};
-use drystone_process::Process;
+use drystone_process::{Process, Signal};
 use drystone_tls::testing::{Authority, Order, write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -175,6 +175,13 @@ impl SecureCluster {
     /// Kills member `n`.
     pub fn kill(&mut self, n: usize) {
         self.children[n] = None;
+    }
+
+    /// Stops member `n` gracefully, if it runs. Blocks until it has ended.
+    pub fn terminate(&mut self, n: usize) {
+        if let Some(mut child) = self.children[n].take() {
+            child.end(Signal::TERM);
+        }
     }
 
     fn log(&self, n: usize) -> PathBuf {

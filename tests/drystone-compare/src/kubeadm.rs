@@ -22,16 +22,25 @@ pub(super) struct Shape {
     pub(super) rate: u32,
     /// Reads of the current revision per second. API servers that send them watch without `prev_kv`.
     pub(super) gets: u32,
+    pub(super) is_encrypted: bool,
     pub(super) duration: Duration,
+    pub(super) compaction_interval: Duration,
+    /// Updates of pods before the measurement, which the first compaction removes.
+    pub(super) history: u32,
 }
 
 /// What one server used. CPU time is that of all members, and memory is that of the largest one.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Costs {
+    pub(super) created_pod: Measure,
     pub(super) write: Measure,
+    /// From a write to its event, in ms.
+    pub(super) event_p99: Measure,
     pub(super) listed_pod: Measure,
     pub(super) resident: Measure,
     pub(super) anonymous: Measure,
+    /// One member's files without its WAL, in MB.
+    pub(super) store: Measure,
 }
 
 pub(super) async fn run(
@@ -40,17 +49,23 @@ pub(super) async fn run(
     driver: &Driver,
     notes: &mut Vec<String>,
 ) -> anyhow::Result<Costs> {
-    let Shape { pods, nodes, rate, gets, duration } = shape;
-    let cluster = SecureCluster::start(program, 3, &Authority::new("bench"), &FLAGS).await?;
-    let phase = async |args: &str| {
-        measure(&cluster, driver, &format!("pods {args} --keys {pods} --nodes {nodes}")).await
-    };
-    phase("fill").await?;
+    let Shape { pods, nodes, rate, gets, is_encrypted, duration, compaction_interval, history } =
+        shape;
+    let mut cluster = SecureCluster::start(program, 3, &Authority::new("bench"), &FLAGS).await?;
+    let objects =
+        format!("--keys {pods} --nodes {nodes} {}", if is_encrypted { "--encrypted" } else { "" });
+    let phase =
+        async |args: &str| measure(&cluster, driver, &format!("pods {args} {objects}")).await;
+    let (time, _) = phase("fill").await?;
+    let created_pod = Measure::of(time.as_secs_f64() * 1e6 / f64::from(pods));
+    if history > 0 {
+        phase(&format!("update --total {history} --watchers 0 --no-leases")).await?;
+    }
 
     // A client waits for its turn before it sees the end of the run.
     let clients = rate.min(64);
-    let millis = duration.as_millis();
-    let timing = format!("--duration {millis}ms --compact-every {}ms", millis * 2 / 5);
+    let [duration_ms, interval_ms] = [duration, compaction_interval].map(|it| it.as_millis());
+    let timing = format!("--duration {duration_ms}ms --compact-every {interval_ms}ms");
     let reads = if gets > 0 { format!("--gets {gets} --no-prev-kv") } else { String::new() };
     let (time, report) =
         phase(&format!("update --rate {rate} --clients {clients} {timing} {reads}")).await?;
@@ -68,11 +83,11 @@ pub(super) async fn run(
 
     let resident = largest(&cluster, |pid| Some(process::memory(pid).now))?;
     let anonymous = largest(&cluster, process::anonymous_bytes)?;
+    let event_p99 = Measure::of(number(&report, "/updates/events/latency_us/p99")? / 1e3);
     notes.push(format!(
-        "{}, three members with {pods} pods: the p99 from a write to its event was {:.1} ms. \
-         A member read up to {:.0} MB that were not in the page cache.",
+        "{}, three members with {pods} pods: a member read up to {:.0} MB that were not in the page \
+         cache.",
         program.title(),
-        number(&report, "/updates/events/latency_us/p99")? / 1e3,
         largest(&cluster, process::uncached_bytes).map_or(f64::NAN, |it| it.cost),
     ));
 
@@ -80,7 +95,12 @@ pub(super) async fn run(
     let listed = number(&report, "/load/items")?;
     ensure!(listed == f64::from(pods), "the list has {listed} of {pods} pods");
     let listed_pod = Measure::of(time.as_secs_f64() * 1e6 / listed);
-    Ok(Costs { write, listed_pod, resident, anonymous })
+
+    // A member that stops writes out its buffers.
+    cluster.terminate(0);
+    let [all, wal] = ["m0", "m0/member/wal"].map(|dir| process::bytes_below(&cluster.path(dir)));
+    let store = Measure::of((all - wal) as f64 / 1e6);
+    Ok(Costs { created_pod, write, event_p99, listed_pod, resident, anonymous, store })
 }
 
 /// Runs the load generator. The CPU time includes the work that the members leave for later.

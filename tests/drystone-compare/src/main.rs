@@ -73,7 +73,7 @@ struct Args {
     /// Use fewer keys and shorter runs: a smoke test, not a measurement.
     #[arg(long)]
     quick: bool,
-    /// Number of runs of each workload on each server; the median is reported.
+    /// Number of runs of each workload on each server. The median is reported, with the range of the ratios.
     #[arg(long, default_value_t = 1)]
     rounds: usize,
     /// Run only workloads whose names contain this; `failover` is the table of failures.
@@ -151,8 +151,9 @@ async fn run(args: Args) -> anyhow::Result<String> {
             rounds.push(run.await.context(name)?);
         }
         for (row, target) in workload.targets.iter().enumerate() {
-            let median = |side: usize| Measure::median(rounds.iter().map(|round| round[side][row]));
-            table.add(*target, median(0), median(1));
+            let rounds =
+                Vec::from_iter(rounds.iter().map(|[ours, theirs]| [ours[row], theirs[row]]));
+            table.add(*target, &rounds);
         }
     }
     Ok(match args.delay.as_millis() {

@@ -12,13 +12,23 @@ pub(super) struct Target {
     pub(super) goal: f64,
 }
 
+#[derive(Clone, Debug)]
+struct Row {
+    target: Target,
+    /// The medians of all rounds.
+    ours: Measure,
+    theirs: Measure,
+    /// The ratio in each round, ascending.
+    ratios: Vec<f64>,
+}
+
 /// All rows with both measurements; [`fmt::Display`] prints markdown.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     ours: String,
     theirs: String,
     quick: bool,
-    rows: Vec<(Target, Measure, Measure)>,
+    rows: Vec<Row>,
     /// Sentences below the table, for figures that have no floor.
     pub(super) notes: Vec<String>,
 }
@@ -28,14 +38,18 @@ impl Table {
         Table { ours, theirs, quick, rows: Vec::new(), notes: Vec::new() }
     }
 
-    pub(super) fn add(&mut self, target: Target, ours: Measure, theirs: Measure) {
-        self.rows.push((target, ours, theirs));
+    /// Adds a row, from our measurement and theirs in each round.
+    pub(super) fn add(&mut self, target: Target, rounds: &[[Measure; 2]]) {
+        let [ours, theirs] = [0, 1].map(|side| Measure::median(rounds.iter().map(|it| it[side])));
+        let mut ratios = Vec::from_iter(rounds.iter().map(|[ours, theirs]| ratio(ours, theirs)));
+        ratios.sort_by(f64::total_cmp);
+        self.rows.push(Row { target, ours, theirs, ratios });
     }
 
     /// Describes the missed floors, higher latencies, and errors.
     pub(super) fn missed(&self) -> Vec<String> {
         let mut missed = Vec::new();
-        for (Target { name, floor, .. }, ours, theirs) in &self.rows {
+        for Row { target: Target { name, floor, .. }, ours, theirs, .. } in &self.rows {
             let ratio = ratio(ours, theirs);
             let faults = [
                 (ratio > *floor, format!("{ratio:.3}, not {floor}")),
@@ -76,16 +90,20 @@ impl fmt::Display for Table {
             "\n| workload | ops/s | p50 ms | p99 ms | cost | ratio | floor | goal | reached |"
         )?;
         writeln!(f, "|---|---|---|---|---|---|---|---|---|")?;
-        for (Target { name, unit, floor, goal }, ours, theirs) in &self.rows {
+        for Row { target: Target { name, unit, floor, goal }, ours, theirs, ratios } in &self.rows {
             let ratio = ratio(ours, theirs);
             let reached = match () {
                 () if ratio <= *goal => "goal",
                 () if ratio <= *floor => "floor",
                 () => "no",
             };
+            let range = match ratios[..] {
+                [lowest, .., highest] => format!(" ({lowest:.3} to {highest:.3})"),
+                _ => String::new(),
+            };
             writeln!(
                 f,
-                "| {name} | {} | {} | {} | {} {unit} | **{ratio:.3}** | {floor} | {goal} | {reached} |",
+                "| {name} | {} | {} | {} | {} {unit} | **{ratio:.3}**{range} | {floor} | {goal} | {reached} |",
                 both(ours.per_second, theirs.per_second),
                 both(ours.p50_us / 1e3, theirs.p50_us / 1e3),
                 both(ours.p99_us / 1e3, theirs.p99_us / 1e3),

@@ -43,16 +43,34 @@ fn the_table_lists_missed_floors() {
     let theirs = Measure { cost: 100.0, p50_us: 5.0, p99_us: 50.0, ..Measure::default() };
     let good = Measure { cost: 30.0, p99_us: 40.0, ..theirs };
     let mut table = Table::new("ours".into(), "theirs".into(), true);
-    table.add(put, good, theirs);
+    table.add(put, &[[good, theirs]]);
     assert_eq!(table.missed(), [] as [&str; 0]);
     let text = table.to_string();
     assert!(text.contains("| **0.300** | 0.3 | 0.2 | floor |"), "{text}");
-    table.add(put, Measure { cost: 31.0, ..good }, theirs);
-    table.add(put, Measure { p50_us: 6.0, ..good }, theirs);
-    table.add(put, Measure { p99_us: 51.0, ..good }, theirs);
-    table.add(put, Measure { errors: 1.0, ..good }, theirs);
-    table.add(put, Measure::of(0.0), Measure::of(0.0));
+    table.add(put, &[[Measure { cost: 31.0, ..good }, theirs]]);
+    table.add(put, &[[Measure { p50_us: 6.0, ..good }, theirs]]);
+    table.add(put, &[[Measure { p99_us: 51.0, ..good }, theirs]]);
+    table.add(put, &[[Measure { errors: 1.0, ..good }, theirs]]);
+    table.add(put, &[[Measure::of(0.0), Measure::of(0.0)]]);
     assert_eq!(table.missed().len(), 5);
+}
+
+#[test]
+fn several_rounds_give_the_range_of_their_ratios() {
+    let put = Target { name: "put", unit: "CPU µs", floor: 0.3, goal: 0.2 };
+    let mut table = Table::new("ours".into(), "theirs".into(), true);
+    table.add(put, &[[3.0, 10.0], [1.0, 20.0], [2.0, 8.0]].map(|round| round.map(Measure::of)));
+    let text = table.to_string();
+    assert!(text.contains("| 2.00 / 10.0 CPU µs | **0.200** (0.050 to 0.300) |"), "{text}");
+}
+
+#[test]
+fn a_long_workload_runs_only_if_it_is_named() {
+    let runs = |only| {
+        let mut selected = workloads::all(true).into_iter().filter(|it| it.is_named(only));
+        selected.any(|it| it.targets[0].name.starts_with("five minutes"))
+    };
+    assert_eq!(["", "TLS", "five minutes"].map(runs), [false, false, true]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The workloads of the table.
 
 use super::driver::{Driver, Measure, pid};
-use super::kubeadm::Shape;
+use super::kubeadm::{Costs, Shape};
 use super::latencies::Turns;
 use super::table::Target;
 use super::{busiest_thread, bytes_read, compaction, idle, kubeadm, launch, pods};
@@ -26,7 +26,12 @@ pub(super) struct Workload {
     seconds: u32,
     /// How often a load or a compaction is measured. The median is reported.
     turns: usize,
+    /// Whether it takes so long that it runs only if `--only` gives the beginning of its name.
+    is_optional: bool,
 }
+
+/// Picks one row's figure.
+type Figure = fn(&Costs) -> Measure;
 
 #[derive(Debug)]
 enum Kind {
@@ -35,12 +40,8 @@ enum Kind {
         members: usize,
         loads: Vec<String>,
     },
-    /// CPU time per write and per listed pod.
-    Kubeadm(Shape),
-    /// CPU time per write, including that of the reads beside it.
-    Reads(Shape),
-    /// CPU time per write, and memory.
-    Quiet(Shape),
+    /// Three members with TLS, and a figure for each row.
+    Kubeadm(Shape, Vec<Figure>),
     ManyKeys {
         keys: u32,
     },
@@ -71,33 +72,103 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
         kind,
         seconds,
         turns: TURNS,
+        is_optional: false,
     };
     let loads = |members, rows: &[(Target, &str)]| {
         let rows = rows.iter().map(|(target, load)| (*target, format!("{load} --keys {keys}")));
-        let (targets, loads) = rows.unzip();
-        Workload { targets, kind: Kind::Loads { members, loads }, seconds, turns: TURNS }
+        let (targets, loads): (Vec<_>, _) = rows.unzip();
+        workload(Kind::Loads { members, loads }, &targets)
     };
+    let cluster = |shape, rows: &[(Target, Figure)]| {
+        let (targets, figures): (Vec<_>, _) = rows.iter().copied().unzip();
+        workload(Kind::Kubeadm(shape, figures), &targets)
+    };
+    // These rows must only be no worse than etcd's.
+    let level = |name, unit| other(name, unit, 1.0, 1.0);
     let watch = "watch --watchers 1000 --clients 4 --connections 16 --total 2000 --streams";
     let period = Duration::from_secs(seconds.into());
     let pods = if quick { 1_000 } else { 30_000 };
-    let kubeadm = Shape { pods, nodes: 1_500, rate: 150, gets: 0, duration: 4 * period };
+    let kubeadm = Shape {
+        pods,
+        nodes: 1_500,
+        rate: 150,
+        gets: 0,
+        is_encrypted: false,
+        duration: 4 * period,
+        compaction_interval: 8 * period / 5,
+        history: 0,
+    };
+    let small = Shape {
+        pods: 500,
+        nodes: 80,
+        rate: 2,
+        duration: 12 * period,
+        compaction_interval: 24 * period / 5,
+        ..kubeadm
+    };
+    // Kubernetes compacts every five minutes. The run ends when its one compaction is surely over.
+    let steady = Shape {
+        duration: 66 * period,
+        compaction_interval: 60 * period,
+        history: 60 * seconds * kubeadm.rate,
+        ..kubeadm
+    };
     vec![
-        workload(
-            Kind::Kubeadm(kubeadm),
-            &[cpu("kubeadm, TLS: write", 0.4, 0.25), cpu("kubeadm, TLS: listed pod", 0.5, 0.25)],
-        ),
-        workload(
-            Kind::Reads(Shape { gets: 1_000, ..kubeadm }),
-            &[cpu("1,000 reads per second, TLS: write, with its reads", 0.65, 0.4)],
-        ),
-        workload(
-            Kind::Quiet(Shape { pods: 500, nodes: 80, rate: 2, gets: 0, duration: 12 * period }),
+        cluster(
+            kubeadm,
             &[
-                cpu("small cluster, TLS: write, with idle time", 0.38, 0.2),
-                other("small cluster, TLS: resident memory", "MB", 0.75, 0.4),
-                other("small cluster, TLS: anonymous memory", "MB", 0.75, 0.4),
+                (cpu("kubeadm, TLS: write", 0.4, 0.25), |it| it.write),
+                (cpu("kubeadm, TLS: listed pod", 0.5, 0.25), |it| it.listed_pod),
+                (level("kubeadm, TLS: created pod", "CPU µs"), |it| it.created_pod),
+                (level("kubeadm, TLS: anonymous memory", "MB"), |it| it.anonymous),
+                (level("kubeadm, TLS: store", "MB"), |it| it.store),
             ],
         ),
+        cluster(
+            Shape { gets: 1_000, ..kubeadm },
+            &[(cpu("1,000 reads per second, TLS: write, with its reads", 0.65, 0.4), |it| {
+                it.write
+            })],
+        ),
+        cluster(
+            small,
+            &[
+                (cpu("small cluster, TLS: write, with idle time", 0.38, 0.2), |it| it.write),
+                (other("small cluster, TLS: resident memory", "MB", 0.75, 0.4), |it| it.resident),
+                (other("small cluster, TLS: anonymous memory", "MB", 0.75, 0.4), |it| it.anonymous),
+                (level("small cluster, TLS: p99 of events", "ms"), |it| it.event_p99),
+            ],
+        ),
+        cluster(
+            Shape { is_encrypted: true, ..kubeadm },
+            &[
+                (level("encrypted, TLS: write", "CPU µs"), |it| it.write),
+                (level("encrypted, TLS: listed pod", "CPU µs"), |it| it.listed_pod),
+                (level("encrypted, TLS: created pod", "CPU µs"), |it| it.created_pod),
+                (level("encrypted, TLS: anonymous memory", "MB"), |it| it.anonymous),
+                (level("encrypted, TLS: store", "MB"), |it| it.store),
+            ],
+        )
+        .optional(),
+        cluster(
+            Shape { pods: 10 * pods, ..kubeadm },
+            &[
+                (level("large cluster, TLS: write", "CPU µs"), |it| it.write),
+                (level("large cluster, TLS: listed pod", "CPU µs"), |it| it.listed_pod),
+                (level("large cluster, TLS: created pod", "CPU µs"), |it| it.created_pod),
+                (level("large cluster, TLS: anonymous memory", "MB"), |it| it.anonymous),
+                (level("large cluster, TLS: store", "MB"), |it| it.store),
+            ],
+        )
+        .optional(),
+        cluster(
+            steady,
+            &[
+                (level("five minutes, TLS: write", "CPU µs"), |it| it.write),
+                (level("five minutes, TLS: p99 of events", "ms"), |it| it.event_p99),
+            ],
+        )
+        .optional(),
         workload(
             Kind::Pods { pods: if quick { pods::PODS / 40 } else { pods::PODS } },
             &[
@@ -174,21 +245,28 @@ impl Workload {
         Self { turns, ..self }
     }
 
+    fn optional(self) -> Self {
+        Self { is_optional: true, ..self }
+    }
+
     /// Whether `--only` with this text selects it. That includes the names of the rows that it has replaced.
     pub(super) fn is_named(&self, part: &str) -> bool {
-        let former: &[&str] = match self.kind {
-            Kind::Pods { .. } => &["Kubernetes' mix", "Kubernetes, 100,000 nodes: p99"],
-            Kind::Kubeadm(_) => {
+        let former: &[&str] = match self.targets[0].name {
+            "pods: fill" => &["Kubernetes' mix", "Kubernetes, 100,000 nodes: p99"],
+            "kubeadm, TLS: write" => {
                 &["put, TLS, port for gRPC only", "point read, TLS, port for gRPC only"]
             }
-            Kind::Quiet(_) => &["three members, 100 puts a second: memory"],
+            "small cluster, TLS: write, with idle time" => {
+                &["three members, 100 puts a second: memory"]
+            }
+            name if self.is_optional => return !part.is_empty() && name.starts_with(part),
             _ => &[],
         };
         self.targets.iter().map(|it| &it.name).chain(former).any(|name| name.contains(part))
     }
 
     pub(super) fn needs_pods(&self) -> bool {
-        matches!(self.kind, Kind::Pods { .. } | Kind::Kubeadm(_) | Kind::Reads(_) | Kind::Quiet(_))
+        matches!(self.kind, Kind::Pods { .. } | Kind::Kubeadm(..))
     }
 
     /// The measurements of each row: ours, and those that they are compared with.
@@ -203,14 +281,10 @@ impl Workload {
         let period = Duration::from_secs(self.seconds.into());
         let rows = match &self.kind {
             Kind::Loads { members, loads } => run.loads(programs, *members, loads).await?,
-            Kind::Kubeadm(shape) | Kind::Reads(shape) | Kind::Quiet(shape) => {
+            Kind::Kubeadm(shape, figures) => {
                 let one = async |program| {
                     let costs = kubeadm::run(program, *shape, driver, notes).await?;
-                    Ok(match self.kind {
-                        Kind::Quiet(_) => vec![costs.write, costs.resident, costs.anonymous],
-                        Kind::Reads(_) => vec![costs.write],
-                        _ => vec![costs.write, costs.listed_pod],
-                    })
+                    Ok(figures.iter().map(|figure| figure(&costs)).collect())
                 };
                 return one_after_the_other(programs, round, one).await;
             }
