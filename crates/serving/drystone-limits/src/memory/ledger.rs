@@ -309,7 +309,8 @@ impl Ledger {
         // What does not fit twice into the room for events would wait for as long as other calls keep the reserves full.
         let part = self.limit / PARTS;
         let reserves = LASTING_PARTS * part + self.borrowed[..OVERSIZED].iter().sum::<usize>();
-        let excused = if 2 * bytes > (LASTING_PARTS - LARGE_PARTS) * part { reserves } else { 0 };
+        let is_too_large = 2 * bytes > (LASTING_PARTS - LARGE_PARTS) * part;
+        let excused = if is_too_large && self.events_go_first() { reserves } else { 0 };
         let is_cause = excess <= bytes + excused && self.usage.oversized <= self.limit / 4;
         self.overdrafts[1].take_if(|_| is_cause);
 
@@ -321,6 +322,11 @@ impl Ledger {
             self.serve_lines();
         }
         is_granted
+    }
+
+    /// Whether calls hold more than events, which count among them. Otherwise slow watchers would crowd out all calls.
+    fn events_go_first(&self) -> bool {
+        2 * self.usage.pinned <= self.usage.calls
     }
 
     /// Counts memory that is already in use, and cannot be given up.
@@ -421,7 +427,7 @@ impl Ledger {
         if is_large {
             // Events have no place in the line, whose calls would take all of their room as soon as it is free.
             let is_behind_oversized = kind == Kind::Pinned && self.entries[id].usage.oversized > 0;
-            let goes_first = kind == Kind::Pinned && !is_behind_oversized;
+            let goes_first = kind == Kind::Pinned && !is_behind_oversized && self.events_go_first();
             let parts = if goes_first { LASTING_PARTS } else { LARGE_PARTS };
             let has_room = fits(holder.usage.busy[1], excess, parts);
             // What queues behind an oversized revision stays for long, and must not take the room of others.

@@ -396,6 +396,22 @@ fn a_revision_of_any_size_has_room_however_long_the_line_of_large_calls_is() {
 }
 
 #[test]
+fn slow_watchers_leave_room_for_a_smaller_request() {
+    for event_bytes in [MIB * 9 / 10, 2 * MIB] {
+        let ledger = &mut Ledger::new(LIMIT);
+        let events = ledger.open_connection("events".into());
+        for _ in 0..100 {
+            let stream = ledger.open_connection("watcher".into());
+            ledger.add(events, Kind::Call, event_bytes);
+            if pin(ledger, stream, event_bytes).is_none() {
+                ledger.release(events, Kind::Call, event_bytes);
+            }
+        }
+        assert!(is_granted(ledger, "modest", Kind::Call, 100_000), "{event_bytes}");
+    }
+}
+
+#[test]
 fn revisions_that_keep_taking_the_overdraft_do_not_pile_up_the_calls_that_had_it() {
     let ledger = &mut Ledger::new(LIMIT);
     (0..1_000).for_each(|user| _ = ask(ledger, &user.to_string(), MIB));
