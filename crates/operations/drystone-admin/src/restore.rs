@@ -6,7 +6,7 @@
 )]
 
 use crate::source::Source;
-use crate::survey::{WAITING_FOR_DISK, copy_bytes_max, details, label, problem, require_space};
+use crate::survey::{WAITING_FOR_DISK, details, label, problem, require_space};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{
     Begin, ClusterSurvey, CopyKeys, Details, Empty, Kept, Member, RestoreStep, Restores, Staged,
@@ -173,7 +173,7 @@ pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept, plan: &Plan) -> Resul
     let percent_left = 100 - (100 * copied / kept.keys.max(1)).min(100);
 
     measured_members(survey).filter(|_| has_safe_switch(survey)).try_for_each(|(name, member)| {
-        let needed_bytes = kept.bytes.min(copy_bytes_max(member)) * percent_left / 100;
+        let needed_bytes = kept.bytes * percent_left / 100;
         check_switch("the rollback", plan, needed_bytes, survey, (&name, member))
     })
 }
@@ -195,13 +195,11 @@ fn check_switch(
         ));
     }
 
-    // Members of 0.3 do not report their room, and those of 0.4 store the copies without deltas.
-    let copied_bytes = match FeatureLevel(survey.feature_level) {
-        level if level < FeatureLevel::SAFE_SWITCH => return Ok(()),
-        FeatureLevel::SAFE_SWITCH => plan.copied_bytes,
-        _ => plan.copied_bytes.min(copy_bytes_max(member) + earlier_bytes),
-    };
-    require_space(task, earlier_bytes + copied_bytes, name, member.store_room_bytes)
+    // Members of 0.3 do not report their room.
+    if !has_safe_switch(survey) {
+        return Ok(());
+    }
+    require_space(task, earlier_bytes + plan.copied_bytes, name, member.store_room_bytes)
 }
 
 /// Has the members load a kept state and copy it to new revisions, at most `keys_max` keys per step, so that writes do

@@ -141,13 +141,10 @@ pub(crate) fn runs_older_release(member: &Member) -> bool {
     member.report.is_some() && details(member).is_none()
 }
 
-/// The most that a copy of keys can add to a member's store, however large their values are. The store may hold similar
-/// values as one base and its deltas. A copy stores the first of them whole, and makes only the second a base.
-pub(crate) fn copy_bytes_max(member: &Details) -> u64 {
-    member.store_bytes.saturating_mul(2)
-}
-
 /// Fails if the member `name` has too little disk space for `task`.
+///
+/// A copy of keys needs their full size. The store's size is no bound, because a copy may find far fewer values to
+/// store as deltas: it meets them in another order, and the keys under a newer quota no longer share their bases.
 pub(crate) fn require_space(
     task: &str,
     needed_bytes: u64,

@@ -222,7 +222,8 @@ fn a_member_is_replaced_in_place_only_if_a_second_copy_fits() {
 #[test]
 fn a_recovery_and_a_rollback_need_room_only_if_they_copy_the_keys() {
     let kept = drystone_api::adminpb::Kept { bytes: 900, ..Default::default() };
-    for (feature_level, store_room_bytes, fits) in [(9, 199, false), (9, 200, true), (8, 0, true)] {
+    for (feature_level, store_room_bytes, fits) in [(10, 899, false), (10, 900, true), (8, 0, true)]
+    {
         let mut survey = ClusterSurvey { feature_level, ..cluster("bdd") };
         *details(&mut survey, 0) =
             Details { used_bytes: 900, store_bytes: 100, store_room_bytes, ..Details::default() };
@@ -248,10 +249,9 @@ fn the_copies_of_a_switch_need_room_and_count_toward_the_quota() {
     let kept = drystone_api::adminpb::Kept::default();
     let plan = Plan { copied_bytes: 900, live_bytes: 950, ..Plan::default() };
     for (feature_level, store_room_bytes, quota_bytes, fits) in [
-        (10, 200, 950, true),
-        (10, 199, 950, false),
-        (10, 200, 949, false),
-        // A member of 0.4 stores them without deltas.
+        (10, 900, 950, true),
+        (10, 899, 950, false),
+        (10, 900, 949, false),
         (9, 899, 0, false),
         (9, 900, 0, true),
     ] {
