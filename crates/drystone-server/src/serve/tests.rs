@@ -220,6 +220,12 @@ async fn large_reads_wait_for_each_other_and_small_reads_and_renewals_do_not() {
         member.kv().put(put(key, bytes)).await.unwrap();
     }
 
+    for keys in (0..=1_000).collect::<Vec<_>>().chunks(100) {
+        let puts = keys.iter().map(|key| member.put(put(&format!("many/{key:04}"), 1)));
+        futures::future::try_join_all(puts).await.unwrap();
+    }
+    let list = |end: &'static str| pb::RangeRequest { range_end: end.into(), ..get("many/") };
+
     let reader = &member.server.services.reader;
     let threads = (drystone_go::process::processors() / 2).clamp(1, 8);
     let mut running = Vec::new();
@@ -233,15 +239,19 @@ async fn large_reads_wait_for_each_other_and_small_reads_and_renewals_do_not() {
     }
     until(async || reader.range_pool.load() == (threads, 0)).await;
 
-    let mut kv = member.kv();
-    let large = tokio::spawn(async move { kv.range(get("large")).await });
-    until(async || reader.range_pool.load() == (threads, 1)).await;
-    assert_eq!(member.kv().range(get("small")).await.unwrap().into_inner().count, 1);
+    let [large, long] = [get("large"), list("many0")].map(|request| {
+        let mut kv = member.kv();
+        tokio::spawn(async move { kv.range(request).await.unwrap().into_inner().count })
+    });
+    until(async || reader.range_pool.load() == (threads, 2)).await;
+    for (small, count) in [(get("small"), 1), (list("many/1000"), 1_000)] {
+        assert_eq!(member.kv().range(small).await.unwrap().into_inner().count, count);
+    }
     assert_eq!(member.renew(8).await.unwrap(), 600);
-    assert!(!large.is_finished());
+    assert!(!large.is_finished() && !long.is_finished());
 
     drop(running);
-    assert_eq!(large.await.unwrap().unwrap().into_inner().count, 1);
+    assert_eq!((large.await.unwrap(), long.await.unwrap()), (1, 1_001));
 }
 
 #[tokio::test(flavor = "multi_thread")]

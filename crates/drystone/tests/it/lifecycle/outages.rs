@@ -10,7 +10,7 @@ use std::fs;
 use std::io::Read as _;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 const OFTEN: &str = "--backup-interval=100ms";
 const BUCKET: &str = "--backup-url=s3://bucket/prefix";
@@ -29,15 +29,21 @@ fn starts_serves_and_stops(site: &mut Site, server: Command, flags: &[&str]) {
     site.start_command(server, 0, &[0], flags);
     site.ask(0, "put new v");
     assert_eq!(site.ask(0, "get old"), "old\nv\n");
-    stops_in_time(site);
+    // For the backup and the collector.
+    stops_within(site, 8 + 2);
     assert!(site.log(0).contains("closed etcd server"), "{}", site.log(0));
 }
 
-/// The documented delays add up to 12 seconds. The rest of Kubernetes' grace period is for a busy machine.
-fn stops_in_time(site: &mut Site) {
+/// Stops member 0, which may take the documented delay, and some more on a busy machine.
+fn stops_within(site: &mut Site, delay_seconds: u64) {
     let began = Instant::now();
     site.terminate(0);
-    assert!(began.elapsed() < Duration::from_secs(30), "{:?}: {}", began.elapsed(), site.log(0));
+    assert!(
+        began.elapsed().as_secs() < delay_seconds + 10,
+        "{:?}: {}",
+        began.elapsed(),
+        site.log(0)
+    );
 }
 
 fn fifo(site: &Site, name: &str) -> String {
@@ -189,7 +195,7 @@ fn a_member_serves_and_stops_while_nobody_reads_its_output() {
     site.start_command(server, 0, &[0], &["--drystone-access-log=stdout"]);
     // Their lines overflow the pipe.
     put_many(&site, &["--total=500"]);
-    stops_in_time(&mut site);
+    stops_within(&mut site, 2);
 }
 
 #[test]
@@ -206,7 +212,8 @@ fn a_member_serves_and_stops_while_a_reader_of_its_audit_log_hangs() {
     reader.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
 
     site.ask(0, "put new v");
-    stops_in_time(&mut site);
+    // Like any request, the search gets a request timeout to finish.
+    stops_within(&mut site, 7);
     reader.kill().unwrap();
     reader.wait().unwrap();
     assert!(site.log(0).contains("closed etcd server"), "{}", site.log(0));
