@@ -2,7 +2,9 @@
 
 use crate::quorum::{has_quorum, majority};
 use crate::restore::has_safe_switch;
-use crate::survey::{details, label, labels, require_space, runs_older_release, voters};
+use crate::survey::{
+    copy_bytes_max, details, label, labels, require_space, runs_older_release, voters,
+};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use drystone_machine::FeatureLevel;
 use drystone_machine::restore::check_level;
@@ -66,7 +68,8 @@ pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
 
     // Every key is written again, and that cannot be canceled once it is in the log.
     if let Some(it) = details(best).filter(|_| has_safe_switch(survey)) {
-        require_space("the recovery", it.used_bytes, &label(best), it.store_room_bytes).map_err(
+        let needed_bytes = copy_bytes_max(it.used_bytes);
+        require_space("the recovery", needed_bytes, &label(best), it.store_room_bytes).map_err(
             |reason| {
                 format!(
                     "{reason}. If you cannot, start that member with --force-new-cluster instead"

@@ -6,7 +6,7 @@
 )]
 
 use crate::source::Source;
-use crate::survey::{WAITING_FOR_DISK, details, label, problem, require_space};
+use crate::survey::{WAITING_FOR_DISK, copy_bytes_max, details, label, problem, require_space};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{
     Begin, ClusterSurvey, CopyKeys, Details, Empty, Kept, Member, RestoreStep, Restores, Staged,
@@ -84,8 +84,8 @@ impl Restore<'_> {
         // The data is written to the log and to the store.
         let source = &self.source.description;
         let items = (source.records + source.keys).max(1);
-        let disk_bytes =
-            2 * source.bytes.div_ceil(items) * (items - self.resumed().map_or(0, |it| it.items));
+        let item_bytes = (2 * source.bytes + self.source.store_overhead_bytes).div_ceil(items);
+        let disk_bytes = item_bytes * (items - self.resumed().map_or(0, |it| it.items));
         let request_bytes = self.source.item_bytes_max as u64 + ENTRY_OVERHEAD_BYTES;
 
         let mut chunk_bytes = CHUNK_BYTES_MAX;
@@ -173,7 +173,7 @@ pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept, plan: &Plan) -> Resul
     let percent_left = 100 - (100 * copied / kept.keys.max(1)).min(100);
 
     measured_members(survey).filter(|_| has_safe_switch(survey)).try_for_each(|(name, member)| {
-        let needed_bytes = kept.bytes * percent_left / 100;
+        let needed_bytes = copy_bytes_max(kept.bytes) * percent_left / 100;
         check_switch("the rollback", plan, needed_bytes, survey, (&name, member))
     })
 }
@@ -199,7 +199,8 @@ fn check_switch(
     if !has_safe_switch(survey) {
         return Ok(());
     }
-    require_space(task, earlier_bytes + plan.copied_bytes, name, member.store_room_bytes)
+    let needed_bytes = earlier_bytes + copy_bytes_max(plan.copied_bytes);
+    require_space(task, needed_bytes, name, member.store_room_bytes)
 }
 
 /// Has the members load a kept state and copy it to new revisions, at most `keys_max` keys per step, so that writes do

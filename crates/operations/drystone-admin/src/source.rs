@@ -22,6 +22,9 @@ use std::sync::Arc;
 const FRAMING_BYTES: usize = 6;
 const NAME_CHARS_MAX: usize = 200;
 
+/// The revision under which a pair is stored, and the numbers in its summary.
+const PAIR_OVERHEAD_BYTES: u64 = 64;
+
 /// A snapshot that has been read once, and found valid.
 #[derive(Debug)]
 pub struct Source {
@@ -33,6 +36,8 @@ pub struct Source {
     /// The keys of each lease, except for those of locks and elections.
     pub leased_keys: BTreeMap<i64, Vec<Vec<u8>>>,
     leased_bytes: u64,
+    /// What its pairs take in a store beyond their own size. The summary of a pair repeats its key.
+    pub(crate) store_overhead_bytes: u64,
     keys: Snapshot,
     store: Arc<dyn Backend>,
     records: Vec<Record>,
@@ -76,6 +81,11 @@ impl Source {
                 }
             }
 
+            source.store_overhead_bytes += chunk
+                .pairs
+                .iter()
+                .map(|pair| pair.key.len() as u64 + PAIR_OVERHEAD_BYTES)
+                .sum::<u64>();
             for bytes in chunk
                 .records
                 .iter()
@@ -130,6 +140,7 @@ impl Source {
             item_bytes_max: 0,
             leased_keys: BTreeMap::new(),
             leased_bytes: 0,
+            store_overhead_bytes: 0,
             keys,
             store,
             records: small,

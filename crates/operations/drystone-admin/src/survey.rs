@@ -141,10 +141,15 @@ pub(crate) fn runs_older_release(member: &Member) -> bool {
     member.report.is_some() && details(member).is_none()
 }
 
-/// Fails if the member `name` has too little disk space for `task`.
+/// The most that a copy of keys adds to a store: each record, and its summary, which repeats the key and is no larger.
 ///
-/// A copy of keys needs their full size. The store's size is no bound, because a copy may find far fewer values to
-/// store as deltas: it meets them in another order, and the keys under a newer quota no longer share their bases.
+/// The store's size is no bound, because a copy may find far fewer values to store as deltas: it meets them in another
+/// order, and the keys under a newer quota no longer share their bases.
+pub(crate) fn copy_bytes_max(record_bytes: u64) -> u64 {
+    record_bytes.saturating_mul(2)
+}
+
+/// Fails if the member `name` has too little disk space for `task`.
 pub(crate) fn require_space(
     task: &str,
     needed_bytes: u64,

@@ -222,7 +222,8 @@ fn a_member_is_replaced_in_place_only_if_a_second_copy_fits() {
 #[test]
 fn a_recovery_and_a_rollback_need_room_only_if_they_copy_the_keys() {
     let kept = drystone_api::adminpb::Kept { bytes: 900, ..Default::default() };
-    for (feature_level, store_room_bytes, fits) in [(10, 899, false), (10, 900, true), (8, 0, true)]
+    for (feature_level, store_room_bytes, fits) in
+        [(10, 1799, false), (10, 1800, true), (8, 0, true)]
     {
         let mut survey = ClusterSurvey { feature_level, ..cluster("bdd") };
         *details(&mut survey, 0) =
@@ -230,6 +231,41 @@ fn a_recovery_and_a_rollback_need_room_only_if_they_copy_the_keys() {
 
         assert_eq!(best_survivor(&survey).is_ok(), fits);
         assert_eq!(crate::restore::check_rollback(&survey, &kept, &Plan::default()).is_ok(), fits);
+    }
+}
+
+#[test]
+fn the_checks_allow_for_keys_that_outweigh_their_values() {
+    use drystone_backend::{Backend, Batch, MemBackend, Read};
+    use drystone_mvcc::{Config, NoLeases, Put, Store};
+
+    let backend = std::sync::Arc::new(MemBackend::new());
+    let mut store = Store::open(backend.clone(), Config::default()).unwrap();
+    let mut batch = Batch::new();
+    for number in 0..2_000 {
+        store.put(&mut batch, &Put::new(format!("{number:0800}"), ""), &NoLeases).unwrap();
+    }
+    backend.write(&batch).unwrap();
+    store.publish();
+
+    let (used_bytes, mut stored_bytes) = (store.live_bytes(), store.live_bytes());
+    let mut count = |key: &[u8], value: &[u8]| {
+        stored_bytes += (key.len() + value.len()) as u64;
+        std::ops::ControlFlow::Continue(())
+    };
+    backend.scan_summaries(&[], &mut count).unwrap();
+    assert!(stored_bytes > used_bytes * 3 / 2);
+    assert!(stored_bytes <= crate::survey::copy_bytes_max(used_bytes));
+
+    // A restore also writes its source to the log.
+    let source = &crate::source::Source::open(backend, "snapshot", |_| {}).unwrap();
+    let restore = crate::restore::Restore { source, state: &Default::default() };
+    let written_bytes = stored_bytes + source.description.bytes;
+    for (room, fits) in [(written_bytes - 1, false), (written_bytes * 11 / 10, true)] {
+        let mut survey = ClusterSurvey { feature_level: 10, ..cluster("hdd") };
+        let facts = details(&mut survey, 0);
+        (facts.free_bytes, facts.store_room_bytes, facts.max_request_bytes) = (room, room, 1 << 20);
+        assert_eq!(restore.check(&survey, &Plan::default()).is_ok(), fits);
     }
 }
 
@@ -249,11 +285,11 @@ fn the_copies_of_a_switch_need_room_and_count_toward_the_quota() {
     let kept = drystone_api::adminpb::Kept::default();
     let plan = Plan { copied_bytes: 900, live_bytes: 950, ..Plan::default() };
     for (feature_level, store_room_bytes, quota_bytes, fits) in [
-        (10, 900, 950, true),
-        (10, 899, 950, false),
-        (10, 900, 949, false),
-        (9, 899, 0, false),
-        (9, 900, 0, true),
+        (10, 1800, 950, true),
+        (10, 1799, 950, false),
+        (10, 1800, 949, false),
+        (9, 1799, 0, false),
+        (9, 1800, 0, true),
     ] {
         let mut survey = ClusterSurvey { feature_level, ..cluster("hdd") };
         *details(&mut survey, 0) =
