@@ -90,8 +90,9 @@ impl Restore<'_> {
 
         let mut chunk_bytes = CHUNK_BYTES_MAX;
         for (name, member) in measured_members(survey) {
-            require_space("the restore", disk_bytes, &name, member.free_bytes)?;
+            // The larger amount comes first, so that the operator enlarges the disk only once.
             check_switch("the restore", plan, disk_bytes, survey, (&name, member))?;
+            require_space("the restore", disk_bytes, &name, member.free_bytes)?;
             if member.max_request_bytes + drystone_machine::restore::REQUEST_SLACK_BYTES
                 < request_bytes
             {

@@ -141,12 +141,16 @@ pub(crate) fn runs_older_release(member: &Member) -> bool {
     member.report.is_some() && details(member).is_none()
 }
 
-/// The most that a copy of keys adds to a store: each record, and its summary, which repeats the key and is no larger.
+/// The most disk space that a copy of keys takes. It writes each record, and its summary, which repeats the key and is no larger.
 ///
 /// The store's size is no bound, because a copy may find far fewer values to store as deltas: it meets them in another
 /// order, and the keys under a newer quota no longer share their bases.
 pub(crate) fn copy_bytes_max(record_bytes: u64) -> u64 {
-    record_bytes.saturating_mul(2)
+    /// RocksDB keeps the inputs of a compaction until it has written the outputs: 48 MiB each for records and summaries.
+    const COMPACTION_BYTES_MAX: u64 = 128 << 20;
+
+    let stored_bytes = record_bytes.saturating_mul(2);
+    stored_bytes.saturating_add(stored_bytes.min(COMPACTION_BYTES_MAX))
 }
 
 /// Fails if the member `name` has too little disk space for `task`.

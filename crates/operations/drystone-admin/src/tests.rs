@@ -223,7 +223,7 @@ fn a_member_is_replaced_in_place_only_if_a_second_copy_fits() {
 fn a_recovery_and_a_rollback_need_room_only_if_they_copy_the_keys() {
     let kept = drystone_api::adminpb::Kept { bytes: 900, ..Default::default() };
     for (feature_level, store_room_bytes, fits) in
-        [(10, 1799, false), (10, 1800, true), (8, 0, true)]
+        [(10, 3599, false), (10, 3600, true), (8, 0, true)]
     {
         let mut survey = ClusterSurvey { feature_level, ..cluster("bdd") };
         *details(&mut survey, 0) =
@@ -255,7 +255,10 @@ fn the_checks_allow_for_keys_that_outweigh_their_values() {
     };
     backend.scan_summaries(&[], &mut count).unwrap();
     assert!(stored_bytes > used_bytes * 3 / 2);
-    assert!(stored_bytes <= crate::survey::copy_bytes_max(used_bytes));
+
+    // While it compacts, RocksDB may hold all of a small copy twice, but only a part of a large one.
+    assert!(2 * stored_bytes <= crate::survey::copy_bytes_max(used_bytes));
+    assert_eq!(crate::survey::copy_bytes_max(1 << 30), (2 << 30) + (128 << 20));
 
     // A restore also writes its source to the log.
     let source = &crate::source::Source::open(backend, "snapshot", |_| {}).unwrap();
@@ -285,11 +288,11 @@ fn the_copies_of_a_switch_need_room_and_count_toward_the_quota() {
     let kept = drystone_api::adminpb::Kept::default();
     let plan = Plan { copied_bytes: 900, live_bytes: 950, ..Plan::default() };
     for (feature_level, store_room_bytes, quota_bytes, fits) in [
-        (10, 1800, 950, true),
-        (10, 1799, 950, false),
-        (10, 1800, 949, false),
-        (9, 1799, 0, false),
-        (9, 1800, 0, true),
+        (10, 3600, 950, true),
+        (10, 3599, 950, false),
+        (10, 3600, 949, false),
+        (9, 3599, 0, false),
+        (9, 3600, 0, true),
     ] {
         let mut survey = ClusterSurvey { feature_level, ..cluster("hdd") };
         *details(&mut survey, 0) =
