@@ -6,7 +6,9 @@
 )]
 
 use crate::source::Source;
-use crate::survey::{WAITING_FOR_DISK, copy_bytes_max, details, label, problem, require_space};
+use crate::survey::{
+    WAITING_FOR_DISK, copy_bytes_max, details, label, problem, require_space, with_compactions,
+};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{
     Begin, ClusterSurvey, CopyKeys, Details, Empty, Kept, Member, RestoreStep, Restores, Staged,
@@ -85,7 +87,8 @@ impl Restore<'_> {
         let source = &self.source.description;
         let items = (source.records + source.keys).max(1);
         let item_bytes = (2 * source.bytes + self.source.store_overhead_bytes).div_ceil(items);
-        let disk_bytes = item_bytes * (items - self.resumed().map_or(0, |it| it.items));
+        let items_left = items - self.resumed().map_or(0, |it| it.items);
+        let disk_bytes = with_compactions(item_bytes * items_left);
         let request_bytes = self.source.item_bytes_max as u64 + ENTRY_OVERHEAD_BYTES;
 
         let mut chunk_bytes = CHUNK_BYTES_MAX;

@@ -146,11 +146,12 @@ pub(crate) fn runs_older_release(member: &Member) -> bool {
 /// The store's size is no bound, because a copy may find far fewer values to store as deltas: it meets them in another
 /// order, and the keys under a newer quota no longer share their bases.
 pub(crate) fn copy_bytes_max(record_bytes: u64) -> u64 {
-    /// RocksDB keeps the inputs of a compaction until it has written the outputs: 48 MiB each for records and summaries.
-    const COMPACTION_BYTES_MAX: u64 = 128 << 20;
+    with_compactions(record_bytes.saturating_mul(2))
+}
 
-    let stored_bytes = record_bytes.saturating_mul(2);
-    stored_bytes.saturating_add(stored_bytes.min(COMPACTION_BYTES_MAX))
+/// RocksDB keeps the inputs of a compaction until it has written the outputs: 48 MiB each for records and summaries.
+pub(crate) fn with_compactions(written_bytes: u64) -> u64 {
+    written_bytes.saturating_add(written_bytes.min(128 << 20))
 }
 
 /// Fails if the member `name` has too little disk space for `task`.

@@ -263,8 +263,8 @@ fn the_checks_allow_for_keys_that_outweigh_their_values() {
     // A restore also writes its source to the log.
     let source = &crate::source::Source::open(backend, "snapshot", |_| {}).unwrap();
     let restore = crate::restore::Restore { source, state: &Default::default() };
-    let written_bytes = stored_bytes + source.description.bytes;
-    for (room, fits) in [(written_bytes - 1, false), (written_bytes * 11 / 10, true)] {
+    let peak_bytes = 2 * (stored_bytes + source.description.bytes);
+    for (room, fits) in [(peak_bytes - 1, false), (peak_bytes * 11 / 10, true)] {
         let mut survey = ClusterSurvey { feature_level: 10, ..cluster("hdd") };
         let facts = details(&mut survey, 0);
         (facts.free_bytes, facts.store_room_bytes, facts.max_request_bytes) = (room, room, 1 << 20);
