@@ -223,7 +223,7 @@ fn a_member_is_replaced_in_place_only_if_a_second_copy_fits() {
 fn a_recovery_and_a_rollback_need_room_only_if_they_copy_the_keys() {
     let kept = drystone_api::adminpb::Kept { bytes: 900, ..Default::default() };
     for (feature_level, store_room_bytes, fits) in
-        [(10, 3599, false), (10, 3600, true), (8, 0, true)]
+        [(10, 3599, false), (10, 3600, true), (9, 3599, false), (9, 3600, true), (8, 0, true)]
     {
         let mut survey = ClusterSurvey { feature_level, ..cluster("bdd") };
         *details(&mut survey, 0) =
