@@ -83,19 +83,21 @@ impl Restore<'_> {
             return Err(Refusal::TooManyKept.to_string());
         }
 
-        // The data is written to the log and to the store.
+        // The data is written to the log and to the store. Summaries and compactions use only the store's disk.
         let source = &self.source.description;
         let items = (source.records + source.keys).max(1);
-        let item_bytes = (2 * source.bytes + self.source.store_overhead_bytes).div_ceil(items);
         let items_left = items - self.resumed().map_or(0, |it| it.items);
-        let disk_bytes = with_compactions(item_bytes * items_left);
+        let left_of = |bytes: u64| bytes.div_ceil(items) * items_left;
+        let any_disk_bytes = 2 * left_of(source.bytes);
+        let store_disk_bytes =
+            with_compactions(left_of(2 * source.bytes + self.source.store_overhead_bytes));
         let request_bytes = self.source.item_bytes_max as u64 + ENTRY_OVERHEAD_BYTES;
 
         let mut chunk_bytes = CHUNK_BYTES_MAX;
         for (name, member) in measured_members(survey) {
             // The larger amount comes first, so that the operator enlarges the disk only once.
-            check_switch("the restore", plan, disk_bytes, survey, (&name, member))?;
-            require_space("the restore", disk_bytes, &name, member.free_bytes)?;
+            check_switch("the restore", plan, store_disk_bytes, survey, (&name, member))?;
+            require_space("the restore", any_disk_bytes, &name, member.free_bytes)?;
             if member.max_request_bytes + drystone_machine::restore::REQUEST_SLACK_BYTES
                 < request_bytes
             {

@@ -264,10 +264,18 @@ fn the_checks_allow_for_keys_that_outweigh_their_values() {
     let source = &crate::source::Source::open(backend, "snapshot", |_| {}).unwrap();
     let restore = crate::restore::Restore { source, state: &Default::default() };
     let peak_bytes = 2 * (stored_bytes + source.description.bytes);
-    for (room, fits) in [(peak_bytes - 1, false), (peak_bytes * 11 / 10, true)] {
+    let (ample, source_bytes) = (peak_bytes * 11 / 10, source.description.bytes);
+    // The WAL may have a smaller disk of its own, which neither summaries nor compactions use.
+    for (store_room, wal_room, fits) in [
+        (peak_bytes - 1, ample, false),
+        (ample, ample, true),
+        (ample, source_bytes * 21 / 10, true),
+        (ample, source_bytes, false),
+    ] {
         let mut survey = ClusterSurvey { feature_level: 10, ..cluster("hdd") };
         let facts = details(&mut survey, 0);
-        (facts.free_bytes, facts.store_room_bytes, facts.max_request_bytes) = (room, room, 1 << 20);
+        facts.free_bytes = store_room.min(wal_room);
+        (facts.store_room_bytes, facts.max_request_bytes) = (store_room, 1 << 20);
         assert_eq!(restore.check(&survey, &Plan::default()).is_ok(), fits);
     }
 }
