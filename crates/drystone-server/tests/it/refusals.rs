@@ -1,5 +1,4 @@
-//! Refusals that take a faulty disk or a later release to provoke. Each test ends with a serving member
-//! (`docs/internals/membership-refusals.md`).
+//! Refusals that take a faulty disk or a later release to provoke. Each test ends with a serving member.
 
 use crate::corrupt::store_of_stopped;
 use crate::{config, put};

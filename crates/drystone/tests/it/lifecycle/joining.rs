@@ -1,5 +1,5 @@
 //! Starts that are refused because of membership, identity or lineage. Each test follows the printed
-//! advice until the member serves (`docs/internals/membership-refusals.md`).
+//! advice until the member serves.
 
 use super::site::Site;
 use super::{ALL, EXISTING, FORCE, founded, restore, run};

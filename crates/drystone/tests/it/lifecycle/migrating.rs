@@ -1,5 +1,4 @@
-//! Obstacles to a migration from or to etcd. Each test follows the printed advice
-//! (`docs/internals/membership-refusals.md`).
+//! Obstacles to a migration from or to etcd. Each test follows the printed advice.
 
 use super::site::{Site, etcd_program};
 use super::{ALL, EXISTING, FORCE, run};

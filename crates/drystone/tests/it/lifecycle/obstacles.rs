@@ -1,5 +1,5 @@
 //! Starts and repairs that the disk, the container or the other members prevent. Each test follows the
-//! printed advice (`docs/internals/membership-refusals.md`).
+//! printed advice.
 
 use super::site::{Site, etcd_program};
 use super::{ALL, FORCE, founded};
