@@ -48,19 +48,28 @@ func checkKubeadmRestore() {
 	// The kubelet may still remember these pods when they return.
 	sh("kubectl delete namespace deleted-late --timeout=5m")
 
+	// As the manual says. A running garbage collector remembers deleted owners, and may delete their restored pods.
+	const controllers = "kube-{controller-manager,scheduler}.yaml"
+	shell.do("mv /etc/kubernetes/manifests/" + controllers + " /root")
+	shell.await("! pgrep -f '^kube-(controller-manager|scheduler) '")
+
 	start := time.Now()
 	command := fmt.Sprint("ctl cluster restore ", backupURL, " --yes --to-time ", start.Sub(point).Round(time.Second))
 	log.Print(command, "\n", shell.do(command+" 2>&1"))
 	log.Print("restored after ", time.Since(start).Round(time.Second))
+	shell.do("mv /root/" + controllers + " /etc/kubernetes/manifests")
 	awaitApp("deleted-early", 2)
 	awaitApp("deleted-late", 2)
 	log.Print("the workloads run again after ", time.Since(start).Round(time.Second))
-	must.Hold(sh(objectUIDs) == objects, "the Deployments and pods differ from those at the restore point")
 
-	log.Print("the API server's cache, the kubelet and the controllers follow the restored state")
+	log.Print("the API server's cache, the kubelet and the restarted controllers follow the restored state")
 	shell.await(`names=$(kubectl get --raw '/api/v1/namespaces?resourceVersion=0') &&
 		[[ $names == *deleted-early* && $names != *created-later* ]]`)
 	shell.await(`[[ $(pgrep -cfx 'tail -f /config/name') == 4 ]]`)
+	// This gives the controllers time to replace a pod.
+	createApp("created-afterward")
+	sh("kubectl delete namespace created-afterward --timeout=5m")
+	must.Hold(sh(objectUIDs) == objects, "the Deployments and pods differ from those at the restore point")
 	sh("kubectl -n deleted-early scale deployment app --replicas=3")
 	awaitApp("deleted-early", 3)
 	must.Hold(shell.do(serverPIDs) == servers, "the API server or the store has restarted")
