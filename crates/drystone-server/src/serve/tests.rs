@@ -3,13 +3,16 @@
 
 use super::*;
 use crate::member::inbox::INBOX_MAX;
+use crate::services::activity::ActivityService;
 use drystone_access::Authority;
+use drystone_api::activitypb::activity_server::Activity as _;
 use drystone_api::activitypb::{AuditRequest, activity_client::ActivityClient};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_limits::fair::ClientId;
 use drystone_limits::memory::Kind;
 use drystone_types::LeaseId;
+use futures::StreamExt as _;
 use pb::cluster_client::ClusterClient;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
@@ -288,4 +291,26 @@ async fn the_seventeenth_search_of_the_audit_log_waits_for_another_to_end() {
     stalled.pop();
     let page = next.await.unwrap().into_inner().message().await.unwrap().unwrap();
     assert!(!page.lines.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_search_of_the_audit_log_waits_while_two_others_are_reading() {
+    let member = Member::start().await;
+    member.kv().put(put("key", 0)).await.unwrap();
+    let service = ActivityService::new(&member.server.services);
+    let search = async || {
+        let pages = service.audit(tonic::Request::new(AuditRequest::default())).await.unwrap();
+        let lines: Vec<_> = pages.into_inner().map(|page| page.unwrap().lines).concat().await;
+        assert!(!lines.is_empty());
+    };
+
+    let first = service.reading_searches.try_acquire().unwrap();
+    timeout(Duration::from_secs(60), search()).await.unwrap();
+
+    let _second = service.reading_searches.try_acquire().unwrap();
+    let mut third = pin!(search());
+    assert!(timeout(A_WHILE, &mut third).await.is_err());
+
+    drop(first);
+    third.await;
 }

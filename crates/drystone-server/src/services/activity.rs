@@ -34,7 +34,7 @@ pub(crate) struct ActivityService {
     sampler: Arc<Sampler>,
     audit: Option<Arc<AuditLog>>,
     open_searches: Arc<Slots>,
-    reading_searches: Arc<Semaphore>,
+    pub(crate) reading_searches: Arc<Semaphore>,
 }
 
 impl ActivityService {
