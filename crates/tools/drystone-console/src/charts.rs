@@ -2,7 +2,7 @@
 
 use crate::counters::{Counters, Means};
 use drystone_inspect::{Mark, Moment, Recent};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 /// A line of a chart: its label, and its value at a point.
@@ -45,7 +45,7 @@ const OF_COUNTERS: [Chart<Means>; 3] = [
 ];
 
 /// The last hour as the members have kept it.
-pub(crate) fn of_recent(recent: &Recent, reverts_ms: &[u64]) -> Markup {
+pub(crate) fn of_recent(recent: &Recent, reverts_ms: &[u64]) -> Html {
     let kind = |mark| if let Mark::Election(_) = mark { "election" } else { "compaction" };
     let marks = recent.marks.iter().map(|(time_ms, mark)| (*time_ms, kind(*mark)));
     let marks =
@@ -59,7 +59,7 @@ pub(crate) fn of_recent(recent: &Recent, reverts_ms: &[u64]) -> Markup {
     }
 }
 
-pub(crate) fn of_counters(counters: &Counters) -> Markup {
+pub(crate) fn of_counters(counters: &Counters) -> Html {
     let points = Vec::from_iter(counters.points.iter().copied());
     html! {
         .columns.narrow { @for chart in &OF_COUNTERS { (chart.render(&points, |it| it.time_ms, None)) } }
@@ -69,7 +69,7 @@ pub(crate) fn of_counters(counters: &Counters) -> Markup {
 
 impl<P> Chart<P> {
     /// There are `marks` if the members have recorded the points, and so know their load too.
-    fn render(&self, points: &[P], time_ms: fn(&P) -> u64, marks: Option<&Value>) -> Markup {
+    fn render(&self, points: &[P], time_ms: fn(&P) -> u64, marks: Option<&Value>) -> Html {
         let values = |(_, value): &Line<P>| {
             Vec::from_iter(points.iter().map(|point| {
                 value(point).filter(|it| it.is_finite()).map(|it| (it * 1e3).round() / 1e3)

@@ -7,7 +7,7 @@ use drystone_admin::quorum::{self, has_quorum};
 use drystone_admin::survey::is_basic;
 use drystone_client::{Error, ErrorKind};
 use drystone_inspect::Member;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const BASIC: &str = "Only basic checks are possible. The others need the monitor privilege";
 
@@ -92,7 +92,7 @@ pub(crate) fn tone(severity: Severity) -> &'static str {
     }
 }
 
-pub(crate) fn show(finding: &Finding) -> Markup {
+pub(crate) fn show(finding: &Finding) -> Html {
     let text =
         finding.text.strip_prefix("the ").map_or(finding.text.clone(), |it| format!("The {it}"));
     let (cause, advice) = text.split_once(". ").unwrap_or((&text, ""));

@@ -3,7 +3,7 @@
 use crate::pages::{access, plan, status, tree};
 use crate::visit::{Visit, link};
 use drystone_inspect::text::escape;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 /// An entry of the navigation.
 pub(crate) struct Section {
@@ -70,7 +70,7 @@ pub(crate) fn title(page: &str) -> Option<&'static str> {
     pages.find(|(name, _)| *name == page).map(|(_, title)| *title)
 }
 
-fn document(title: &str, head: &Markup, body: &Markup) -> Markup {
+fn document(title: &str, head: &Html, body: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -89,7 +89,7 @@ fn document(title: &str, head: &Markup, body: &Markup) -> Markup {
     }
 }
 
-pub(crate) fn page(visit: &Visit, content: &Markup) -> Markup {
+pub(crate) fn page(visit: &Visit, content: &Html) -> Html {
     let title = plan::title(visit).or(title(&visit.page)).unwrap_or("Not found");
     let has_tree = KEY_PAGES.iter().any(|(page, _)| *page == visit.page);
     let body = html! {
@@ -124,7 +124,7 @@ pub(crate) fn page(visit: &Visit, content: &Markup) -> Markup {
     document(&format!("{title} {}", subject.trim()), &head, &body)
 }
 
-fn sidebar(visit: &Visit) -> Markup {
+fn sidebar(visit: &Visit) -> Html {
     let endpoints = visit.client().map(|client| &client.config().endpoints);
     let user =
         visit.visitor.name.clone().or_else(|| Some(escape(visit.session.user()?.as_bytes())));
@@ -159,7 +159,7 @@ fn sidebar(visit: &Visit) -> Markup {
     }
 }
 
-pub(crate) fn login(refusal: Option<&str>) -> Markup {
+pub(crate) fn login(refusal: Option<&str>) -> Html {
     let body = html! {
         main.login {
             .brand { img src="icon.svg" alt=""; "Drystone" }
@@ -173,5 +173,5 @@ pub(crate) fn login(refusal: Option<&str>) -> Markup {
             }
         }
     };
-    document("Log in", &Markup::default(), &body)
+    document("Log in", &Html::default(), &body)
 }

@@ -8,7 +8,7 @@ use drystone_go::{format_bytes, format_duration};
 use drystone_inspect::{Inspector, KeySelection, Result, Secrets, View};
 use drystone_types::{KeyRange, prefix_end};
 use futures::{StreamExt as _, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -37,7 +37,7 @@ impl Key {
         self.value_bytes.map(|bytes| format_bytes(bytes as u64))
     }
 
-    pub(crate) fn changed(&self) -> Markup {
+    pub(crate) fn changed(&self) -> Html {
         self.time_ms.map_or_else(|| html! { "revision " (self.revision) }, age)
     }
 

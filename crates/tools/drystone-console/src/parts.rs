@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use drystone_inspect::text::escape;
 use drystone_inspect::{Authorship, Error, View, by_whom, format_age, format_time, now_ms};
 use drystone_values::Format;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 /// What is shown of one difference.
 const DIFF_LINES_MAX: usize = 400;
@@ -18,17 +18,17 @@ const SHOWN_CHARS_MAX: usize = 200;
 const CRUMBS_MAX: usize = 16;
 
 /// `tone` is `good`, `warn`, `bad` or `info`.
-pub(crate) fn notice(tone: &str, what: &str, advice: &str) -> Markup {
+pub(crate) fn notice(tone: &str, what: &str, advice: &str) -> Html {
     html! { .notice.(tone) { strong { (what) } p { (with_commands(advice)) } } }
 }
 
 /// Commands are written between backticks.
-pub(crate) fn with_commands(text: &str) -> Markup {
+pub(crate) fn with_commands(text: &str) -> Html {
     html! { @for (at, part) in text.split('`').enumerate() { @if at % 2 == 1 { code { (part) } } @else { (part) } } }
 }
 
 /// The form stays also above an error.
-pub(crate) fn below_form(form: &Markup, content: Result<Markup, Error>) -> Reply {
+pub(crate) fn below_form(form: &Html, content: Result<Html, Error>) -> Reply {
     match content {
         Ok(content) => html! { (form) (content) }.into(),
         Err(error) => Reply::Page(status(&error), html! { (form) (failure(&error)) }),
@@ -44,7 +44,7 @@ pub(crate) fn status(error: &Error) -> StatusCode {
     }
 }
 
-pub(crate) fn failure(error: &Error) -> Markup {
+pub(crate) fn failure(error: &Error) -> Html {
     let (what, advice) = match error {
         _ if error.is_denied() => ("Permission denied", " Use an account with more permissions."),
         Error::Call(error) if error.is_transient() => (
@@ -59,14 +59,14 @@ pub(crate) fn failure(error: &Error) -> Markup {
     notice("bad", what, &format!("{error}.{advice}"))
 }
 
-pub(crate) fn staleness(view: &View) -> Markup {
+pub(crate) fn staleness(view: &View) -> Html {
     let what =
         if view.may_be_stale { "This data may be out of date" } else { "Clocks are out of sync" };
     html! { @if let Some(warning) = view.warning() { (notice("warn", what, &warning)) } }
 }
 
 /// A part that shows `content` until the script has fetched this view with `backup=1`. That takes as long as a restore.
-pub(crate) fn until_backup_is_read(visit: &Visit, content: &Markup) -> Markup {
+pub(crate) fn until_backup_is_read(visit: &Visit, content: &Html) -> Html {
     let address = visit.with(&[("backup", "1")]);
     html! {
         .stack data-load=(visit.with(&[("backup", "1"), ("live", "1")])) {
@@ -83,7 +83,7 @@ pub(crate) fn tabs<'a>(
     name: &str,
     chosen: &str,
     choices: impl IntoIterator<Item = (&'a str, String)>,
-) -> Markup {
+) -> Html {
     html! {
         nav.tabs aria-label=(label) {
             @for (value, title) in choices {
@@ -94,7 +94,7 @@ pub(crate) fn tabs<'a>(
 }
 
 /// A part that the script fetches again after each pause. For that request it is `content` alone.
-pub(crate) fn live(visit: &Visit, pause_ms: u32, content: Markup) -> Markup {
+pub(crate) fn live(visit: &Visit, pause_ms: u32, content: Html) -> Html {
     if visit.is_part() {
         return content;
     }
@@ -102,15 +102,16 @@ pub(crate) fn live(visit: &Visit, pause_ms: u32, content: Markup) -> Markup {
 }
 
 /// A table in a card, or `empty` if there are no rows. `#` before a title marks a column of numbers.
-pub(crate) fn table(name: &str, titles: &[&str], empty: &str, rows: Markup) -> Markup {
+pub(crate) fn table(name: &str, titles: &[&str], empty: &str, rows: Html) -> Html {
+    let rows = rows.into_string();
     html! {
         section.card {
             h2 { (name) }
-            @if rows.0.is_empty() { p.empty { (empty) } } @else {
+            @if rows.is_empty() { p.empty { (empty) } } @else {
                 .scroll tabindex="0" role="group" aria-label=(name) {
                     table {
                         thead { tr { @for title in titles { th.number[title.starts_with('#')] { (title.trim_start_matches('#')) } } } }
-                        tbody { (rows) }
+                        tbody { (Html::from_already_escaped(rows)) }
                     }
                 }
             }
@@ -119,7 +120,7 @@ pub(crate) fn table(name: &str, titles: &[&str], empty: &str, rows: Markup) -> M
 }
 
 /// Figures side by side.
-pub(crate) fn facts(facts: &[(&str, impl Render)]) -> Markup {
+pub(crate) fn facts(facts: &[(&str, impl ToHtml)]) -> Html {
     html! { dl.card.facts { @for (name, value) in facts { div { dt { (name) } dd { (value) } } } } }
 }
 
@@ -135,26 +136,26 @@ pub(crate) fn keys(number: u64) -> String {
 }
 
 /// The script shows it in the browser's zone. Nothing if the time is 0.
-pub(crate) fn time(time_ms: u64) -> Markup {
+pub(crate) fn time(time_ms: u64) -> Html {
     html! { @if time_ms > 0 { time datetime=(format_time(time_ms)) { (format_time(time_ms)) } } }
 }
 
 /// Such as `5 min ago`, with the time as its tooltip. Nothing if the time is 0.
-pub(crate) fn age(time_ms: u64) -> Markup {
+pub(crate) fn age(time_ms: u64) -> Html {
     let text = format_time(time_ms);
     let seconds = now_ms().saturating_sub(time_ms) / 1_000;
     html! { @if time_ms > 0 { time datetime=(text) title=(text) data-seconds=(seconds) { (format_age(time_ms)) } } }
 }
 
 /// When and by whom, as far as that is known.
-pub(crate) fn authorship(author: &Authorship) -> Markup {
+pub(crate) fn authorship(author: &Authorship) -> Html {
     html! {
         span.muted { @if author.time_ms > 0 { (age(author.time_ms)) ", " (time(author.time_ms)) " " } span.author { (by_whom(author)) } }
     }
 }
 
 /// A state of the keys, with its age if that is known.
-pub(crate) fn state(view: &View, time_ms: Option<u64>) -> Markup {
+pub(crate) fn state(view: &View, time_ms: Option<u64>) -> Html {
     html! { strong { (view.name()) } @if let Some(time_ms) = time_ms { " (" (age(time_ms)) ", " (time(time_ms)) ")" } }
 }
 
@@ -180,7 +181,7 @@ pub(crate) fn key_name(key: &[u8], skipped: usize) -> String {
 }
 
 /// A link to a page of a key, which shows the key without its first `skipped` bytes.
-pub(crate) fn key(page: &str, key: &[u8], skipped: usize) -> Markup {
+pub(crate) fn key(page: &str, key: &[u8], skipped: usize) -> Html {
     let shown = key_name(key, skipped);
     html! {
         @if key.len() > KEY_BYTES_MAX { span.key { (shown) "…" } }
@@ -190,7 +191,7 @@ pub(crate) fn key(page: &str, key: &[u8], skipped: usize) -> Markup {
 }
 
 /// A key or a prefix, with a link to `page` for each prefix that it has.
-pub(crate) fn crumbs(page: &str, name: &[u8]) -> Markup {
+pub(crate) fn crumbs(page: &str, name: &[u8]) -> Html {
     let ends = (2..name.len()).filter(|end| name[end - 1] == b'/').take(CRUMBS_MAX);
     let ends: Vec<usize> = [0].into_iter().chain(ends).collect();
     html! {
@@ -217,7 +218,7 @@ pub(crate) fn language(format: Format) -> &'static str {
 }
 
 /// The lines of a [`drystone_inspect::ValueDiff`].
-pub(crate) fn diff(lines: &str) -> Markup {
+pub(crate) fn diff(lines: &str) -> Html {
     html! {
         pre.diff {
             @for line in cut(lines, DIFF_BYTES_MAX).lines().take(DIFF_LINES_MAX) {
@@ -236,7 +237,7 @@ pub(crate) fn diff(lines: &str) -> Markup {
     }
 }
 
-pub(crate) fn secrets_switch(visit: &Visit, has_hidden: bool) -> Markup {
+pub(crate) fn secrets_switch(visit: &Visit, has_hidden: bool) -> Html {
     html! {
         @if has_hidden { a.button href=(visit.with(&[("secrets", "1")])) { "Show secrets" } }
         @if visit.has("secrets") { a.button href=(visit.with(&[("secrets", "")])) { "Hide secrets" } }
@@ -244,10 +245,10 @@ pub(crate) fn secrets_switch(visit: &Visit, has_hidden: bool) -> Markup {
 }
 
 /// A field of a form with the value of its parameter.
-pub(crate) fn field(visit: &Visit, label: &str, name: &str, example: &str) -> Markup {
+pub(crate) fn field(visit: &Visit, label: &str, name: &str, example: &str) -> Html {
     html! { label { (label) input name=(name) value=(visit.text(name)) placeholder=(example) spellcheck="false" autocapitalize="off"; } }
 }
 
-pub(crate) fn hidden(name: &str, value: &str) -> Markup {
+pub(crate) fn hidden(name: &str, value: &str) -> Html {
     html! { input type="hidden" name=(name) value=(value); }
 }

@@ -224,7 +224,7 @@ async fn log_in(console: &Console, mut visitor: Visitor, mut form: Params, here:
 }
 
 fn login_page(refusal: Option<&str>) -> Response {
-    (StatusCode::UNAUTHORIZED, Html(layout::login(refusal).0)).into_response()
+    (StatusCode::UNAUTHORIZED, Html(layout::login(refusal).into_string())).into_response()
 }
 
 async fn get(visit: &Visit) -> Result<Reply> {
@@ -301,7 +301,7 @@ async fn render(console: &Console, visit: &Visit, reply: Result<Reply>) -> Respo
         Err(error) => (parts::status(&error), failure(&error)),
     };
     if visit.is_part() {
-        return (code, Html(content.0)).into_response();
+        return (code, Html(content.into_string())).into_response();
     }
     if !code.is_success() && visit.session.is_revoked().await {
         console.sessions.log_out(&visit.session);
@@ -310,5 +310,5 @@ async fn render(console: &Console, visit: &Visit, reply: Result<Reply>) -> Respo
         ));
     }
     visit.inspector().progress().clear();
-    (code, Html(layout::page(visit, &content).0)).into_response()
+    (code, Html(layout::page(visit, &content).into_string())).into_response()
 }

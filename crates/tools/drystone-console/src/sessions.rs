@@ -9,7 +9,7 @@ use drystone_api::etcdserverpb::AuthenticateRequest;
 use drystone_api::etcdserverpb::auth_client::AuthClient;
 use drystone_client::{Client, Config, Credentials, EtcdError};
 use drystone_inspect::{Error, Inspector, LoadWindow, Progress, Result};
-use maud::Markup;
+use maud::Html;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,9 +27,9 @@ pub(crate) struct Session {
     pub(crate) counters: Mutex<Counters>,
     pub(crate) load: Mutex<LoadWindow>,
     /// What the top of each page has last shown, and when.
-    pub(crate) status: Mutex<Option<(Instant, Markup)>>,
+    pub(crate) status: Mutex<Option<(Instant, Html)>>,
     /// The pages of the last reverts with their ids, the newest first.
-    pub(crate) results: Mutex<VecDeque<(String, Markup)>>,
+    pub(crate) results: Mutex<VecDeque<(String, Html)>>,
     permissions: Mutex<Permissions>,
     pub(crate) is_login: bool,
     secret: String,

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use drystone_client::Client;
 use drystone_inspect::text::{escape, unescape};
 use drystone_inspect::{Error, Inspector, KeySelection, Point, Result, Secrets, Zone};
-use maud::Markup;
+use maud::Html;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub(crate) struct Visit {
 
 pub(crate) enum Reply {
     /// The content below the title.
-    Page(StatusCode, Markup),
+    Page(StatusCode, Html),
     Redirect(String),
     /// The name has only letters, digits and `.-_`.
     Download {
@@ -40,8 +40,8 @@ pub(crate) enum Reply {
     },
 }
 
-impl From<Markup> for Reply {
-    fn from(content: Markup) -> Self {
+impl From<Html> for Reply {
+    fn from(content: Html) -> Self {
         Self::Page(StatusCode::OK, content)
     }
 }

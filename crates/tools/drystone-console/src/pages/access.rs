@@ -10,7 +10,7 @@ use drystone_inspect::text::escape;
 use drystone_inspect::{Error, Result};
 use drystone_types::{KeyRange, RangeEnd};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Users and roles on one page.
@@ -20,7 +20,7 @@ const ITEMS_MAX: usize = 20;
 /// Each of these calls is an entry of the log, and concurrent ones share a sync.
 const CALLS_MAX: usize = 32;
 
-pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let client = visit.client()?;
     let start = visit.number::<usize>("start")?.unwrap_or(0);
     let users = match client.user_list(pb::AuthUserListRequest {}).await {
@@ -60,7 +60,7 @@ pub(crate) fn landing(visit: &Visit) -> Option<String> {
 }
 
 /// Links to that user's other prefixes.
-pub(crate) fn own_prefixes(visit: &Visit) -> Markup {
+pub(crate) fn own_prefixes(visit: &Visit) -> Html {
     let prefixes = visit.session.permissions().prefixes;
     html! {
         @if prefixes.len() > 1 && PREFIX_PAGES.contains(&&*visit.page) {
@@ -75,8 +75,8 @@ pub(crate) fn own_prefixes(visit: &Visit) -> Markup {
 }
 
 /// What the session's user may touch, which every user may ask.
-pub(crate) async fn own_keys(visit: &Visit) -> Result<Markup> {
-    let Some(user) = visit.session.user() else { return Ok(Markup::default()) };
+pub(crate) async fn own_keys(visit: &Visit) -> Result<Html> {
+    let Some(user) = visit.session.user() else { return Ok(Html::default()) };
     let (row, _) = read(visit.client()?, vec![user.to_owned()], &[]).await?;
     Ok(table("Your permissions", &["User", "Roles", "Permissions"], "", row))
 }
@@ -86,7 +86,7 @@ async fn read(
     client: &Client,
     users: Vec<String>,
     more_roles: &[String],
-) -> Result<(Markup, BTreeMap<String, Markup>)> {
+) -> Result<(Html, BTreeMap<String, Html>)> {
     let user = |name: String| async move {
         Ok::<_, Error>((
             escape(name.as_bytes()),
@@ -117,7 +117,7 @@ async fn read(
     Ok((rows, grants))
 }
 
-async fn grants(client: &Client, role: String) -> Result<(String, Markup)> {
+async fn grants(client: &Client, role: String) -> Result<(String, Html)> {
     // A user can have this role although it was never added.
     if role == "root" {
         return Ok((role, html! { p { span.tag.bad { "full access" } } }));
@@ -129,11 +129,11 @@ async fn grants(client: &Client, role: String) -> Result<(String, Markup)> {
     ))
 }
 
-fn rest(items: usize, none: &str) -> Markup {
+fn rest(items: usize, none: &str) -> Html {
     html! { p.muted { @if items > ITEMS_MAX { "and " (count(items - ITEMS_MAX)) " more" } @else if items == 0 { (none) } } }
 }
 
-fn permission(permission: &Permission) -> Markup {
+fn permission(permission: &Permission) -> Html {
     let range = KeyRange::from_fields(permission.key.clone(), permission.range_end.clone());
     let what = match permission.perm_type() {
         Type::Read => "read",

@@ -5,7 +5,7 @@ use crate::visit::{Reply, Visit, link};
 use drystone_api::activitypb::AuditRequest;
 use drystone_inspect::text::unescape;
 use drystone_inspect::{AuditLine, Result, format_time};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeMap;
 
 const ROWS_MAX: usize = 100;
@@ -66,7 +66,7 @@ fn request(visit: &Visit) -> Result<AuditRequest> {
     })
 }
 
-async fn content(visit: &Visit) -> Result<Markup> {
+async fn content(visit: &Visit) -> Result<Html> {
     let request = request(visit)?;
     let member = Some(visit.text("member")).filter(|name| !name.is_empty());
     let cluster = visit.inspector().cluster()?;
@@ -175,7 +175,7 @@ fn to_rows(lines: &[AuditLine], folds: bool) -> (Vec<Row>, usize) {
     (rows, lines.len())
 }
 
-fn show(visit: &Visit, row: &Row, history: u64) -> Markup {
+fn show(visit: &Visit, row: &Row, history: u64) -> Html {
     let line = &row.line;
     let first_page = [("trail", ""), ("before", ""), ("before_ms", "")];
     let narrowed = |params: &[(&str, &str)]| visit.with(&[&first_page[..], params].concat());

@@ -9,7 +9,7 @@ use crate::visit::{Reply, Visit};
 use bytes::Bytes;
 use drystone_inspect::text::escape;
 use drystone_inspect::{Change, Diff, DiffAuthors, Point, Result};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::time::{Duration, Instant};
 
 const CHANGES_MAX: usize = 100;
@@ -39,7 +39,7 @@ pub(crate) async fn page(visit: &Visit) -> Reply {
             Ok(html! { p.card.empty { "Enter a time or revision in From to compare two states." } })
         }
     };
-    below_form(&if visit.is_part() { Markup::default() } else { form }, content)
+    below_form(&if visit.is_part() { Html::default() } else { form }, content)
 }
 
 /// The changes of one page, and the key with which the next starts.
@@ -67,7 +67,7 @@ async fn read(mut diff: Diff) -> Result<(Vec<Change>, Option<Bytes>)> {
     Ok((changes, None))
 }
 
-async fn between(visit: &Visit) -> Result<Markup> {
+async fn between(visit: &Visit) -> Result<Html> {
     let inspector = visit.inspector();
     let selection = visit.selection()?;
     let points = [visit.point("from")?, visit.point("to")?];

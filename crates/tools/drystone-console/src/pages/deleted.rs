@@ -7,7 +7,7 @@ use crate::parts::{
 use crate::visit::{Reply, Visit, link};
 use drystone_inspect::text::escape;
 use drystone_inspect::{Deleted, Deletions, Result, by_whom, now_ms};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The value of the parameter, its title, and its hours. The first is the default.
 const SPANS: [(&str, &str, u64); 3] =
@@ -32,7 +32,7 @@ pub(crate) async fn page(visit: &Visit) -> Reply {
     below_form(&form, content(visit, now_ms().saturating_sub(hours * 3_600_000)).await)
 }
 
-async fn content(visit: &Visit, since_ms: u64) -> Result<Markup> {
+async fn content(visit: &Visit, since_ms: u64) -> Result<Html> {
     let inspector = visit.inspector();
     let selection = visit.selection()?;
     let (found, backup_error) =
@@ -73,7 +73,7 @@ async fn content(visit: &Visit, since_ms: u64) -> Result<Markup> {
     Ok(if may_know_more { until_backup_is_read(visit, &content) } else { content })
 }
 
-fn row(visit: &Visit, group: &Deleted) -> Markup {
+fn row(visit: &Visit, group: &Deleted) -> Html {
     let author = by_whom(&group.author);
     let is_inferred = group.namespace.is_some() && group.is_encrypted;
     html! {
@@ -107,7 +107,7 @@ fn row(visit: &Visit, group: &Deleted) -> Markup {
     }
 }
 
-fn other_versions(visit: &Visit, group: &Deleted) -> Markup {
+fn other_versions(visit: &Visit, group: &Deleted) -> Html {
     const SHOWN_MAX: usize = 10;
     let revisions = group.marks.iter().map(|mark| mark.revision).chain([*group.revisions().end()]);
     let others =

@@ -14,7 +14,7 @@ use drystone_api::mvccpb::KeyValue;
 use drystone_inspect::text::{escape, unescape};
 use drystone_inspect::{Change, Error, Result, Secrets};
 use drystone_values::{check_edit, compact_json, decode, indent_json, why_not_editable};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 /// What became of a form that was posted.
@@ -28,11 +28,11 @@ enum Posted {
     Outdated(Option<KeyValue>),
 }
 
-pub(crate) fn new(visit: &Visit) -> Markup {
+pub(crate) fn new(visit: &Visit) -> Html {
     form(visit, "0", "", false, false)
 }
 
-pub(crate) async fn edit(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn edit(visit: &Visit) -> Result<Html> {
     let pair = existing(visit).await?;
     let content = if let Some(reason) = why_not_editable(&pair.value) {
         notice("info", "This value cannot be edited here", reason)
@@ -79,13 +79,7 @@ fn unindent(value: Bytes, old: &Bytes) -> Bytes {
     }
 }
 
-fn form(
-    visit: &Visit,
-    revision: &str,
-    value: &str,
-    has_escapes: bool,
-    is_indented: bool,
-) -> Markup {
+fn form(visit: &Visit, revision: &str, value: &str, has_escapes: bool, is_indented: bool) -> Html {
     let back = if visit.page == "new" {
         link("keys", &[])
     } else {
@@ -110,7 +104,7 @@ fn form(
     }
 }
 
-fn review(visit: &Visit, change: &Change) -> Markup {
+fn review(visit: &Visit, change: &Change) -> Html {
     let values = change.values(visit.secrets());
     html! {
         (crumbs("keys", &change.key))
@@ -132,7 +126,7 @@ pub(crate) async fn save(visit: &Visit) -> Reply {
     let (code, problem) = match post(visit).await {
         Ok(Posted::Saved) => return done(visit, "key", "saved"),
         Ok(Posted::ToReview(change)) => return review(visit, &change).into(),
-        Ok(Posted::ToEdit) => (StatusCode::OK, Markup::default()),
+        Ok(Posted::ToEdit) => (StatusCode::OK, Html::default()),
         Ok(Posted::Outdated(_)) if visit.page == "new" => (
             StatusCode::CONFLICT,
             notice(
@@ -211,7 +205,7 @@ async fn post(visit: &Visit) -> Result<Posted> {
     })
 }
 
-fn unwritten(error: &Error) -> Markup {
+fn unwritten(error: &Error) -> Html {
     html! {
         (failure(error))
         @if matches!(error, Error::Call(error) if error.is_transient()) {
@@ -220,7 +214,7 @@ fn unwritten(error: &Error) -> Markup {
     }
 }
 
-pub(crate) async fn ask_to_delete(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn ask_to_delete(visit: &Visit) -> Result<Html> {
     let pair = existing(visit).await?;
     Ok(html! {
         (crumbs("keys", &pair.key))
@@ -286,7 +280,7 @@ async fn existing(visit: &Visit) -> Result<KeyValue> {
     current(visit).await?.ok_or_else(|| Error::Invalid("the key does not exist".into()))
 }
 
-fn shown(visit: &Visit, pair: &KeyValue) -> Markup {
+fn shown(visit: &Visit, pair: &KeyValue) -> Html {
     html! { section.card { h2 { "Current value" } (viewer(&decode(&pair.key, &pair.value, visit.secrets()))) } }
 }
 

@@ -10,7 +10,7 @@ use drystone_api::mvccpb::KeyValue;
 use drystone_inspect::{Error, Result};
 use drystone_types::KeyRange;
 use drystone_values::{Secrets, decode};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 const FIRST_PAGE_KEYS: usize = 16;
@@ -90,7 +90,7 @@ fn to_json(pair: &KeyValue) -> String {
     json.to_string()
 }
 
-pub(crate) fn choose_file(visit: &Visit) -> Result<Markup> {
+pub(crate) fn choose_file(visit: &Visit) -> Result<Html> {
     let address = link("upload", &[("prefix", visit.text("prefix")), ("live", "1")]);
     Ok(html! {
         (crumbs("keys", &visit.bytes("prefix")?))

@@ -1,7 +1,7 @@
 //! What an operator needs where the manual is not at hand.
 
 use crate::parts::with_commands;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The id of each card, its title, and its items.
 const CARDS: [(&str, &str, &[&str]); 6] = [
@@ -82,7 +82,7 @@ const CARDS: [(&str, &str, &[&str]); 6] = [
     ),
 ];
 
-pub(crate) fn page() -> Markup {
+pub(crate) fn page() -> Html {
     html! {
         @for (id, title, items) in CARDS {
             section.card id=(id) { h2 { (title) } ul.steps { @for item in items { li { (with_commands(item)) } } } }

@@ -13,7 +13,7 @@ use drystone_go::{format_bytes, format_duration};
 use drystone_inspect::text::escape;
 use drystone_inspect::{Error, History, KeySelection, Result, Secrets, View, by_whom};
 use drystone_values::{Decoded, Reading, decode, decode_as, why_not_editable};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const VALUE_BYTES_MAX: usize = 4 << 20;
 const VERSIONS_MAX: usize = 20;
@@ -24,7 +24,7 @@ const READINGS: [(&str, &str, Reading); 3] = [
     ("hex", "Hex", Reading::Hex),
 ];
 
-fn heading(visit: &Visit, key: &[u8], actions: &Markup) -> Markup {
+fn heading(visit: &Visit, key: &[u8], actions: &Html) -> Html {
     html! {
         (crumbs("keys", key))
         @match visit.text("done") {
@@ -43,7 +43,7 @@ fn heading(visit: &Visit, key: &[u8], actions: &Markup) -> Markup {
     }
 }
 
-pub(crate) async fn value(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn value(visit: &Visit) -> Result<Html> {
     let key = visit.key()?;
     let view = visit.inspector().now(&key).await?;
     let Some(pair) = view.get(&key).await? else {
@@ -91,14 +91,14 @@ pub(crate) async fn value(visit: &Visit) -> Result<Markup> {
 }
 
 /// `editor.js` adds colours, folding and line numbers.
-pub(super) fn viewer(decoded: &Decoded) -> Markup {
+pub(super) fn viewer(decoded: &Decoded) -> Html {
     html! {
         .value data-language=(language(decoded.format)) { pre { code { (cut(&decoded.text, VALUE_BYTES_MAX)) } } }
         @if decoded.text.len() > VALUE_BYTES_MAX { p.empty { "The value is truncated. Download it to see all of it." } }
     }
 }
 
-async fn figures(visit: &Visit, view: &View, pair: &KeyValue) -> Markup {
+async fn figures(visit: &Visit, view: &View, pair: &KeyValue) -> Html {
     let revisions = view.cluster().map(|_| pair.mod_revision).into_iter().collect();
     let (mut authors, ttl) =
         tokio::join!(visit.inspector().authors(revisions), time_to_live(view, pair.lease));
@@ -148,7 +148,7 @@ pub(super) fn file_name(key: &[u8]) -> String {
     last_name.iter().take(FILE_NAME_CHARS_MAX).map(safe).collect()
 }
 
-pub(crate) async fn history(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn history(visit: &Visit) -> Result<Html> {
     let key = visit.key()?;
     let inspector = visit.inspector();
     let view =

@@ -6,9 +6,9 @@ use crate::visit::{Visit, key_link, link, prefix_link};
 use drystone_inspect::Result;
 use drystone_inspect::text::escape;
 use drystone_types::KeyRange;
-use maud::{Markup, html};
+use maud::{Html, html};
 
-pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let prefix = visit.bytes("prefix")?;
     let view = visit.inspector().now(&prefix).await?;
     let start = visit.bytes("start")?.max(prefix.clone());
@@ -63,7 +63,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     })
 }
 
-fn row(entry: &Entry, skipped: usize) -> Markup {
+fn row(entry: &Entry, skipped: usize) -> Html {
     html! {
         @match entry {
             Entry::Folder { prefix, keys } => tr { td.folder { (key("keys", prefix, skipped)) } td.number { (count(keys)) } td colspan="3" {} },

@@ -11,7 +11,7 @@ use drystone_go::format_duration;
 use drystone_inspect::{Result, Secrets};
 use drystone_types::prefix_end;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ const CALLS_MAX: usize = 8;
 /// The keys of a lease cannot be read in pages. More than this are not shown.
 const KEYS_BYTES_MAX: usize = 512 << 10;
 
-pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let client = visit.client()?;
     let start = visit.number("start")?.unwrap_or(i64::MIN);
     let mut all = client.lease_leases(LeaseLeasesRequest {}).await?.leases;
@@ -57,7 +57,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
 }
 
 /// Its row, and the prefixes of its locks. In etcd's recipes a key is the lock's name, a slash and the lease.
-async fn lease(client: &Client, id: i64) -> Result<(Markup, Vec<Vec<u8>>)> {
+async fn lease(client: &Client, id: i64) -> Result<(Html, Vec<Vec<u8>>)> {
     let attempt = |transport, request| async move {
         LeaseClient::new(transport)
             .max_decoding_message_size(KEYS_BYTES_MAX)
@@ -97,7 +97,7 @@ async fn lease(client: &Client, id: i64) -> Result<(Markup, Vec<Vec<u8>>)> {
 }
 
 /// The oldest key with the prefix holds the lock.
-async fn lock(visit: &Visit, prefix: Vec<u8>) -> Result<Markup> {
+async fn lock(visit: &Visit, prefix: Vec<u8>) -> Result<Html> {
     let request = RangeRequest {
         key: prefix.clone().into(),
         range_end: prefix_end(&prefix).unwrap_or_default().into(),

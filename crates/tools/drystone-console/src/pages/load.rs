@@ -5,7 +5,7 @@ use crate::visit::{Visit, link};
 use drystone_go::format_bytes;
 use drystone_inspect::text::escape;
 use drystone_inspect::{Grouping, Load, Measure, Recent, Result, Scope, format_time, now_ms};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::time::Duration;
 
 const ROWS_MAX: usize = 8;
@@ -43,7 +43,7 @@ const TABLES: [Table; 5] = [
     Table { title: "Hottest keys", column: "Key", grouping: Grouping::Key, param: "key" },
 ];
 
-pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let cluster = visit.inspector().cluster()?;
     let (sort, measure) = *Measure::NAMED
         .iter()
@@ -121,7 +121,7 @@ fn period(
     measure: Measure,
     seconds: u64,
     [from_ms, to_ms]: [u64; 2],
-) -> Markup {
+) -> Html {
     let [calls, bytes, _] = load.total().texts();
     let [from, to] = [from_ms, to_ms].map(format_time);
     let is_kept = |it: &&Table| !matches!(it.grouping, Grouping::Connection | Grouping::Key);
@@ -141,9 +141,9 @@ fn period(
 }
 
 /// Nothing if the page is narrowed to one row of this table.
-fn groups(visit: &Visit, load: &Load, measure: Measure, kind: &Table) -> Markup {
+fn groups(visit: &Visit, load: &Load, measure: Measure, kind: &Table) -> Html {
     if visit.has(kind.param) {
-        return Markup::default();
+        return Html::default();
     }
 
     let total = load.total();
@@ -163,7 +163,7 @@ fn groups(visit: &Visit, load: &Load, measure: Measure, kind: &Table) -> Markup 
     )
 }
 
-fn content(visit: &Visit, load: &Load, measure: Measure, seconds: usize) -> Markup {
+fn content(visit: &Visit, load: &Load, measure: Measure, seconds: usize) -> Html {
     let [calls, bytes, _] = load.total().texts();
     let streams = html! {
         @for (member, stream) in load.watch_streams.iter().take(ROWS_MAX) {
@@ -185,16 +185,16 @@ fn content(visit: &Visit, load: &Load, measure: Measure, seconds: usize) -> Mark
     }
 }
 
-fn connection(user: &str, address: &str) -> Markup {
+fn connection(user: &str, address: &str) -> Html {
     let name = Load::client(user, address);
     html! { a href=(link("load", &[("connection", &name)])) { (name) } }
 }
 
-fn member_link(name: &str) -> Markup {
+fn member_link(name: &str) -> Html {
     html! { a href=(link("member", &[("name", name)])) { (name) } }
 }
 
-pub(super) fn slow_calls(recent: &Recent) -> Markup {
+pub(super) fn slow_calls(recent: &Recent) -> Html {
     let rows = html! {
         @for (member, call) in recent.slow_calls.iter().take(SLOW_CALLS_MAX) {
             tr {

@@ -8,9 +8,9 @@ use crate::visit::Visit;
 use crate::{charts, findings};
 use drystone_go::format_bytes;
 use drystone_inspect::{Error, Member, Reached, Recent, Result};
-use maud::{Markup, html};
+use maud::{Html, html};
 
-pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let health = Health::of(visit.inspector().cluster()?).await?;
     let is_wanted =
         |it: &&Member| format!("{:x}", it.id) == visit.text("id") || it.name == visit.text("name");
@@ -29,7 +29,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     Ok(live(visit, REFRESH_MS, content))
 }
 
-fn figures(health: &Health, id: u64, reached: &Reached, clock_offset_ms: Option<i64>) -> Markup {
+fn figures(health: &Health, id: u64, reached: &Reached, clock_offset_ms: Option<i64>) -> Html {
     let Reached { client, status, .. } = reached;
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "–".to_owned());
     let metric = |name| health.metrics.get(&id)?.value(name, &[]);

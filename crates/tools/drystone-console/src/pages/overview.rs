@@ -10,11 +10,11 @@ use drystone_admin::survey::{cluster_id, is_basic, last_contact_ms};
 use drystone_go::format_bytes;
 use drystone_inspect::{Member, Result};
 use drystone_types::KeyRange;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const REFRESH_MS: u32 = 2_000;
 
-pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let Ok(cluster) = visit.inspector().cluster() else { return snapshot(visit).await };
     let content = match Health::of(cluster).await {
         Ok(health) => {
@@ -26,7 +26,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     Ok(live(visit, REFRESH_MS, content))
 }
 
-async fn snapshot(visit: &Visit) -> Result<Markup> {
+async fn snapshot(visit: &Visit) -> Result<Html> {
     let view = visit.inspector().now(b"").await?;
     let keys = view.count(KeyRange::all()).await?;
     let oldest = view.oldest_revision(b"").await?;
@@ -36,7 +36,7 @@ async fn snapshot(visit: &Visit) -> Result<Markup> {
     })
 }
 
-fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Markup {
+fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Html {
     visit.session.counters.lock().add(&health.metrics);
     status::keep(visit, health);
     let counters = visit.session.counters.lock();
@@ -64,7 +64,7 @@ fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Markup {
     }
 }
 
-fn summary(health: &Health) -> Markup {
+fn summary(health: &Health) -> Html {
     let kinds = Vec::from_iter(health.members.iter().filter_map(|it| health.is_drystone(it.id)));
     let drystones = kinds.iter().filter(|it| **it).count();
     let is_etcd = drystones == 0 && !kinds.is_empty();
@@ -84,7 +84,7 @@ fn summary(health: &Health) -> Markup {
     ])
 }
 
-pub(super) fn role(health: &Health, member: &Member) -> Markup {
+pub(super) fn role(health: &Health, member: &Member) -> Html {
     html! {
         @if health.is_down(member) { span.tag.bad { "down" } }
         @else if health.leader().is_some_and(|leader| leader.id == member.id) { span.tag.good { "leader" } }
@@ -94,7 +94,7 @@ pub(super) fn role(health: &Health, member: &Member) -> Markup {
     }
 }
 
-pub(super) fn program(health: &Health, member: &Member) -> Markup {
+pub(super) fn program(health: &Health, member: &Member) -> Html {
     html! {
         @match (health.is_drystone(member.id), &member.reached) {
             (Some(true), _) => { "Drystone " (health.detailed_report(member.id).map_or("", |it| &it.version)) }
@@ -104,7 +104,7 @@ pub(super) fn program(health: &Health, member: &Member) -> Markup {
     }
 }
 
-fn row(health: &Health, member: &Member) -> Markup {
+fn row(health: &Health, member: &Member) -> Html {
     let status = member.reached.as_ref().ok().map(|reached| &reached.status);
     html! {
         tr {

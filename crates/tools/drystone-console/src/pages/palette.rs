@@ -5,11 +5,11 @@ use crate::listing::{Entry, Listing, Search};
 use crate::parts::key;
 use crate::visit::{Visit, link};
 use drystone_inspect::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const KEYS_MAX: usize = 12;
 
-pub(crate) async fn matches(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn matches(visit: &Visit) -> Result<Html> {
     let text = visit.text("search").trim();
     let pages = sections(visit).map(|section| section.pages[0]);
     let pages = Vec::from_iter(

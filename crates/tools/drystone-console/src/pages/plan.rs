@@ -12,7 +12,7 @@ use bytes::Bytes;
 use drystone_inspect::revert::{Action, Options, Plan, Step};
 use drystone_inspect::text::{self, escape};
 use drystone_inspect::{Error, Result};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeMap;
 
 /// Keys that are listed for each action.
@@ -113,12 +113,12 @@ pub(super) async fn make(visit: &Visit) -> Result<Plan> {
     Plan::new(visit.inspector(), selection, &visit.point("to")?, &options).await
 }
 
-pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     show(visit, &make(visit).await?).await
 }
 
 /// The fields with which a form makes this plan again, in this cluster only.
-pub(super) fn fields(visit: &Visit, plan: &Plan) -> Markup {
+pub(super) fn fields(visit: &Visit, plan: &Plan) -> Html {
     let pinned = [
         ("to", plan.to.clone()),
         ("since", plan.revision.to_string()),
@@ -130,7 +130,7 @@ pub(super) fn fields(visit: &Visit, plan: &Plan) -> Markup {
     html! { @for (name, text) in &fields { (hidden(name, text)) } }
 }
 
-pub(super) async fn show(visit: &Visit, plan: &Plan) -> Result<Markup> {
+pub(super) async fn show(visit: &Visit, plan: &Plan) -> Result<Html> {
     let mut list = List {
         visit,
         is_open: plan.counts.values().sum::<u64>() <= OPEN_MAX,
@@ -182,7 +182,7 @@ pub(super) async fn show(visit: &Visit, plan: &Plan) -> Result<Markup> {
     })
 }
 
-async fn goal(visit: &Visit, plan: &Plan) -> Markup {
+async fn goal(visit: &Visit, plan: &Plan) -> Html {
     let folder = html! { @if visit.has("prefix") { " in " code { (visit.text("prefix")) } } };
     let time_ms = visit.inspector().time_of(&plan.target).await;
     html! {
@@ -196,7 +196,7 @@ async fn goal(visit: &Visit, plan: &Plan) -> Markup {
     }
 }
 
-fn subject(visit: &Visit, plan: &Plan) -> Markup {
+fn subject(visit: &Visit, plan: &Plan) -> Html {
     let names = |name| html! { @for (at, line) in visit.text(name).lines().filter(|it| !it.is_empty()).enumerate() { @if at > 0 { ", " } code { (line) } } };
     html! {
         @if !plan.header.undoes.is_empty() { "The keys written by revert " code { (plan.header.undoes) } }
@@ -223,8 +223,8 @@ struct List<'a> {
 }
 
 impl List<'_> {
-    fn card(&mut self, plan: &Plan, action: Action) -> Result<Markup> {
-        let mut folders = BTreeMap::<Bytes, Vec<Markup>>::new();
+    fn card(&mut self, plan: &Plan, action: Action) -> Result<Html> {
+        let mut folders = BTreeMap::<Bytes, Vec<Html>>::new();
         for step in plan.steps_with(move |it| it == action)?.take(ROWS_MAX) {
             let step = step?;
             folders.entry(text::folder(&step.key)).or_default().push(self.row(&step));
@@ -262,7 +262,7 @@ impl List<'_> {
         action.writes() && self.visit.may_write()
     }
 
-    fn row(&mut self, step: &Step) -> Markup {
+    fn row(&mut self, step: &Step) -> Html {
         let change = step.change();
         let bytes: usize =
             change.before.iter().chain(&change.after).map(|pair| pair.value.len()).sum();

@@ -9,7 +9,7 @@ use drystone_inspect::revert::{Outcome, Plan, Recorded, Report, Step};
 use drystone_inspect::text::{escape, shell_word};
 use drystone_inspect::{Error, Result};
 use drystone_types::KeyRange;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -76,7 +76,7 @@ pub(crate) async fn apply(posted: &Visit) -> Result<Reply> {
     Ok(result)
 }
 
-async fn write(visit: &Visit, plan: &Plan) -> Result<Markup> {
+async fn write(visit: &Visit, plan: &Plan) -> Result<Html> {
     let user = visit.visitor.name.as_ref().unwrap_or(&visit.settings.owner);
     let (mut record, unrecorded) = match visit.settings.records.begin(&plan.header, user) {
         Ok(record) => (Some(record), None),
@@ -141,7 +141,7 @@ async fn write(visit: &Visit, plan: &Plan) -> Result<Markup> {
     })
 }
 
-fn row(step: &Step, what: &str) -> Markup {
+fn row(step: &Step, what: &str) -> Html {
     html! { tr { td.short { span.tag { (what) } } td.wide { (key("history", &step.key, 0)) } } }
 }
 
@@ -159,7 +159,7 @@ pub(crate) fn result(visit: &Visit) -> Reply {
     )
 }
 
-pub(crate) async fn list(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn list(visit: &Visit) -> Result<Html> {
     let cluster = visit.inspector().cluster()?;
     let members = cluster.client().member_list(MemberListRequest::default()).await?;
     let id = members.header.unwrap_or_default().cluster_id;

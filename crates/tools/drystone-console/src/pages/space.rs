@@ -7,7 +7,7 @@ use drystone_go::format_bytes;
 use drystone_inspect::tenancy::Tenancy;
 use drystone_inspect::text::escape;
 use drystone_inspect::{Result, Space, Usage};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ const ASPECT: f64 = 2.5;
 /// A prefix or a key, with the page that shows it.
 type Part<'a> = (&'static str, &'a Space);
 
-pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let selection = visit.selection()?;
     let view = visit.inspector().now(selection.prefix()).await?;
     let usage = view.usage(selection).await?;
@@ -64,7 +64,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
 }
 
 /// The fullest quotas of the keys with a prefix.
-fn quotas(tenancy: &Tenancy, prefix: &[u8]) -> Markup {
+fn quotas(tenancy: &Tenancy, prefix: &[u8]) -> Html {
     let tenants =
         BTreeMap::from_iter(tenancy.0.tenants.iter().map(|it| (it.prefix.as_bytes(), it)));
     let overlaps = |it: &&QuotaUse| it.prefix.starts_with(prefix) || prefix.starts_with(&it.prefix);
@@ -94,7 +94,7 @@ fn quotas(tenancy: &Tenancy, prefix: &[u8]) -> Markup {
     html! { @if !uses.is_empty() { (table(&title, &titles, "", rows)) } }
 }
 
-fn sizes(space: &Space) -> Markup {
+fn sizes(space: &Space) -> Html {
     html! { @for text in [format_bytes(space.live_bytes), format_bytes(space.history_bytes), count(space.versions)] { td.number { (text) } } }
 }
 
@@ -129,7 +129,7 @@ fn parts(usage: &Usage) -> Vec<Part<'_>> {
     })
 }
 
-fn treemap(total: &Space, parts: &[Part<'_>]) -> Markup {
+fn treemap(total: &Space, parts: &[Part<'_>]) -> Html {
     let mut sizes: Vec<u64> = parts.iter().map(|(_, space)| space.bytes()).collect();
     sizes.extend(total.bytes().checked_sub(sizes.iter().sum()).filter(|rest| *rest > 0));
     let percent = |number: f64| format!("{number:.3}%");

@@ -5,7 +5,7 @@ use crate::health::Health;
 use crate::visit::Visit;
 use drystone_admin::findings::{Check, Severity};
 use drystone_admin::survey::cluster_id;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::time::{Duration, Instant};
 
 /// So long a page opens with the last status.
@@ -13,19 +13,19 @@ const SHOWN_MAX: Duration = Duration::from_secs(10);
 /// So long several tabs get the same.
 const REUSED_MAX: Duration = Duration::from_secs(2);
 
-fn kept(visit: &Visit, age_max: Duration) -> Option<Markup> {
+fn kept(visit: &Visit, age_max: Duration) -> Option<Html> {
     let status = visit.session.status.lock();
     status.as_ref().filter(|(made, _)| made.elapsed() < age_max).map(|(_, content)| content.clone())
 }
 
-pub(crate) fn part(visit: &Visit) -> Markup {
+pub(crate) fn part(visit: &Visit) -> Html {
     if visit.client().is_err() {
         return html! { p.status { strong { (name(visit, 0)) } span.tag { "snapshot" } } };
     }
     html! { p #status.status { (kept(visit, SHOWN_MAX).unwrap_or_else(|| html! { strong { (name(visit, 0)) } })) } }
 }
 
-pub(crate) async fn refresh(visit: &Visit) -> Markup {
+pub(crate) async fn refresh(visit: &Visit) -> Html {
     if let Some(content) = kept(visit, REUSED_MAX) {
         return content;
     }
@@ -37,7 +37,7 @@ pub(crate) async fn refresh(visit: &Visit) -> Markup {
     }
 }
 
-pub(super) fn keep(visit: &Visit, health: &Health) -> Markup {
+pub(super) fn keep(visit: &Visit, health: &Health) -> Html {
     let found = findings::of(health);
     let (tone, words) = match found.iter().filter(|it| it.severity > Severity::Notice).count() {
         0 if found.iter().any(|it| it.check == Check::StatusUnknown) => {

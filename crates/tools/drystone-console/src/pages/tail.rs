@@ -6,7 +6,7 @@ use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
 use drystone_inspect::text::{escape, folder};
 use drystone_inspect::{Result, by_whom};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::VecDeque;
 
 const REFRESH_MS: u32 = 1_000;
@@ -22,7 +22,7 @@ const BUSY_VERSION: i64 = 20;
 /// The events of one revision.
 struct Row {
     revision: i64,
-    first_keys: Vec<Markup>,
+    first_keys: Vec<Html>,
     keys: usize,
     /// If it only updates one key: that key, or its folder if the key is rewritten all the time.
     heartbeat: Option<Bytes>,
@@ -30,7 +30,7 @@ struct Row {
     folded: usize,
 }
 
-pub(super) fn frame(visit: &Visit) -> Markup {
+pub(super) fn frame(visit: &Visit) -> Html {
     html! {
         section.card {
             h2 { "Live, newest first" }
@@ -40,7 +40,7 @@ pub(super) fn frame(visit: &Visit) -> Markup {
     }
 }
 
-pub(crate) async fn rows(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn rows(visit: &Visit) -> Result<Html> {
     let selection = visit.selection()?;
     let inspector = visit.inspector();
     let now = inspector.now(selection.prefix()).await?;

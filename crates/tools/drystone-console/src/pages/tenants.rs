@@ -6,11 +6,11 @@ use drystone_api::drystonepb::Tenant;
 use drystone_go::format_bytes;
 use drystone_inspect::Result;
 use drystone_inspect::tenancy::Tenancy;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const ROWS_MAX: usize = 100;
 
-pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let tenancy = visit.inspector().cluster()?.tenancy().await?;
     let start = visit.number::<usize>("start")?.unwrap_or(0);
     let mut tenants = Vec::from_iter(&tenancy.0.tenants);
@@ -41,7 +41,7 @@ fn fullness(tenancy: &Tenancy, tenant: &Tenant) -> f64 {
     used.live_bytes as f64 / used.quota_bytes.max(1) as f64
 }
 
-fn row(tenancy: &Tenancy, tenant: &Tenant) -> Markup {
+fn row(tenancy: &Tenancy, tenant: &Tenant) -> Html {
     let prefix = tenant.prefix.as_bytes();
     let used = tenancy.use_of(prefix);
     let state = tenancy.status(tenant);

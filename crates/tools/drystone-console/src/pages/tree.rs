@@ -7,13 +7,13 @@ use bytes::Bytes;
 use drystone_inspect::Result;
 use drystone_inspect::text::escape;
 use drystone_types::KeyRange;
-use maud::{Markup, html};
+use maud::{Html, html};
 
-pub(crate) fn frame() -> Markup {
+pub(crate) fn frame() -> Html {
     html! { nav #tree aria-label="Key tree" { ul {} } }
 }
 
-pub(crate) async fn folder(visit: &Visit) -> Result<Markup> {
+pub(crate) async fn folder(visit: &Visit) -> Result<Html> {
     let prefix = visit.bytes("prefix")?;
     let own = visit.session.permissions().prefixes;
     let listing = if prefix.is_empty() && !own.is_empty() {
