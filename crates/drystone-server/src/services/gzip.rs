@@ -10,9 +10,11 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use http::{HeaderMap, HeaderValue, Response};
 use http_body::{Body as HttpBody, Frame};
+use std::cell::Cell;
 use std::io::{Read, Write};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
 use tonic::Status;
 use tonic::body::Body;
 
@@ -24,6 +26,31 @@ const GZIP: HeaderValue = HeaderValue::from_static("gzip");
 /// Larger response messages are not compressed, which gRPC allows. So they need not be in memory as
 /// a whole, nor occupy a worker for long.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// A thread that has been idle may compress for this long without a break.
+const BURST: Duration = Duration::from_millis(100);
+
+thread_local! {
+    static BUDGET: Cell<Budget> = Cell::new(Budget { repaid_at: Instant::now() });
+}
+
+/// Limits compression to half of a thread's time. It costs many times as much as the rest of a
+/// read, and lease renewals wait for the same workers. Messages beyond the budget are sent
+/// uncompressed, because in a queue they would hold memory that no client is charged for.
+#[derive(Clone, Copy)]
+struct Budget {
+    /// When the thread will have gone without compressing for as long as it has compressed.
+    repaid_at: Instant,
+}
+
+impl Budget {
+    fn is_spent(self, now: Instant) -> bool {
+        self.repaid_at > now + BURST
+    }
+
+    fn after(self, began: Instant, elapsed: Duration) -> Self {
+        Self { repaid_at: self.repaid_at.max(began) + 2 * elapsed }
+    }
+}
 
 /// Whether a request is compressed. Removes its header, because the services get decompressed messages.
 pub(super) fn take_encoding(headers: &mut HeaderMap) -> bool {
@@ -64,7 +91,7 @@ pub(super) fn decompress(compressed: &[u8], bytes_max: usize) -> Result<Bytes, S
     Ok(framed.into())
 }
 
-/// Compresses the messages of a response, except long ones.
+/// Compresses the messages of a response, except long ones and those beyond the [`Budget`].
 struct CompressedBody {
     body: Body,
     held: BytesMut,
@@ -80,19 +107,24 @@ impl CompressedBody {
             self.passing -= bytes;
             return (bytes > 0).then(|| self.held.split_to(bytes).freeze());
         }
+
         let length = length(&self.held)?;
-        if length > ANSWER_BYTES_MAX {
+        let now = Instant::now();
+        if length > ANSWER_BYTES_MAX || BUDGET.get().is_spent(now) {
             self.passing = FRAME_HEADER_BYTES + length;
             return self.next();
         }
         if self.held.len() < FRAME_HEADER_BYTES + length {
             return None;
         }
+
         let message = self.held.split_to(FRAME_HEADER_BYTES + length);
         if length == 0 {
             return Some(message.freeze());
         }
-        Some(compress(&message[FRAME_HEADER_BYTES..]))
+        let compressed = compress(&message[FRAME_HEADER_BYTES..]);
+        BUDGET.set(BUDGET.get().after(now, now.elapsed()));
+        Some(compressed)
     }
 }
 

@@ -25,6 +25,11 @@ fn decompressed(body: Body, bytes_max: usize) -> Messages {
     messages(Method::KV(KV::Put), body, bytes_max)
 }
 
+/// Makes sure that the next message is compressed, however slow the machine has been.
+fn renew_budget() {
+    BUDGET.set(Budget { repaid_at: Instant::now() });
+}
+
 async fn collected(body: impl HttpBody<Data = Bytes, Error = Status>) -> Result<Bytes, Status> {
     Ok(Box::pin(body).collect().await?.to_bytes())
 }
@@ -32,9 +37,10 @@ async fn collected(body: impl HttpBody<Data = Bytes, Error = Status>) -> Result<
 #[tokio::test]
 async fn what_is_zipped_here_is_what_is_read_here_however_it_is_cut() {
     let long = vec![b'x'; ANSWER_BYTES_MAX + 1];
-    let messages = [&b"a"[..], b"", &[7; 3_000], &long, b"after"];
+    let messages = [&[7; 3_000][..], b"a", b"", &long, b"after"];
     let clear: Vec<u8> = messages.iter().flat_map(|message| plain(message)).collect();
     for size in [1_000, 65_536, usize::MAX] {
+        renew_budget();
         let zipping = CompressedBody { body: cut(&clear, size), held: BytesMut::new(), passing: 0 };
         let zipped = collected(zipping).await.unwrap();
         assert!(
@@ -44,6 +50,40 @@ async fn what_is_zipped_here_is_what_is_read_here_however_it_is_cut() {
         let bytes_max = long.len();
         let unzipped = decompressed(cut(&zipped, size), bytes_max);
         assert!(collected(unzipped).await.unwrap() == clear, "in pieces of {size}");
+    }
+}
+
+#[test]
+fn a_thread_compresses_for_half_of_its_time_after_a_burst() {
+    let start = Instant::now();
+    let step = Duration::from_millis(10);
+    // An hour without work earns no more than one burst.
+    let mut budget = Budget { repaid_at: start };
+    let steps = (0..1_000).map(|number| start + Duration::from_secs(3_600) + number * step);
+    let compresses = Vec::from_iter(steps.map(|now| {
+        let compresses = !budget.is_spent(now);
+        if compresses {
+            budget = budget.after(now, step);
+        }
+        compresses
+    }));
+
+    assert_eq!(compresses.iter().take_while(|it| **it).count(), 11);
+    assert_eq!(compresses.iter().filter(|it| **it).count(), 505);
+}
+
+#[tokio::test]
+async fn compression_is_charged_and_messages_beyond_the_budget_are_sent_unchanged() {
+    let clear = [plain(&[7; 3_000]), plain(b""), plain(b"after")].concat();
+    let sent = |size| collected(compressed(Response::new(cut(&clear, size))).into_body());
+    renew_budget();
+    let before = BUDGET.get().repaid_at;
+    assert!(sent(usize::MAX).await.unwrap().len() < 200);
+    assert!(BUDGET.get().repaid_at > before);
+
+    BUDGET.set(Budget { repaid_at: before + Duration::from_secs(3_600) });
+    for size in [1, 1_000, usize::MAX] {
+        assert!(sent(size).await.unwrap() == clear, "in pieces of {size}");
     }
 }
 
@@ -89,6 +129,7 @@ async fn an_answer_is_compressed_if_its_client_accepts_that() {
         assert_eq!(is_gzip, encoding == Some("gzip"));
         assert_ne!(headers.get(ENCODING), Some(&GZIP));
 
+        renew_budget();
         let mut answer = Response::new(cut(&clear, usize::MAX));
         if is_gzip && accepts_gzip(&headers) {
             answer = compressed(answer);
