@@ -33,12 +33,12 @@ thread_local! {
     static BUDGET: Cell<Budget> = Cell::new(Budget { repaid_at: Instant::now() });
 }
 
-/// Limits compression to half of a thread's time. It costs many times as much as the rest of a
-/// read, and lease renewals wait for the same workers. Messages beyond the budget are sent
-/// uncompressed, because in a queue they would hold memory that no client is charged for.
+/// Limits compression to half of a thread's time. Compression costs many times as much as the rest
+/// of a read, and lease renewals wait for the same workers. Messages beyond the budget are sent
+/// uncompressed, because queuing them would hold memory that no client is charged for.
 #[derive(Clone, Copy)]
 struct Budget {
-    /// When the thread will have gone without compressing for as long as it has compressed.
+    /// When the time spent compressing will have been matched by an equal time without compression.
     repaid_at: Instant,
 }
 
@@ -91,7 +91,7 @@ pub(super) fn decompress(compressed: &[u8], bytes_max: usize) -> Result<Bytes, S
     Ok(framed.into())
 }
 
-/// Compresses the messages of a response, except long ones and those beyond the [`Budget`].
+/// Compresses the messages of a response, except large ones and those beyond the [`Budget`].
 struct CompressedBody {
     body: Body,
     held: BytesMut,
