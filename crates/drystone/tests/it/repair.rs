@@ -208,6 +208,9 @@ async fn a_start_does_not_wait_for_the_hash_of_a_silent_member() {
     };
     let [passed, timeouts] = count(&cluster.members()[1]);
     cluster.member_mut(1).restart(Stop::Kill).await.unwrap();
+
+    // The log has its own thread, so a member can serve clients before the line is written.
+    until("the check's log line", || count(&cluster.members()[1])[0] > passed);
     assert_eq!(count(&cluster.members()[1]), [passed + 1, timeouts]);
 }
 
