@@ -81,8 +81,16 @@ pub(crate) fn write_for_tests(
 
     // ldd fails for a static binary.
     let listed = Step::new(root, "ldd").path(binary).output().unwrap_or_default();
-    for library in image::libraries(&listed)? {
-        files::copy(Path::new(&library), &folder.join(format!("program{library}")))?;
+    let libraries = image::libraries(&listed)?;
+    let libc = libraries.iter().find(|library| library.ends_with("/libc.so.6"));
+    for library in &libraries {
+        // The image has no linker cache for other directories, such as that of a newer compiler.
+        let is_standard = library.starts_with("/lib") || library.starts_with("/usr/lib");
+        let inside = match (libc, Path::new(library).file_name()) {
+            (Some(libc), Some(name)) if !is_standard => Path::new(libc).with_file_name(name),
+            _ => library.into(),
+        };
+        files::copy(Path::new(library), &folder.join(format!("program{}", inside.display())))?;
     }
     assemble(root, binary, "localhost", &folder, dist)
 }
