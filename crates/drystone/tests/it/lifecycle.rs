@@ -438,6 +438,7 @@ fn a_member_that_was_first_started_with_other_settings_warns_that_it_is_alone() 
     for (n, warns) in [(0, false), (1, true)] {
         site.start(n, ALL, &[]);
         site.ask(n, "get old");
+        site.wait_for_log(n, "ready to serve");
         assert_eq!(site.log(n).contains("this member is a single-member cluster"), warns);
         site.kill(n);
     }

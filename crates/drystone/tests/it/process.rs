@@ -83,7 +83,10 @@ fn signals_end_a_command_that_is_the_first_process_of_a_container() {
 fn gomemlimit_sizes_a_member_and_gomaxprocs_the_worker_threads() {
     let dir = tempfile::tempdir().unwrap();
     let (server, urls) = serve(dir.path(), &[("GOMEMLIMIT", "200MiB")]);
-    assert!(server.log().contains(r#""limit_bytes":209715200"#), "{}", server.log());
+    awaited(|| {
+        let log = server.log();
+        if log.contains(r#""limit_bytes":209715200"#) { Ok(()) } else { Err(log) }
+    });
 
     // A hard limit of that size would refuse to sort more than 50 MiB.
     let value = dir.path().join("value");

@@ -45,6 +45,8 @@ fn only_one_of_two_equal_survivors_recovers() {
     });
     let results = runs.map(|mut run| (run.wait_for_end().success(), run.log()));
     assert_eq!(results.iter().filter(|(is_recovered, _)| *is_recovered).count(), 1, "{results:?}");
+
+    site.eventually("grep 'forcing restart member' m1.log m2.log");
     let forced = site.running.values().filter(|it| it.log().contains("forcing restart member"));
     assert_eq!(forced.count(), 1);
 }

@@ -86,9 +86,11 @@ fn an_interrupted_restore_changes_nothing_and_continues() {
     );
     assert_eq!(hash(&site), saved);
     site.ok("first; for n in $(seq 30); do ctl del nothing; done");
+    // The member may also have installed a snapshot before it was killed.
+    site.ok("rm m3.log");
     site.start(3, flags);
     site.wait_for_voters(3);
-    assert!(site.running[&3].log().contains("installed a snapshot"));
+    site.eventually("grep 'installed a snapshot' m3.log");
     site.assert_equal_hashes();
 
     site.ok("ctl cluster rollback -y");

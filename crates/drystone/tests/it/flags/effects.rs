@@ -103,7 +103,7 @@ fn times_are_as_given_in_every_way() {
         // The minimum TTL is one and a half election timeouts.
         let lease = post(&server.client, "/v3/lease/grant", r#"{"TTL":1}"#);
         assert!(lease.contains(r#""TTL":"5""#), "{way:?}: {lease}");
-        assert!(server.output().contains(r#""expected-duration":"1ns""#), "{way:?}");
+        let server = server.wait_for_log(r#""expected-duration":"1ns""#);
         // The response that confirms the watch, and two notifications without events.
         let watch = r#"{"create_request":{"key":"YQ==","progress_notify":true}}"#;
         stream(&server.client, "/v3/watch", watch, r#"{"result":"#, 3);

@@ -9,6 +9,7 @@ use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use drystone_api::frames::framed;
 use drystone_client::{Client, Config, Keys};
+use drystone_process::awaited;
 use futures::future::try_join_all;
 use prost::Message as _;
 use std::io::Read as _;
@@ -87,8 +88,10 @@ fn stalled_receivers_are_ended_so_that_their_own_user_can_go_on() {
         }
 
         upload(&target.urls.client, 3, 100);
-        let log = target.member.log();
-        let line = log.lines().find(|line| line.contains(ENDED)).expect("it is logged");
+        let line = awaited(|| {
+            let log = target.member.log();
+            log.lines().find(|line| line.contains(ENDED)).map(str::to_owned).ok_or(log)
+        });
         assert!(line.contains(r#""largest-holder":"reader""#), "{line}");
     });
 }
