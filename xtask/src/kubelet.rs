@@ -6,7 +6,7 @@
 use crate::arch::Arch;
 use crate::process::Step;
 use crate::release::images;
-use crate::{etcd, files, prerequisites, up};
+use crate::{etcd, files, image, prerequisites, up};
 use anyhow::{Context as _, ensure};
 use std::path::{Path, PathBuf};
 
@@ -92,9 +92,10 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
 }
 
 fn write_images(args: &Args, root: &Path, work: &Path) -> anyhow::Result<()> {
-    // This directory is in the nodes' PATH.
+    // These directories are in the nodes' PATH and LD_LIBRARY_PATH.
     let programs = work.join("share/bin");
     files::empty_folder(&programs)?;
+    files::empty_folder(&work.join("share/lib"))?;
     files::empty_folder(&work.join("images"))?;
     match &args.release {
         Some(release) => copy_release(&std::path::absolute(release)?, &programs, work)?,
@@ -119,7 +120,20 @@ fn build_images(args: &Args, root: &Path, programs: &Path, work: &Path) -> anyho
         up::build(root, false)?
     };
     Step::new(programs, "strip").args("-o drystone").path(&binary).run()?;
-    images::write_for_tests(root, &programs.join("drystone"), work, &work.join("images"))
+
+    // ldd fails for a static binary.
+    let listed = Step::new(root, "ldd").path(&binary).output().unwrap_or_default();
+    let libraries = image::libraries(&listed)?;
+
+    // The binary also runs on the nodes, which need the libraries of the compiler that built it.
+    for name in ["libstdc++.so.6", "libgcc_s.so.1"] {
+        if let Some(library) = libraries.iter().find(|library| library.ends_with(name)) {
+            files::copy(Path::new(library), &work.join("share/lib").join(name))?;
+        }
+    }
+
+    let stripped = programs.join("drystone");
+    images::write_for_tests(root, &stripped, &libraries, work, &work.join("images"))
 }
 
 fn copy_release(release: &Path, programs: &Path, work: &Path) -> anyhow::Result<()> {

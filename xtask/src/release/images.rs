@@ -6,7 +6,7 @@ use crate::arch::Arch;
 use crate::dependencies::debian::Debian;
 use crate::package::boot::SUITE;
 use crate::process::Step;
-use crate::{files, image, rocksdb};
+use crate::{files, rocksdb};
 use cargo_metadata::semver::Version;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -59,10 +59,11 @@ pub(super) fn write(
     Ok(packages)
 }
 
-/// As [`write()`], for a binary that may need shared libraries. The base layer is cached.
+/// As [`write()`], for a binary that needs these shared libraries. The base layer is cached.
 pub(crate) fn write_for_tests(
     root: &Path,
     binary: &Path,
+    libraries: &[String],
     work: &Path,
     dist: &Path,
 ) -> anyhow::Result<()> {
@@ -79,15 +80,12 @@ pub(crate) fn write_for_tests(
         files::copy(&folder.join("base.tar"), &cached)?;
     }
 
-    // ldd fails for a static binary.
-    let listed = Step::new(root, "ldd").path(binary).output().unwrap_or_default();
-    let libraries = image::libraries(&listed)?;
     let libc = libraries.iter().find(|library| library.ends_with("/libc.so.6"));
-    for library in &libraries {
-        // The image has no linker cache for other directories, such as that of a newer compiler.
-        let is_standard = library.starts_with("/lib") || library.starts_with("/usr/lib");
+    for library in libraries {
+        // The image has no linker cache, but the loader always searches the directory of libc.
+        let is_loader = library.contains("/ld-linux");
         let inside = match (libc, Path::new(library).file_name()) {
-            (Some(libc), Some(name)) if !is_standard => Path::new(libc).with_file_name(name),
+            (Some(libc), Some(name)) if !is_loader => Path::new(libc).with_file_name(name),
             _ => library.into(),
         };
         files::copy(Path::new(library), &folder.join(format!("program{}", inside.display())))?;
