@@ -35,6 +35,8 @@ var (
 	holdMax    = flag.Duration("hold-max", time.Second, "fail if a move holds a write for longer than this")
 	soakTime   = flag.Duration("duration", 90*time.Minute, "of the soak")
 	stepPause  = flag.Duration("step-pause", 2*time.Minute, "between two faults or commands of the soak")
+	writePause = flag.Duration("write-pause", 100*time.Millisecond, "between two API writes of the soak")
+	historyAge = flag.Duration("retention", 10*time.Minute, "of the store's history and the backup in the soak")
 	loadName   = flag.String("load", "", "internal: be the process that runs this load")
 	floodKind  = flag.String("flood", "", "internal: be the process that floods")
 )
@@ -67,6 +69,7 @@ func main() {
 	must.Hold(trial != nil && flag.NArg() == 0, "usage: tenants [patroni|apiserver|move|neighbors|soak] [flags]")
 	must.Hold(*only == "" || *only == "memory" || *only == "floods" || *only == "kubernetes",
 		"-only takes memory, floods or kubernetes")
+	must.Hold(*writePause > 0, "-write-pause must be above zero")
 
 	dir := must.Get(os.MkdirTemp("", "drystone-tenants-"))
 	must.Do(os.Chdir(dir))

@@ -23,8 +23,6 @@ import (
 
 const (
 	soakObjects = 1000
-	// soakRetention is how long the store and the backup keep history, so use can level off only after that.
-	soakRetention = 10 * time.Minute
 	// growthMax is the most that the last third of a soak may use, relative to the third before it.
 	growthMax = 1.25
 )
@@ -84,7 +82,7 @@ var soakSteps = []soakStep{
 // runSoak fails if an acknowledged write is lost, if there are two primaries, or if memory or disk use keeps growing.
 func runSoak() {
 	s := &soak{backupURL: "file://" + must.Get(filepath.Abs("backup"))}
-	retention := soakRetention.String()
+	retention := historyAge.String()
 	// Small caches fill early, so that they do not look like a leak.
 	s.cluster = found("soak", 3, "--bcrypt-cost=4", "--auto-compaction-retention="+retention,
 		"--value-cache-bytes=1048576", "--block-cache-bytes=4194304", "--write-buffer-bytes=4194304",
@@ -94,7 +92,7 @@ func runSoak() {
 	s.database, stopDatabase = startDatabase(s.cluster, "patroni")
 	defer stopDatabase()
 	s.objects = &objects{server: startAPIServer(s.cluster, 1, s.Endpoints()...), acknowledged: map[string]int{}}
-	defer repeat(100*time.Millisecond, s.objects.write)()
+	defer repeat(*writePause, s.objects.write)()
 
 	end := time.Now().Add(*soakTime)
 	s.perform(soakStep{"killing all members", (*soak).killAll}, nil)
@@ -108,8 +106,9 @@ func runSoak() {
 		}
 	}
 
-	if *soakTime < 6*soakRetention {
-		log.Printf("a soak of less than %v is too short to show whether use levels off", 6*soakRetention)
+	// Use can level off only after history has begun to expire.
+	if shortest := *historyAge * 6; *soakTime < shortest {
+		log.Printf("a soak of less than %v is too short to show whether use levels off", shortest)
 		return
 	}
 	for what, samples := range usedKB {
