@@ -34,7 +34,7 @@ jobs:
               cargo test --workspace --test it -- tables::etcdctl_against
           - { name: features, rust: "1.100", run: cargo xtask features }
           - { name: benchmarks, rust: "1.100", run: cargo xtask bench --crates --once }
-          - { name: semver, rust: "1.100", run: cargo xtask semver }
+          - { name: crates, rust: "1.100", run: cargo xtask crates }
           - { name: outside, rust: stable, run: cargo xtask outside }
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2

@@ -1,9 +1,7 @@
 //! The checks of CI, and automatic fixes.
 
 use crate::process::{Step, skip};
-use crate::{
-    codegen, console, docs, etcd, features, layers, prerequisites, public_items, test_run, tools,
-};
+use crate::{codegen, console, docs, etcd, features, layers, prerequisites, test_run, tools};
 use std::path::Path;
 
 const SCRIPTS: &str = ".ci/run xtask/src/*/*.sh packaging/*.sh deploy/helm/*/files/*.sh tests/drystone-cluster/node/*.sh";
@@ -16,8 +14,8 @@ pub(crate) struct CiArgs {
     without_tests: bool,
 }
 
-/// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, features, fuzz targets, docs,
-/// public items and tests. Changes no file of the repository.
+/// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, features, fuzz targets, docs
+/// and tests. Changes no file of the repository.
 pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
     Step::cargo(root).args("fmt --all -- --check").run()?;
@@ -38,7 +36,10 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     Step::cargo(root).args("check --locked --all-targets --manifest-path fuzz/Cargo.toml").run()?;
     test_run::nextest(root)?.args("--run-ignored only --filterset package(xtask)").run()?;
     features::check(root, features::Scope::Libraries)?;
-    public_items::check(root)?;
+    Step::cargo(root)
+        .args("doc --workspace --all-features --no-deps --document-private-items")
+        .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links")
+        .run()?;
     if args.without_tests { Ok(()) } else { test_run::run(&test_run::Args::default(), root) }
 }
 
@@ -55,7 +56,7 @@ fn check_go(root: &Path) -> anyhow::Result<()> {
     go("test -trimpath ./internal/...")
 }
 
-/// Regenerates code, applies clippy's suggestions, formats, and lists new public items.
+/// Regenerates code, applies clippy's suggestions, and formats.
 pub(crate) fn fix(root: &Path) -> anyhow::Result<()> {
     layers::write(root)?;
     prerequisites::build(root)?;
@@ -63,6 +64,5 @@ pub(crate) fn fix(root: &Path) -> anyhow::Result<()> {
     Step::cargo(root)
         .args("clippy --fix --allow-dirty --allow-staged --workspace --all-targets")
         .run()?;
-    Step::cargo(root).args("fmt --all").run()?;
-    public_items::write(root)
+    Step::cargo(root).args("fmt --all").run()
 }

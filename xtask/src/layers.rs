@@ -66,7 +66,7 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (0, "test harness", &["drystone-process"]),
 ];
 
-/// The crates that `docs/use/embedding.md` offers to users. Only they get new public items.
+/// The crates that `docs/use/embedding.md` offers to users.
 pub(crate) const LIBRARIES: &[&str] = &[
     "drystone-api",
     "drystone-auth",

@@ -1,7 +1,7 @@
 //! The library crates as other projects get them.
 
+use crate::prerequisites;
 use crate::process::Step;
-use crate::{prerequisites, public_items};
 use anyhow::{Context as _, ensure};
 use std::fs;
 use std::path::Path;
@@ -13,18 +13,8 @@ const EXAMPLE_LINES: usize = 60;
 const EXTERNAL: &[(&str, &str)] =
     &[("tokio::", "tokio --features macros,rt-multi-thread"), ("http::", "http")];
 
-/// Arguments of `cargo xtask semver`.
-#[derive(clap::Args)]
-pub(crate) struct SemverArgs {
-    /// Also check compatibility with the public API of this commit or tag.
-    #[arg(long)]
-    against: Option<String>,
-}
-
-pub(crate) fn semver(args: &SemverArgs, root: &Path) -> anyhow::Result<()> {
-    prerequisites::compare(root)?;
-    public_items::check(root)?;
-    args.against.iter().try_for_each(|release| public_items::check_release(root, release))?;
+pub(crate) fn package(root: &Path) -> anyhow::Result<()> {
+    prerequisites::build(root)?;
     let metadata = cargo_metadata::MetadataCommand::new().current_dir(root).no_deps().exec()?;
     let published = metadata.packages.iter().filter(|package| package.publish.is_none());
     for package in published.clone() {

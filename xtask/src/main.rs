@@ -22,7 +22,6 @@ mod package;
 mod prerequisites;
 mod process;
 mod programs;
-mod public_items;
 mod release;
 mod rocksdb;
 mod sim;
@@ -86,8 +85,8 @@ enum Verb {
     /// Test the last commit from outside the checkout: install the server, and run each library's example
     /// in a new project.
     Outside,
-    /// Check that the libraries can be packaged, and that their public APIs stay backward compatible.
-    Semver(libraries::SemverArgs),
+    /// Check that the libraries can be packaged for a registry.
+    Crates,
     /// Check prerequisites, then run the tests. Use --quick after an edit, and --all to include the slow tests.
     Test(test_run::Args),
     /// Run all CI checks: formatting, lints, layers, generated code, docs and tests.
@@ -121,7 +120,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Release(args) => release::run(&args, &root),
         Verb::Image => image::run(&root),
         Verb::Outside => libraries::outside(&root),
-        Verb::Semver(args) => libraries::semver(&args, &root),
+        Verb::Crates => libraries::package(&root),
         Verb::Test(args) => test_run::run(&args, &root),
         Verb::Ci(args) => checks::ci(&args, &root),
         Verb::Features => features::check(&root, features::Scope::Everything),

@@ -5,5 +5,4 @@
 //! fails here means that somebody's program, script or data stops working with the next release.
 //! Change the product then, not the test.
 //!
-//! `cargo xtask ci` checks the libraries against `public-items.txt`.
 //! `tests/data/README.md` says how the files of expected output were made.
