@@ -54,7 +54,7 @@ jobs:
               cargo xtask stress grow --release
               cargo xtask stress old-disk --release
               cargo xtask stress frozen-leader --release
-          - name: import, backup and restore
+          - name: import and restore
             run: |
               cargo xtask stress import --release
               cargo xtask stress archive --release --seed "$GITHUB_RUN_NUMBER"
