@@ -12,15 +12,17 @@ use std::borrow::Cow;
 use std::io::Read as _;
 
 pub(crate) const MAGIC: &[u8] = b"k8s\0";
+pub(crate) const COMPRESSED: &[u8] = b"\0k8s";
 
 /// The object in a value that `--storage-compression-config` has framed (KEP-6264). Any other value is returned as it is.
 pub(crate) fn decompressed(value: &[u8]) -> Cow<'_, [u8]> {
     /// The API server does not compress larger objects.
     const BYTES_MAX: u64 = 2 << 20;
 
-    match value.strip_prefix(b"\0k8s") {
-        Some([0, stored @ ..]) => stored.into(),
-        Some([1, frame @ ..]) => {
+    // The header ends with the algorithm and a CRC32C of four bytes.
+    match value.strip_prefix(COMPRESSED) {
+        Some([0, _, _, _, _, stored @ ..]) => stored.into(),
+        Some([1, _, _, _, _, frame @ ..]) => {
             // The stream follows the object's length, which is a varint.
             let stream = frame.splitn(2, |byte| *byte < 0x80).nth(1).unwrap_or_default();
             let mut object = Vec::new();

@@ -26,6 +26,9 @@ pub fn stored_as(value: &[u8]) -> Option<String> {
         return Some(format!("the encryption key {provider}:{key}"));
     }
     let value = &kubernetes::decompressed(value);
+    if value.starts_with(kubernetes::COMPRESSED) {
+        return Some("an unknown or corrupted compression format".to_owned());
+    }
     let version = match kubernetes::api_version(value) {
         Some(version) => version.to_owned(),
         None => serde_json::from_slice::<JsonObject>(value).ok()?.api_version,

@@ -1,6 +1,6 @@
 //! Which edits keep a value readable, and what a revert asks about objects of Kubernetes.
 
-use crate::support::{field, object, stored};
+use crate::support::{field, object, path, stored};
 use drystone_values::{
     Reading, Secrets, check_edit, compact_json, decode_as, indent_json, is_being_deleted, stored_as,
 };
@@ -70,25 +70,26 @@ fn an_object_says_how_it_is_stored_and_whether_it_is_being_deleted() {
 
 #[test]
 fn a_compressed_object_says_the_same_as_a_plain_one() {
-    let deflated = |object: &[u8]| {
-        let mut header = b"\0k8s\x01".to_vec();
-        prost::encode_length_delimiter(object.len(), &mut header).unwrap();
-        let mut frame = flate2::write::DeflateEncoder::new(header, flate2::Compression::fast());
-        std::io::Write::write_all(&mut frame, object).unwrap();
-        frame.finish().unwrap()
-    };
-    let marked = object("Namespace", field(1, field(9, "\x08\x01")));
-    let json =
-        br#"{"apiVersion":"a.io/v2","metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z"}}"#;
+    for (name, version, is_marked) in [
+        ("deployment", "apps/v1", false),
+        ("marked-long", "a.io/v2", true),
+        // Kubernetes frames an object that does not shrink, too.
+        ("marked-short", "a.io/v2", true),
+    ] {
+        let frame = std::fs::read(path(name, "frame")).unwrap();
+        assert_eq!(stored_as(&frame).unwrap(), format!("the API version {version}"));
+        assert_eq!(is_being_deleted(&frame), is_marked, "{name}");
+        assert!(check_edit(&frame, b"text").is_err(), "{name}");
 
-    for object in [&stored("deployment"), &marked, &json[..]] {
-        for frame in [deflated(object), [b"\0k8s\0", object].concat()] {
-            assert_eq!(stored_as(&frame).unwrap(), stored_as(object).unwrap());
-            assert_eq!(is_being_deleted(&frame), is_being_deleted(object));
+        // A frame that cannot be read must not pass for an ordinary value.
+        let unknown_algorithm = [&frame[..4], &[2], &frame[5..]].concat();
+        for unreadable in [&frame[..4], &frame[..8], &unknown_algorithm] {
+            assert_eq!(
+                stored_as(unreadable).unwrap(),
+                "an unknown or corrupted compression format"
+            );
         }
     }
-    let broken = [&b"\0k8s"[..], b"\0k8s\x01", b"\0k8s\x01\x05\xff\xff", b"\0k8s\x02{}"];
-    assert_eq!(broken.map(stored_as), [None, None, None, None]);
 }
 
 #[test]
