@@ -77,3 +77,19 @@ async fn bench_logs_in_and_replaces_a_rejected_token() {
     root.user_change_password(change).await.unwrap();
     assert_eq!(puts.await.unwrap().0["load"]["errors"], 0);
 }
+
+/// Regression: with an operator's `env` file in the shell, a benchmark filled the production cluster.
+#[test]
+fn bench_connects_only_to_the_endpoints_on_its_command_line() {
+    let production = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    production.set_nonblocking(true).unwrap();
+    for kind in ["put", "range", "pods"] {
+        let mut bench = std::process::Command::new(crate::DRYSTONE);
+        bench.env("ETCDCTL_ENDPOINTS", production.local_addr().unwrap().to_string());
+        let output = bench.args(["bench", kind]).output().unwrap();
+
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(!output.status.success() && error.contains("--endpoints is required"), "{error}");
+        assert_eq!(production.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    }
+}

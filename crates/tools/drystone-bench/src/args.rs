@@ -1,6 +1,5 @@
 //! The command line.
 
-use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -15,24 +14,6 @@ pub(crate) struct CommandLine {
     pub(crate) bench: Bench,
     #[command(flatten)]
     pub(crate) security: SecurityArgs,
-}
-
-impl CommandLine {
-    /// Finds the cluster as `drystone ctl` does: a flag that is not given comes from its `ETCDCTL_` variable.
-    pub(crate) fn read(
-        args: Vec<OsString>,
-        variable: impl Fn(&str) -> Option<String>,
-    ) -> Result<Self, clap::Error> {
-        let mut command = describe();
-        for flag in ["endpoints", "cacert", "cert", "key", "user"] {
-            let name = format!("ETCDCTL_{}", flag.to_uppercase());
-            if let Some(value) = variable(&name).filter(|value| !value.is_empty()) {
-                command =
-                    command.mut_arg(flag, |it| it.default_value(value).hide_default_value(true));
-            }
-        }
-        <Self as clap::FromArgMatches>::from_arg_matches(&command.try_get_matches_from(args)?)
-    }
 }
 
 /// The whole command line, for help pages and shell completion.
@@ -209,8 +190,9 @@ pub enum Scope {
 /// Options of every kind of load.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct Common {
-    /// Comma-separated endpoints; connections are distributed over them. Also $ETCDCTL_ENDPOINTS.
-    #[arg(long, global = true, value_delimiter = ',', default_value = "127.0.0.1:2379")]
+    /// Comma-separated endpoints of the cluster to put under load; connections are distributed over them. Required.
+    // clap cannot require a global flag, so the run checks it.
+    #[arg(long, global = true, value_delimiter = ',')]
     pub endpoints: Vec<String>,
     /// The number of connections.
     #[arg(long, global = true, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=65_535))]
@@ -332,25 +314,13 @@ mod tests {
     }
 
     #[test]
-    fn variables_name_the_cluster_unless_a_flag_does() {
-        let endpoints = |line: &str, value: &str| {
-            let variable = |name: &str| (name == "ETCDCTL_ENDPOINTS").then(|| value.to_owned());
-            let args = line.split(' ').map(OsString::from).collect();
-            CommandLine::read(args, variable).unwrap().bench.common.endpoints
-        };
-        assert_eq!(endpoints("bench put", "a:1,b:2"), ["a:1", "b:2"]);
-        assert_eq!(endpoints("bench put --endpoints c:3", "a:1"), ["c:3"]);
-        assert_eq!(endpoints("bench --endpoints c:3 put", "a:1"), ["c:3"]);
-        assert_eq!(endpoints("bench put", ""), ["127.0.0.1:2379"]);
-    }
-
-    #[test]
     fn the_examples_are_valid_command_lines() {
         let root = describe();
         for command in root.get_subcommands().chain([&root]) {
             let help = command.get_after_help().unwrap().to_string();
             for line in help.lines().filter_map(|line| line.strip_prefix("  drystone ")) {
-                assert!(CommandLine::try_parse_from(line.split(' ')).is_ok(), "{line}");
+                let parsed = CommandLine::try_parse_from(line.split(' '));
+                assert!(parsed.is_ok_and(|it| !it.bench.common.endpoints.is_empty()), "{line}");
             }
         }
     }

@@ -9,6 +9,12 @@ pub enum Error {
     /// An endpoint is invalid, or cannot be reached.
     #[error(transparent)]
     Client(#[from] drystone_client::Error),
+    /// `--endpoints` is missing or empty.
+    #[error(
+        "--endpoints is required: name a test cluster, for example --endpoints 127.0.0.1:2379. \
+         Benchmarks write keys, so ETCDCTL_ENDPOINTS is not used"
+    )]
+    NoEndpoints,
     /// A step before or after the load failed.
     #[error("{step} failed: {} ({:?})", .status.message(), .status.code())]
     Step {

@@ -23,7 +23,7 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), drystone_bench::Error> {
-//! let bench = Bench::parse_from(["bench", "put", "--total", "1000", "--clients", "16"]);
+//! let bench = Bench::parse_from(["bench", "put", "--endpoints=127.0.0.1:2379", "--total=1000"]);
 //! let report = run(&bench).await?;
 //! assert_eq!(report.load.done + report.load.errors, 1000);
 //! # Ok(())

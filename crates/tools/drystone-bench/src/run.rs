@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use clap::Parser as _;
 use drystone_client::Endpoint;
 
 use crate::Error;
@@ -90,7 +91,7 @@ async fn env(common: &Common, security: &SecurityArgs) -> Result<Arc<Env>, Error
         given.map(|endpoint| Endpoint::parse(endpoint)).collect();
     let endpoints = parsed.map_err(drystone_client::Error::from)?;
     if endpoints.is_empty() {
-        return Err(drystone_client::Error::NoEndpoints.into());
+        return Err(Error::NoEndpoints);
     }
 
     let security = Arc::new(Security::new(security)?);
@@ -126,15 +127,14 @@ pub fn run_process(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// Not generic, because otherwise each program that calls it would compile all the workloads again.
 fn run_command_line(args: Vec<OsString>) -> ExitCode {
-    let CommandLine { bench, security } =
-        match CommandLine::read(args, |name| std::env::var(name).ok()) {
-            Ok(command_line) => command_line,
-            Err(error) => {
-                // Help and version go to standard output, errors to standard error.
-                let _ = error.print();
-                return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
-            }
-        };
+    let CommandLine { bench, security } = match CommandLine::try_parse_from(args) {
+        Ok(command_line) => command_line,
+        Err(error) => {
+            // Help and version go to standard output, errors to standard error.
+            let _ = error.print();
+            return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
+        }
+    };
     let runtime = match bench.common.threads {
         1 => tokio::runtime::Builder::new_current_thread().enable_all().build(),
         threads => tokio::runtime::Builder::new_multi_thread()

@@ -194,7 +194,8 @@ fn a_failing_backup_shows_its_error_until_it_works_again() {
 #[test]
 fn the_busiest_client_is_named() {
     let site = Site::started(1, "");
-    let _load = site.spawn("bench", "exec drystone bench range --keys 1 --rate 200 --duration 2m");
+    let _load = site.spawn("bench", "exec drystone bench range --endpoints $ETCDCTL_ENDPOINTS --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT \
+         --key $ETCDCTL_KEY --keys 1 --rate 200 --duration 2m");
     site.eventually("ctl cluster status | grep '^Busiest client: *user root at 127.*(Range, '");
 }
 
