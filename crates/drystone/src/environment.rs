@@ -1,4 +1,4 @@
-//! Makes libc, the standard library and tokio treat the environment as Go's runtime does.
+//! Sets up the process's variables and limits as Go's runtime does.
 #![expect(unsafe_code, reason = "these libraries can only be configured through variables")]
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -21,6 +21,32 @@ pub(crate) fn adjust_variables() {
     }
     if env::var_os("GOMAXPROCS").is_some() {
         set_default("TOKIO_WORKER_THREADS", &drystone_go::process::processors().to_string());
+    }
+}
+
+/// As for Go programs, only `GOTRACEBACK=crash` allows a core dump. It would contain stored values and credentials.
+fn wants_core_dump() -> bool {
+    env::var_os("GOTRACEBACK").is_some_and(|it| it == "crash")
+}
+
+/// Prevents core dumps of this process, and of any program that it starts.
+pub(crate) fn prevent_core_dumps() {
+    if wants_core_dump() {
+        return;
+    }
+    // Linux ignores a limit of 0 if it pipes core dumps to a program. It honors a limit of 1, which no dump fits into.
+    // If the hard limit is 0, the call fails, and dumps are already off.
+    let _ = setrlimit(Resource::Core, Rlimit { current: Some(1), ..getrlimit(Resource::Core) });
+}
+
+/// Prevents core dumps of this process only. Unlike [`prevent_core_dumps`], this also keeps out debuggers, and
+/// `/proc/PID/root`, through which operators reach the files of a server's container.
+pub(crate) fn prevent_own_core_dump() {
+    #[cfg(target_os = "linux")]
+    if !wants_core_dump() {
+        use rustix::process::{DumpableBehavior, set_dumpable_behavior};
+        // This fails only in a sandbox that forbids the call.
+        let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
     }
 }
 

@@ -39,7 +39,14 @@ fn main() -> ExitCode {
     let mut args = std::env::args_os();
     let program = args.next().unwrap_or_default();
     let args: Vec<OsString> = args.collect();
-    match tool_of(&program) {
+    let tool = tool_of(&program);
+    // The programs that `ctl lock` and `ctl watch` run must inherit the original limit.
+    if tool == Some("etcdctl") || args.first().is_some_and(|arg| arg == "ctl") {
+        environment::prevent_own_core_dump();
+    } else {
+        environment::prevent_core_dumps();
+    }
+    match tool {
         Some("etcdctl") => ctl("etcdctl", args),
         Some(utl) => with_all_open_files(|| drystone_utl::run_process(utl, args)),
         None => dispatch(args),

@@ -228,3 +228,50 @@ fn either_ssl_cert_variable_alone_replaces_all_system_cas() {
         });
     }
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn core_dumps_are_off_unless_gotraceback_asks_for_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, urls) = serve(dir.path(), &[]);
+    let allowed = "ulimit -Sc $(ulimit -Hc)";
+    let core_limit = |limits: &str| {
+        let line = limits.lines().find_map(|line| line.strip_prefix("Max core file size"));
+        line.unwrap().split_whitespace().next().unwrap().to_owned()
+    };
+    let mut shell = Command::new("sh");
+    let inherited =
+        core_limit(&stdout_of(shell.args(["-c", &format!("{allowed}; cat /proc/self/limits")])));
+    if inherited == "0" {
+        return skip("a hard limit that allows core dumps");
+    }
+
+    for (traceback, expected) in [("all", "1"), ("crash", inherited.as_str())] {
+        let own = Urls::free();
+        let mut member = after(allowed);
+        member.env("GOTRACEBACK", traceback).current_dir(&dir).args(own.flags());
+        member.args([
+            format!("--initial-cluster=default={}", own.peer),
+            format!("--data-dir={traceback}"),
+        ]);
+        let mut member = Process::start(&mut member, &dir.path().join("member")).unwrap();
+        member.wait_until(|| TcpStream::connect(own.client_address()).is_ok());
+        let limits = fs::read_to_string(format!("/proc/{}/limits", member.pid())).unwrap();
+        assert_eq!(core_limit(&limits), expected);
+    }
+
+    // `ctl` dumps no core either, but the programs that it runs may.
+    let mut lock = after(allowed);
+    lock.args(ctl(&urls.client, "lock name cat /proc/self/limits").get_args());
+    assert_eq!(core_limit(&stdout_of(&mut lock)), inherited);
+
+    let mut watch = after(allowed);
+    watch.current_dir(&dir).args(ctl(&urls.client, "watch key --rev=1").get_args());
+    let output = dir.path().join("events");
+    let mut watch =
+        Process::start_with_output(&mut watch, &output, &dir.path().join("errors")).unwrap();
+    watch.wait_until(|| fs::read_to_string(&output).unwrap().contains("key"));
+    assert!(!std::os::unix::process::ExitStatusExt::core_dumped(
+        &watch.end(drystone_process::Signal::ABORT)
+    ));
+}

@@ -101,7 +101,7 @@ const DIFFERENCES: &[Difference] = &[
         place: "",
         case: "SIGQUIT",
         ours: "signal 3",
-        reason: "etcd's Go runtime prints stack traces and exits. Drystone is terminated by the signal, and dumps core if core dumps are enabled",
+        reason: "etcd's Go runtime prints stack traces and exits. Drystone is terminated by the signal",
     },
 ];
 
