@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use drystone_api::etcdserverpb::WatchCreateRequest;
+use drystone_api::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use drystone_api::mvccpb::{Event, KeyValue};
 use drystone_types::KeyRange;
 use futures::TryStreamExt as _;
 use parking_lot::RwLock;
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::kv::LastWrite;
@@ -25,13 +25,21 @@ const PAIR_BYTES: usize = 256;
 /// fit.
 const RELOAD_PAUSE: Duration = Duration::from_secs(1);
 const TOO_LARGE_PAUSE: Duration = Duration::from_secs(60);
+/// The copy serves reads for this long after it was last known to be current. That covers an election, and a watch
+/// that moves to another member.
+const AGE_MAX: Duration = Duration::from_secs(10);
+/// The pause between checks that the copy is current, and the time that each may take.
+const CHECK_PAUSE: Duration = Duration::from_secs(2);
+const CHECK_MAX: Duration = Duration::from_secs(3);
+/// The pause between a check's requests for progress. A member that lags reports an older revision, or none.
+const PROGRESS_PAUSE: Duration = Duration::from_millis(250);
 
 /// An in-memory copy of the keys under a prefix. Clones share the same copy.
 ///
 /// Each read returns keys from a single revision. It reflects every acknowledged write made through
 /// a [`Kv`] of the same client: until the cache has received such a write, reads go to the server.
-/// Writes by other clients appear when the watch reports them, so reads are stale while the cluster
-/// is unreachable.
+/// Writes by other clients appear when the watch reports them, and after 10 seconds at the latest:
+/// if the cache cannot confirm for that long that it is current, reads go to the server.
 ///
 /// Reads also go to the server for keys outside the prefix, and while the keys exceed the memory
 /// limit.
@@ -48,18 +56,21 @@ struct Shared {
     bytes_max: usize,
     last_write: Arc<LastWrite>,
     content: RwLock<Option<Content>>,
-    /// A read found the copy older than an own write, which may have caused no event.
+    /// The copy lacks a revision that is needed, and that may have caused no event.
     behind: Notify,
     updated: Notify,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Content {
     pairs: BTreeMap<Bytes, KeyValue>,
     revision: i64,
     /// The revision of the last event, or of the list.
     changed: i64,
-    received: Option<Instant>,
+    /// The copy has all writes that were acknowledged before this time.
+    current_at: Instant,
+    /// The newest revision that a read got from the server while the copy was too old.
+    revision_read: i64,
     bytes: usize,
 }
 
@@ -109,11 +120,10 @@ impl Cache {
         self.shared.content.read().as_ref().map(|content| content.revision)
     }
 
-    /// The time since the server last sent an update, or `None` while the cache is not loaded. If
-    /// no keys change, the server still sends an update every `--watch-progress-notify-interval`
-    /// (10 minutes by default).
+    /// The time since the cache was last known to be current, or `None` while it is not loaded. The
+    /// cache checks that every 2 seconds, with a read of one key.
     pub fn age(&self) -> Option<Duration> {
-        Some(self.shared.content.read().as_ref()?.received?.elapsed())
+        Some(self.shared.content.read().as_ref()?.current_at.elapsed())
     }
 
     /// Waits until the revision of the cache's last change differs from `seen`, and returns that
@@ -134,24 +144,33 @@ impl Cache {
         let Shared { kv, last_write, content, .. } = &*self.shared;
         let written = last_write.revision();
         let revision = match &*content.read() {
-            Some(content) if content.revision >= written => {
-                metrics::counter!("drystone_client_cache_hits_total").increment(1);
-                let pairs = content.pairs.range::<[u8], _>(keys.0.bounds());
-                return Ok(pairs.map(|(_, pair)| pair.clone()).collect());
-            }
-            // Not the current revision, or the next read from the copy could be older than this one.
-            Some(_) => {
+            Some(content) if content.current_at.elapsed() < AGE_MAX => {
+                let needed = written.max(content.revision_read);
+                if content.revision >= needed {
+                    metrics::counter!("drystone_client_cache_hits_total").increment(1);
+                    let pairs = content.pairs.range::<[u8], _>(keys.0.bounds());
+                    return Ok(pairs.map(|(_, pair)| pair.clone()).collect());
+                }
                 self.shared.behind.notify_one();
-                written
+                // Not the current revision, or the next read from the copy could be older than this one.
+                needed
             }
-            None => 0,
+            _ => 0,
         };
+
         metrics::counter!("drystone_client_cache_misses_total").increment(1);
         let range = kv.range(keys);
-        match range.clone().revision(revision).await {
-            Err(error) if error.kind() == ErrorKind::Compacted => Ok(range.await?.kvs),
-            answer => Ok(answer?.kvs),
+        if revision > 0 {
+            match range.clone().revision(revision).await {
+                Err(error) if error.kind() == ErrorKind::Compacted => {}
+                answer => return Ok(answer?.kvs),
+            }
         }
+        let current = range.await?;
+        if let Some(content) = &mut *content.write() {
+            content.revision_read = content.revision_read.max(current.revision());
+        }
+        Ok(current.kvs)
     }
 }
 
@@ -160,13 +179,17 @@ impl Shared {
         let mut loaded = Ok(loaded);
         loop {
             let pause = match loaded {
-                Ok(Some(revision)) => self.follow(revision).await.map(|()| RELOAD_PAUSE),
+                Ok(Some(revision)) => tokio::select! {
+                    biased;
+                    ended = self.follow(revision) => ended.map(|()| RELOAD_PAUSE),
+                    () = self.keep_checking() => Ok(RELOAD_PAUSE),
+                },
                 Ok(None) => Ok(TOO_LARGE_PAUSE),
                 Err(error) => Err(error),
             };
             *self.content.write() = None;
             let pause = pause.inspect_err(|error| tracing::warn!(%error, "cannot update a cache"));
-            tokio::time::sleep(pause.unwrap_or(RELOAD_PAUSE)).await;
+            sleep(pause.unwrap_or(RELOAD_PAUSE)).await;
             loaded = self.load().await;
         }
     }
@@ -175,7 +198,14 @@ impl Shared {
     async fn load(&self) -> Result<Option<i64>, Error> {
         // The list has all earlier writes, except those that a restore has undone.
         self.last_write.forget();
-        let mut content = Content::default();
+        let mut content = Content {
+            pairs: BTreeMap::new(),
+            revision: 0,
+            changed: 0,
+            current_at: Instant::now(),
+            revision_read: 0,
+            bytes: 0,
+        };
         let mut pages = self.kv.range(self.keys.clone()).pages(PAGE_KEYS);
         while let Some(page) = pages.try_next().await? {
             content.revision = page.revision();
@@ -188,10 +218,47 @@ impl Shared {
                 return Ok(None);
             }
         }
-        (content.changed, content.received) = (content.revision, Some(Instant::now()));
+        content.changed = content.revision;
         let revision = self.content.write().insert(content).revision;
         self.updated.notify_waiters();
         Ok(Some(revision))
+    }
+
+    /// Records when the copy is current. A silent watch proves nothing: its member may be cut off. Returns if the
+    /// cluster was restored to a lower revision.
+    async fn keep_checking(&self) {
+        let (key, _) = self.kv.fields(self.keys.clone());
+        let request = RangeRequest { key, count_only: true, ..Default::default() };
+        loop {
+            sleep(CHECK_PAUSE).await;
+            let asked = Instant::now();
+            let known = self.revision();
+            let Ok(Ok(found)) = timeout(CHECK_MAX, self.kv.client.range(request.clone())).await
+            else {
+                continue;
+            };
+            if found.revision() < known {
+                return;
+            }
+
+            if timeout(CHECK_MAX, self.reach(found.revision())).await.is_ok()
+                && let Some(content) = &mut *self.content.write()
+            {
+                content.current_at = asked;
+            }
+        }
+    }
+
+    fn revision(&self) -> i64 {
+        self.content.read().as_ref().map_or(0, |content| content.revision)
+    }
+
+    /// Waits until the copy has this revision.
+    async fn reach(&self, revision: i64) {
+        while self.revision() < revision {
+            self.behind.notify_one();
+            sleep(PROGRESS_PAUSE).await;
+        }
     }
 
     /// Applies changes until some were missed, or the keys no longer fit.
@@ -223,7 +290,6 @@ impl Shared {
                 return Err(Error::from_cancel_reason(&response.cancel_reason));
             }
             let Some(content) = &mut *self.content.write() else { break };
-            content.received = Some(Instant::now());
             self.updated.notify_waiters();
             if response.events.is_empty() {
                 content.revision = content.revision.max(response.revision());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{Endpoint, Error};
+use crate::{Endpoint, Error, Target};
 #[cfg(feature = "tls")]
 use drystone_tls::Settings as TlsSettings;
 
@@ -30,6 +30,9 @@ pub struct Config {
     /// TLS settings. If set, endpoints without a scheme use TLS. If not set, `https` and `unixs`
     /// endpoints trust the system's CAs.
     pub tls: Option<TlsSettings>,
+    /// Sends the credentials to `http` endpoints even if [`Config::tls`] is set, as etcd's client
+    /// does. By default, such endpoints are refused.
+    pub allow_plaintext_credentials: bool,
 }
 
 /// A placeholder that cannot be constructed, because the `tls` feature is disabled.
@@ -161,6 +164,7 @@ impl Config {
             require_leader: false,
             credentials: Credentials::None,
             tls: None,
+            allow_plaintext_credentials: false,
         }
     }
 
@@ -197,6 +201,29 @@ impl Config {
     pub fn with_token(mut self, token: impl Into<String>) -> Config {
         self.credentials = Credentials::Token(token.into());
         self
+    }
+
+    /// Whether an endpoint from the member list may replace the configured ones: it must use TLS if
+    /// any of them does, and must not otherwise.
+    pub fn suits(&self, endpoint: &Endpoint) -> bool {
+        let is_secure = |endpoint: &Endpoint| endpoint.is_secure(self.tls.is_some());
+        is_secure(endpoint) == self.endpoints.iter().any(is_secure)
+    }
+
+    /// Refuses an endpoint that would receive a password or a token over the network without the
+    /// TLS that is configured.
+    pub(crate) fn check_credentials_for(&self, endpoint: &Endpoint) -> Result<(), Error> {
+        let needs_tls = self.tls.is_some()
+            && self.credentials != Credentials::None
+            && !self.allow_plaintext_credentials;
+        if needs_tls && !endpoint.is_secure(true) && matches!(endpoint.target(), Target::Tcp(_)) {
+            let message = format!(
+                "TLS is configured, but {endpoint} would receive the credentials unencrypted. Use \
+                 an https URL, or connect to this endpoint without TLS settings"
+            );
+            return Err(Error::Tls { message });
+        }
+        Ok(())
     }
 
     /// Limits times and windows to what the clock and HTTP/2 can hold.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use drystone_api::etcdserverpb as pb;
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::Code;
@@ -35,6 +36,15 @@ pub struct KeepAlive {
     awaiting: Option<oneshot::Receiver<Result<pb::LeaseKeepAliveResponse, Error>>>,
     ended: bool,
     backoff: Backoff,
+}
+
+/// A renewal that the server has answered.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Renewal {
+    /// The server cannot have received the request before this time.
+    pub(crate) sent: Instant,
+    /// In seconds; 0 or less if the lease is gone.
+    pub(crate) ttl: i64,
 }
 
 impl Client {
@@ -81,7 +91,7 @@ impl KeepAlive {
     }
 
     /// One renewal, now. If it takes longer than `limit`, the next one goes to another member.
-    pub(crate) async fn renew_within(&mut self, limit: Duration) -> Result<i64, Error> {
+    pub(crate) async fn renew_within(&mut self, limit: Duration) -> Result<Renewal, Error> {
         (self.due, self.backoff) = (Instant::now(), Backoff::new(self.client.config()));
         let sent = self.due;
         // The answer to an earlier renewal says nothing about the time of this one.
@@ -92,36 +102,47 @@ impl KeepAlive {
             }
             return Err(Error::Deadline);
         };
-        Ok(answer?.ttl)
+        Ok(Renewal { sent, ttl: answer?.ttl })
     }
 
-    /// Like [`KeepAlive::renew_within`], but asks other members too once `patience` has passed. A slow link and a member
-    /// that hangs look the same until a response arrives, so the first request stays open.
-    pub(crate) async fn renew_anywhere(
-        &mut self,
-        patience: Duration,
-        limit: Duration,
-    ) -> Result<i64, Error> {
+    /// One renewal within the `ttl`. Another request is sent after each tenth of that time without a response. A
+    /// slow link and a member that hangs look the same until a response arrives, so earlier requests stay open.
+    pub(crate) async fn renew_anywhere(&mut self, ttl: Duration) -> Result<Renewal, Error> {
         let stream = self.stream.clone();
-        let mut spare = KeepAlive { alone: true, ..self.client.keep_alive(self.id) };
+        let client = self.client.clone();
+        let id = self.id;
+        let spare = || {
+            let mut spare = KeepAlive { alone: true, ..client.keep_alive(id) };
+            async move { spare.renew_within(ttl / 4).await }
+        };
         let elsewhere = async {
-            let mut turns = tokio::time::interval_at(Instant::now() + patience, patience);
+            let mut turns = tokio::time::interval_at(Instant::now() + ttl / 10, ttl / 10);
+            turns.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+            let mut spares = FuturesUnordered::new();
             loop {
-                turns.tick().await;
-                stream.iter().for_each(|it| it.suspect_member());
-                if let Ok(ttl) = spare.renew_within(patience).await {
-                    return ttl;
+                tokio::select! {
+                    biased;
+                    Some(answer) = spares.next() => if let Ok(renewal) = answer {
+                        return renewal;
+                    },
+                    _ = turns.tick() => {
+                        stream.iter().for_each(|it| it.suspect_member());
+                        // The usual delay before a reconnect could outlast the lease.
+                        client.transport().allow_reconnects();
+                        spares.push(spare());
+                    }
                 }
             }
         };
 
         let sent = Instant::now();
-        let ttl = tokio::select! {
-            answer = self.renew_within(limit) => return answer,
-            ttl = elsewhere => ttl,
+        let renewal = tokio::select! {
+            biased;
+            answer = self.renew_within(ttl) => return answer,
+            renewal = elsewhere => renewal,
         };
         self.stream.iter().for_each(|it| it.end_if_silent(sent));
-        Ok(ttl)
+        Ok(renewal)
     }
 
     /// One renewal, over new streams if necessary.

@@ -94,12 +94,15 @@ impl Transport {
     /// flight continue.
     ///
     /// # Errors
-    /// Returns [`Error::NoEndpoints`] if the list is empty. The endpoints are then unchanged.
+    /// Returns [`Error::NoEndpoints`] if the list is empty, and [`Error::Tls`] if an endpoint would
+    /// receive credentials without the configured TLS. The endpoints are then unchanged.
     pub fn set_endpoints(&self, endpoints: Vec<Endpoint>) -> Result<(), Error> {
         if endpoints.is_empty() {
             return Err(Error::NoEndpoints);
         }
         let Shared { config, dial, nodes, .. } = &*self.shared;
+        endpoints.iter().try_for_each(|endpoint| config.check_credentials_for(endpoint))?;
+
         let mut nodes = nodes.write();
         let node = |endpoint: Endpoint| {
             let known = nodes.iter().find(|node| node.endpoint == endpoint).cloned();
@@ -163,6 +166,11 @@ impl Transport {
     /// For renewals: a connection that leaves them unanswered is replaced.
     pub(crate) fn for_renewals(self) -> Transport {
         Transport { purpose: Purpose::Renewals, ..self }
+    }
+
+    /// Lets the next call try the endpoints that have failed recently, too.
+    pub(crate) fn allow_reconnects(&self) {
+        self.shared.nodes.read().iter().for_each(|node| node.allow_reconnect());
     }
 
     pub(crate) fn recording(self, sent: Arc<AtomicBool>) -> Transport {

@@ -22,6 +22,8 @@ use crate::{Error, ErrorKind, Keys, Kv, Session};
 const LATE_KEY_PAUSE: Duration = Duration::from_secs(1);
 /// The number of those looks, which cover about three hours.
 const LATE_KEY_CHECKS: u32 = 150;
+/// The pause after a holder has failed to read its own key.
+const FAILED_CHECK_PAUSE: Duration = Duration::from_secs(1);
 
 /// Dropping it deletes the key.
 #[derive(Debug)]
@@ -142,19 +144,27 @@ impl Claim {
         }
     }
 
-    /// Returns when the session has ended, or the key is deleted or may no longer be read.
+    /// Returns when the session has ended, or the key is deleted.
     pub(super) async fn lost(&self) {
-        let OwnKey { lease, line, name } = &self.key;
         let deleted = async {
-            loop {
-                let found = line.retry(|| line.range(name)).await?;
-                if found.kvs.first().is_none_or(|pair| pair.create_revision != self.revision) {
-                    return Ok(());
-                }
-                line.wait_for_change(name, found.revision()).await?;
+            // An error, such as a rejected login after a password change, does not show that the key is gone.
+            while self.deleted().await.is_err() {
+                tokio::time::sleep(FAILED_CHECK_PAUSE).await;
             }
+            Ok(())
         };
-        let _ = lease.while_alive(deleted).await;
+        let _ = self.key.lease.while_alive(deleted).await;
+    }
+
+    async fn deleted(&self) -> Result<(), Error> {
+        let OwnKey { line, name, .. } = &self.key;
+        loop {
+            let found = line.retry(|| line.range(name)).await?;
+            if found.kvs.first().is_none_or(|pair| pair.create_revision != self.revision) {
+                return Ok(());
+            }
+            line.wait_for_change(name, found.revision()).await?;
+        }
     }
 
     /// Deletes the key, and waits for that.

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use drystone_api::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::lease::Renewal;
 use crate::{Error, ErrorKind, Kv};
 
 /// The pause after a renewal has failed.
@@ -33,7 +35,8 @@ pub(super) struct Lease {
     pub(super) kv: Kv,
     pub(super) id: i64,
     ttl: Duration,
-    expires: Mutex<Instant>,
+    /// One TTL after the last confirmed renewal was sent.
+    expires: watch::Sender<Instant>,
     /// Whether it is a [patient session](Kv::patient_session) that has acquired nothing yet.
     outlasts_outages: AtomicBool,
     ended: CancellationToken,
@@ -53,8 +56,7 @@ impl Kv {
     /// Like [`Kv::session`], for a program that waits for one lock or election, as `etcdctl lock` does.
     ///
     /// While it waits, the session outlasts an outage of any length, if the cluster still has its lease afterwards. Once
-    /// it has acquired something, it is lost after a TTL without a renewal. As in etcdctl, that time counts from the last
-    /// response, so the session tolerates slow links, but may be lost on the server a moment before it knows.
+    /// it has acquired something, it is lost after a TTL without a renewal, like any other session.
     ///
     /// Dropping it lets the lease expire; only [`Session::close`] revokes it.
     pub async fn patient_session(&self, ttl: Duration) -> Result<Session, Error> {
@@ -71,18 +73,18 @@ impl Kv {
         }
 
         // After an outage or a slow sync, little of the TTL is certain to be left. A renewal restarts it.
-        if sent.elapsed() > ttl / 2 {
-            let renewal_sent = Instant::now();
-            if let Ok(1..) = self.client.keep_alive(granted.id).renew_within(ttl).await {
-                sent = renewal_sent;
-            }
+        if sent.elapsed() > ttl / 2
+            && let Ok(renewal @ Renewal { ttl: 1.., .. }) =
+                self.client.keep_alive(granted.id).renew_within(ttl).await
+        {
+            sent = renewal.sent;
         }
 
         let lease = Arc::new(Lease {
             kv: self.clone(),
             id: granted.id,
             ttl,
-            expires: Mutex::new(sent + ttl),
+            expires: watch::Sender::new(sent + ttl),
             outlasts_outages: is_patient.into(),
             ended: CancellationToken::new(),
             revoked: tokio::sync::OnceCell::new(),
@@ -97,6 +99,23 @@ impl Session {
     /// The lease ID. Use it to attach keys to the session.
     pub fn lease(&self) -> i64 {
         self.lease.id
+    }
+
+    /// The TTL that the server has granted.
+    pub fn ttl(&self) -> Duration {
+        self.lease.ttl
+    }
+
+    /// The earliest time at which the lease can expire on the server: one TTL after the last
+    /// confirmed renewal was sent. Work that must not outlast a lock has to end before this time.
+    pub fn expires_at(&self) -> Instant {
+        self.lease.expires_at()
+    }
+
+    /// Returns when a renewal has moved [`Session::expires_at`] beyond `time`.
+    pub async fn renewed_beyond(&self, time: Instant) {
+        let mut expires = self.lease.expires.subscribe();
+        expires.wait_for(|expires| *expires > time).await.expect("the session has the sender");
     }
 
     /// Returns `false` once the session is lost or closed. If another client revokes the lease,
@@ -118,6 +137,10 @@ impl Session {
 }
 
 impl Lease {
+    fn expires_at(&self) -> Instant {
+        *self.expires.borrow()
+    }
+
     pub(super) fn is_alive(&self) -> bool {
         !self.ended.is_cancelled() && !self.time_left().is_zero()
     }
@@ -127,22 +150,33 @@ impl Lease {
         if self.outlasts_outages.load(Ordering::SeqCst) {
             return Duration::MAX;
         }
-        *self.expires.lock() - Instant::now()
+        self.expires_at() - Instant::now()
     }
 
-    /// Whether so little of the TTL is left that a lock would be lost at once.
+    /// Whether a renewal is overdue, so that even a short outage would cost a new holder its lock.
     fn is_stale(&self) -> bool {
-        *self.expires.lock() - Instant::now() < self.ttl / 3
+        self.expires_at() - Instant::now() < self.ttl * 2 / 3
     }
 
     /// Call before a lock is handed out. A holder must give up when its renewals fail.
     pub(super) async fn end_patience(&self) -> Result<(), Error> {
-        // After an outage, the turn can come before the next renewal.
-        while self.outlasts_outages.load(Ordering::SeqCst) && self.is_stale() {
+        // After an outage, the turn can come before the next renewal. On a slow link, even a new one leaves it stale.
+        let freshly_renewed = Instant::now() + self.ttl;
+        while self.outlasts_outages.load(Ordering::SeqCst)
+            && self.is_stale()
+            && self.expires_at() < freshly_renewed
+        {
             self.ended.run_until_cancelled(sleep(RENEW_PAUSE)).await.ok_or(Error::SessionLost)?;
         }
-        self.outlasts_outages.store(false, Ordering::SeqCst);
+        // Through the channel, so that `expired` notices.
+        self.expires.send_modify(|_| self.outlasts_outages.store(false, Ordering::SeqCst));
         Ok(())
+    }
+
+    /// Returns when no time is left.
+    async fn expired(&self) {
+        let mut changes = self.expires.subscribe();
+        while timeout(self.time_left(), changes.changed()).await.is_ok() {}
     }
 
     /// Runs `work` until it is done or the session ends.
@@ -170,7 +204,14 @@ impl Lease {
     }
 
     async fn run(self: Arc<Self>, is_patient: bool) {
-        match self.ended.run_until_cancelled(self.renew(is_patient)).await {
+        let lost = async {
+            tokio::select! {
+                biased;
+                error = self.renew(is_patient) => error,
+                () = self.expired() => Error::Deadline,
+            }
+        };
+        match self.ended.run_until_cancelled(lost).await {
             Some(error) => {
                 self.ended.cancel();
                 tracing::warn!(lease = self.id, %error, "lost a session");
@@ -185,24 +226,21 @@ impl Lease {
     /// Renews the lease until that fails for good.
     async fn renew(&self, is_patient: bool) -> Error {
         let ttl = self.ttl;
+        // `ctl lock` stops its command well before the TTL has passed, and must still outlast an outage of a third of it.
+        let pause = if is_patient { ttl / 4 } else { ttl / 3 };
         let mut keeper = self.kv.client.keep_alive(self.id);
         loop {
-            let expires = *self.expires.lock();
-            sleep_until(expires - ttl * 2 / 3).await;
-            let sent = Instant::now();
-            // The time that is left allows tries at three members.
+            sleep_until(self.expires_at() - ttl + pause).await;
+
             let answer = if is_patient {
-                // Unless the lease is stale, a lock can be handed out meanwhile, and its holder must give up in time.
-                let limit =
-                    if self.is_stale() { ttl.min(self.time_left()) } else { expires - sent };
-                keeper.renew_anywhere(ttl / 4, limit).await
+                keeper.renew_anywhere(ttl).await
             } else {
+                // The time that is left allows tries at three members.
                 keeper.renew_within((ttl / 4).min(self.time_left())).await
             };
             match answer {
                 answer if !self.is_alive() => return answer.err().unwrap_or(Error::Deadline),
-                Ok(1..) if is_patient => *self.expires.lock() = Instant::now() + ttl,
-                Ok(1..) => *self.expires.lock() = sent + ttl,
+                Ok(Renewal { sent, ttl: 1.. }) => _ = self.expires.send_replace(sent + ttl),
                 Ok(_) => return Error::SessionLost,
                 Err(_) => sleep(RENEW_PAUSE.min(self.time_left())).await,
             }
@@ -245,7 +283,7 @@ mod tests {
             kv: Client::new(config.with_connect_timeout(10 * ttl)).unwrap().kv(),
             id: 7,
             ttl,
-            expires: Mutex::new(expires),
+            expires: watch::Sender::new(expires),
             outlasts_outages: true.into(),
             ended: CancellationToken::new(),
             revoked: tokio::sync::OnceCell::new(),
@@ -253,7 +291,7 @@ mod tests {
         });
         tokio::spawn(lease.clone().run(true));
 
-        sleep(ttl / 2).await;
+        sleep(ttl * 3 / 10).await;
         lease.end_patience().await.unwrap();
         lease.ended.cancelled().await;
         assert!(

@@ -148,6 +148,10 @@ impl Node {
         all.iter().find(|(_, slot)| slot.taken() < STREAMS_MAX).cloned()
     }
 
+    pub(super) fn allow_reconnect(&self) {
+        self.state.lock().retry_at = None;
+    }
+
     pub(super) fn is_down(&self) -> bool {
         self.state.lock().retry_at.is_some_and(|at| Instant::now() < at)
     }

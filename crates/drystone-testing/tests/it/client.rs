@@ -2,9 +2,10 @@
 
 use drystone_testing::client::etcdserverpb::CompactionRequest;
 use drystone_testing::client::{
-    Client, Dial, Dialing, Endpoint, Error, ErrorKind, Keys, Kv, TryStreamExt as _, Update,
+    Client, Config, Dial, Dialing, Endpoint, Error, ErrorKind, Keys, Kv, TryStreamExt as _, Update,
 };
 use drystone_testing::{Crash, Fault, Host, Simulation};
+use futures::FutureExt as _;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -166,4 +167,104 @@ fn each_call_has_its_own_timeout() {
             ((false, 1), (false, 5), (true, 9))
         );
     });
+}
+
+/// `ctl lock` stops its command when 15% of the TTL is left.
+#[test]
+fn an_outage_of_a_third_of_the_ttl_leaves_a_lock_holder_time_to_spare() {
+    const TTL: Duration = Duration::from_secs(10);
+    let outages: [fn(&Simulation, &Host); 6] = [
+        |_, host| host.cut_off(TTL / 3),
+        |sim, _| (0..3).for_each(|member| sim.pause(member, TTL / 3)),
+        // The members need the rest of the time for an election.
+        |sim, _| (0..3).for_each(|member| sim.kill(member, SECOND)),
+        |sim, _| sim.kill(sim.leader_index().unwrap(), 2 * TTL),
+        |sim, _| sim.pause(sim.leader_index().unwrap(), 2 * TTL),
+        |sim, _| sim.cut_off(sim.leader_index().unwrap(), 2 * TTL),
+    ];
+    for (kind, outage) in outages.into_iter().enumerate() {
+        // The outage begins at each phase of the renewals.
+        for phase in 0..6 {
+            Simulation::run(phase.into(), async |sim| {
+                connected(&sim).await;
+                let host = sim.host();
+                let session = host.client().kv().patient_session(TTL).await.unwrap();
+                let _lock = session.lock("lock").await.unwrap();
+                sleep(TTL + SECOND * phase / 2 - SECOND / 20).await;
+
+                outage(&sim, &host);
+                for _ in 0..300 {
+                    let left = session.expires_at() - Instant::now();
+                    assert!(left > TTL * 15 / 100, "outage {kind} at phase {phase} left {left:?}");
+                    sleep(TTL / 200).await;
+                }
+            });
+        }
+    }
+}
+
+#[test]
+fn no_waiter_gets_a_lock_before_the_time_that_its_holder_was_promised() {
+    for seed in 0..6 {
+        Simulation::run(seed, async |sim| {
+            let kv = connected(&sim).await;
+            let host = sim.host();
+            let holder = host.client().kv().patient_session(4 * SECOND).await.unwrap();
+            let _held = holder.lock("lock").await.unwrap();
+            let waiter = kv.patient_session(4 * SECOND).await.unwrap();
+
+            let faults = async {
+                sim.inject_random_faults(20 * SECOND).await;
+                host.cut_off(600 * SECOND);
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                biased;
+                acquired = waiter.lock("lock") => {
+                    // The faults may have ended the waiter's own lease.
+                    assert!(acquired.is_err() || holder.expires_at() <= Instant::now(), "seed {seed}");
+                }
+                () = faults => {}
+            }
+        });
+    }
+}
+
+/// Regression: a cache served its copy for as long as its watch was down.
+#[test]
+fn a_cache_is_never_more_than_ten_seconds_behind() {
+    for is_member_cut_off in [false, true] {
+        Simulation::run(1, async |sim| {
+            let writer = connected(&sim).await;
+            writer.put("p/key", "old").await.unwrap();
+            let host = sim.host();
+            let follower = (sim.leader_index().unwrap() + 1) % 3;
+            let only_follower =
+                |config: &mut Config| config.endpoints = vec![config.endpoints[follower].clone()];
+            let cache = host.client_with(only_follower).kv().cache("p/", 1 << 20).await.unwrap();
+            let from_memory =
+                || cache.get("p/key").now_or_never().map(|it| it.unwrap().unwrap().value);
+
+            // Neither silence nor writes elsewhere make it ask the server.
+            for step in 0..60 {
+                if step > 30 {
+                    writer.put("elsewhere", "").await.unwrap();
+                }
+                sleep(SECOND).await;
+                assert_eq!(from_memory().unwrap(), "old");
+            }
+
+            if is_member_cut_off {
+                sim.cut_off(follower, 60 * SECOND)
+            } else {
+                host.cut_off(60 * SECOND)
+            }
+            while writer.put("p/key", "new").await.is_err() {}
+            sleep(10 * SECOND).await;
+            cache.get("p/key").await.unwrap_err();
+
+            sleep(90 * SECOND).await;
+            assert_eq!(from_memory().unwrap(), "new");
+        });
+    }
 }
