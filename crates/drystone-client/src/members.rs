@@ -15,11 +15,9 @@ impl Client {
     /// suitable. On failure, the endpoints are unchanged.
     pub async fn sync_endpoints(&self) -> Result<(), Error> {
         let members = self.member_list(MemberListRequest { linearizable: true }).await?.members;
-        let is_secure = |endpoint: &Endpoint| endpoint.is_secure(self.config().tls.is_some());
-        let wants_tls = self.config().endpoints.iter().any(is_secure);
         let urls = members.iter().filter(|it| !it.is_learner).flat_map(|it| &it.client_ur_ls);
         let endpoints = urls.filter_map(|url| Endpoint::parse(url).ok());
-        self.transport().set_endpoints(endpoints.filter(|it| is_secure(it) == wants_tls).collect())
+        self.transport().set_endpoints(endpoints.filter(|it| self.config().suits(it)).collect())
     }
 
     /// Runs [`Client::sync_endpoints`] in the background, now and after each `interval`, until all

@@ -369,3 +369,32 @@ async fn a_list_in_chunks_is_one_answer_when_merged() {
     assert_eq!((whole.kvs.len(), whole.more, whole.count), (6, true, 6));
     assert_eq!(whole.header.unwrap().revision, 3);
 }
+
+/// Regression: the password went to an `http` endpoint in clear, although TLS was configured.
+#[tokio::test]
+async fn credentials_do_not_go_to_a_plaintext_endpoint_if_tls_is_configured() {
+    use drystone_client::{Client, Config, Endpoint, Error, Tls};
+
+    let [secure, plain] = ["https://127.0.0.1:1", "http://127.0.0.1:1"];
+    let is_refused = |result: Result<(), Error>| matches!(result, Err(Error::Tls { .. }));
+    let logins: [fn(Config) -> Config; 2] =
+        [|it| it.with_password("a", "b"), |it| it.with_token("t")];
+    for log_in in logins {
+        let without_tls = |endpoints: &[&str]| log_in(Config::parse(endpoints).unwrap());
+        let with_tls = |endpoints: &[&str]| Config {
+            tls: Some(TlsSettings::default()),
+            ..without_tls(endpoints)
+        };
+
+        assert!(is_refused(Client::new(with_tls(&[plain])).map(drop)));
+        assert!(is_refused(Client::new(with_tls(&[secure, plain])).map(drop)));
+        assert!(is_refused(Client::new_with_tls(without_tls(&[plain]), Tls::default()).map(drop)));
+        let client = Client::new(with_tls(&[secure, "127.0.0.1:1", "unix:socket"])).unwrap();
+        assert!(is_refused(
+            client.transport().set_endpoints(vec![Endpoint::parse(plain).unwrap()])
+        ));
+
+        Client::new(without_tls(&[plain])).unwrap();
+        Client::new(Config { allow_plaintext_credentials: true, ..with_tls(&[plain]) }).unwrap();
+    }
+}

@@ -83,6 +83,8 @@ fn client(registry: &RegistryConfig) -> Result<Client, RegistryError> {
     config.timeouts.keepalive_answer = registry.keepalive_timeout;
     config.response_bytes_max = RESPONSE_BYTES_MAX;
     config.tls.clone_from(&registry.tls);
+    // As in etcd, the scheme that the operator gave an endpoint decides.
+    config.allow_plaintext_credentials = true;
     if !registry.user.is_empty() {
         let user = registry.user.clone();
         let password = registry.password.clone();

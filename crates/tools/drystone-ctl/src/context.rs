@@ -7,6 +7,8 @@ use std::time::Duration;
 use drystone_client::{Client, Config, Credentials, Endpoint, Pair, TlsSettings};
 use rand::seq::SliceRandom as _;
 
+use drystone_types::address::Address;
+
 use crate::cli::Values;
 use crate::connections::Connections;
 use crate::discovery::Discovery;
@@ -245,8 +247,8 @@ impl Context<'_> {
         for (name, value) in given {
             let Some(flag) = GLOBAL.iter().find(|flag| variable(flag.name) == name) else {
                 if !known(&name) {
-                    let given = format!("{name}={value}");
-                    self.log("warn", "unrecognized environment variable", &given);
+                    // The name may be a misspelling of one that takes a password.
+                    self.log("warn", "unrecognized environment variable", &name);
                 }
                 continue;
             };
@@ -275,7 +277,8 @@ impl Context<'_> {
         let mut names: Vec<&str> = GLOBAL.iter().map(|flag| flag.name).collect();
         names.sort_unstable();
         for name in names {
-            let line = format!("{}={}", variable(name), self.flags.shown(name));
+            let line =
+                format!("{}={}", variable(name), without_secret(name, self.flags.shown(name)));
             self.err(line);
         }
     }
@@ -308,7 +311,7 @@ impl Context<'_> {
         }
 
         let endpoints = without_empty(self.flags.list("to"));
-        Settings { config, ..source.clone() }.client(&endpoints).await
+        Settings { config, endpoints: endpoints.clone(), ..source.clone() }.client(&endpoints).await
     }
 
     /// The TLS settings from the flags whose names begin with `side`; `None` without any. An
@@ -387,6 +390,24 @@ fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }
 
+/// A global flag's value, with a password or token masked.
+fn without_secret(flag: &str, value: String) -> String {
+    const MASK: &str = "********";
+    match (flag, value.split_once(':')) {
+        ("password" | "auth-jwt-token", _) if !value.is_empty() => MASK.to_owned(),
+        ("user", Some((user, _))) => format!("{user}:{MASK}"),
+        _ => value,
+    }
+}
+
+/// Whether an endpoint is an `http` URL of this machine, so that its traffic crosses no network.
+fn is_local_plaintext(endpoint: &Endpoint) -> bool {
+    let is_local = |address: Address<'_>| {
+        address.host() == "localhost" || address.ip().is_some_and(|ip| ip.is_loopback())
+    };
+    !endpoint.is_secure(true) && Address::parse(endpoint.authority().as_str()).is_ok_and(is_local)
+}
+
 /// Removes empty endpoints, which templates create with extra commas. If there are no others they
 /// are kept, and refused later.
 fn without_empty(endpoints: &[String]) -> Vec<String> {
@@ -424,6 +445,17 @@ impl Settings {
             endpoints.iter().map(|endpoint| Endpoint::parse(endpoint)).collect();
         let mut config = self.config.clone();
         config.endpoints = parsed.map_err(|error| bad(error.to_string()))?;
+
+        // As in etcdctl, the scheme of a given endpoint decides. A URL from the member list or from DNS must not
+        // expose the password of a user who has asked for TLS.
+        let mut given = self.endpoints.iter().flat_map(|endpoint| Endpoint::parse(endpoint));
+        let wants_tls = given.all(|endpoint| endpoint.is_secure(config.tls.is_some()));
+        if wants_tls {
+            config.tls.get_or_insert_default();
+        }
+        config.allow_plaintext_credentials =
+            !wants_tls || config.endpoints.iter().all(is_local_plaintext);
+
         // Most commands make one call, which would always go to the first endpoint.
         config.endpoints.shuffle(&mut rand::rng());
         let client = Client::new(config).map_err(|error| bad(call_message(&error)))?;
@@ -442,6 +474,33 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_the_user_can_choose_to_send_credentials_without_tls() {
+        // Nothing connects to these addresses: with one endpoint and a token, a new client makes no call.
+        for (given, has_tls_flags, learned, is_allowed) in [
+            ("http://a:1", true, "http://a:1", true),
+            ("http://a:1", true, "http://b:1", true),
+            ("a:1", false, "http://b:1", true),
+            ("https://a:1", true, "https://b:1", true),
+            ("https://a:1", true, "http://127.0.0.1:1", true),
+            ("https://a:1", true, "http://b:1", false),
+            ("https://a:1", false, "http://b:1", false),
+            ("a:1", true, "http://b:1", false),
+        ] {
+            let mut config = Config::new(Vec::new()).with_token("token");
+            config.tls = has_tls_flags.then(TlsSettings::default);
+            let settings = Settings {
+                endpoints: vec![given.to_owned()],
+                printer: Printer { format: Format::Simple, hex: false },
+                discovery: None,
+                config,
+                connections: Connections::default(),
+            };
+            let client = settings.client(&[learned.to_owned()]).await;
+            assert_eq!(client.is_ok(), is_allowed, "{given}, {has_tls_flags}, {learned}");
+        }
+    }
 
     #[test]
     fn spare_commas_leave_no_endpoints() {

@@ -295,7 +295,8 @@ async fn environment() {
     let (code, _, err) = get(env, &["get", "k", "--endpoints="]).await;
     assert_eq!((code, err.lines().count()), (2, 3));
     assert!(err.contains("unrecognized environment variable"), "{err}");
-    assert!(err.contains("ETCDCTL_FOO=1"), "{err}");
+    // The value could be a password.
+    assert!(err.contains(r#""ETCDCTL_FOO""#), "{err}");
     // Only watch knows the variables of watch.
     let env = &[("ETCDCTL_WATCH_KEY", "k")];
     let (_, _, err) = get(env, &["watch", "--endpoints="]).await;
@@ -370,4 +371,26 @@ fn codes_reach_the_shell() {
         format!("{codes:?}"),
         "[ExitCode(unix_exit_status(0)), ExitCode(unix_exit_status(128))]"
     );
+}
+
+#[tokio::test]
+async fn debug_output_and_warnings_show_no_password_or_token() {
+    for (args, env) in [
+        (&["--user=alice:hunter2"][..], &[][..]),
+        (&["--user=alice", "--password=hunter2"], &[]),
+        (&["--user=alice", "--auth-jwt-token=hunter2"], &[]),
+        (&[], &[("ETCDCTL_USER", "alice:hunter2")]),
+        (
+            &[],
+            &[
+                ("ETCDCTL_USER", "alice"),
+                ("ETCDCTL_PASSWORD", "hunter2"),
+                ("ETCDCTL_PASS", "hunter2"),
+            ],
+        ),
+    ] {
+        let args = [&["get", "k", "--endpoints=", "--debug"], args].concat();
+        let (_, out, err) = ran(Case { args: &args, env, stdin: "" }).await;
+        assert!(err.contains("ETCDCTL_USER=alice") && !(out + &err).contains("hunter2"), "{err}");
+    }
 }

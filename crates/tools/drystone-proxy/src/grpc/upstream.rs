@@ -129,15 +129,19 @@ impl Upstream {
         let mut urls: Vec<String> = serving.flat_map(|member| member.client_ur_ls).collect();
         urls.sort();
         urls.dedup();
-        if urls.is_empty() || self.parsed_endpoints().iter().map(Endpoint::as_str).eq(&urls) {
-            return Ok(());
-        }
         let parsed: Result<Vec<Endpoint>, _> =
             urls.iter().map(|url| Endpoint::parse(url)).collect();
-        let endpoints = parsed.map_err(|error| error.to_string())?;
+        let mut endpoints = parsed.map_err(|error| error.to_string())?;
+        // A member's plaintext URL would expose the passwords and values of the proxy's clients.
+        endpoints.retain(|endpoint| self.config.suits(endpoint));
+        if endpoints.is_empty() || endpoints == self.parsed_endpoints() {
+            return Ok(());
+        }
+
         for transport in self.watches.iter().chain([&self.calls]) {
             transport.set_endpoints(endpoints.clone()).map_err(|error| error.to_string())?;
         }
+        let urls = Vec::from_iter(endpoints.iter().map(Endpoint::as_str));
         tracing::info!(endpoints = ?urls, "the cluster endpoints have changed");
         Ok(())
     }
