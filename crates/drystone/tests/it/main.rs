@@ -12,6 +12,8 @@ mod flags;
 mod help;
 mod inspect;
 mod lifecycle;
+#[cfg(target_os = "linux")]
+mod lock;
 mod memory;
 mod mixed;
 mod operations;

@@ -186,7 +186,7 @@ The output is SUCCESS or FAILURE, followed by the results of the operations that
             "ttl",
             Kind::Int,
             "10",
-            "Lease TTL in seconds; a holder that crashes loses the lock after this time",
+            "Lease TTL in seconds. A holder that cannot renew its lease for this long loses the lock, and its command is killed",
         )],
     ),
     leaf(

@@ -1,23 +1,27 @@
 //! `lock` and `elect`, with etcdctl's output and messages. The client's `Session` does the queueing.
 
-use std::process::{Command as Process, Stdio};
+mod command;
+mod job;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 use drystone_api::mvccpb::{KeyValue, event::EventType};
-use drystone_client::{Client, Error, Keys, TryStreamExt as _, Update, WatchOptions};
+use drystone_client::{Client, Error, Keys, LockGuard, TryStreamExt as _, Update, WatchOptions};
 
 use crate::context::{Context, Limit, Session};
 use crate::exit::{Exit, Failure};
-use crate::go;
 use crate::print::{ANY, Answer, GetStyle, RPC};
+use command::Ending;
 use drystone_go::signals::Signals;
 
 /// etcd's session TTL in seconds, for elections and for a `--ttl` that is not positive.
 const DEFAULT_TTL_SECONDS: i64 = 60;
 const LOCK_EXPIRED: &str = "mutex: session is expired";
+/// How long a failing command tries to leave the queue. The cluster may be unreachable.
+const GIVE_UP_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let Some((name, command)) = context.args().split_first() else {
@@ -32,11 +36,9 @@ pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let session = context.session(formats, Limit::None).await?;
     let mut signals = Signals::new()?;
     let place = QueueEntry::new(&session.client, &name, ttl).await?;
-    let _lock = place.take(place.lease.lock(&name), &mut signals, LOCK_EXPIRED).await?;
+    let lock = place.take(place.lease.lock(&name), &mut signals, LOCK_EXPIRED).await?;
     if !command.is_empty() {
-        let ran = place.run(command).await;
-        place.leave().await?;
-        return ran;
+        return place.run(command, &lock, &mut signals).await;
     }
     place.show(context, &session, "lock lost on init").await?;
     place.hold(&mut signals, "session expired").await
@@ -163,7 +165,7 @@ impl QueueEntry {
         Ok(QueueEntry { client: client.clone(), lease, key })
     }
 
-    /// Waits until this key is the first. A signal meanwhile makes it leave.
+    /// Waits for a step towards the first place. A signal or an error makes it leave the queue.
     async fn take<T>(
         &self,
         acquire: impl Future<Output = Result<T, Error>>,
@@ -171,31 +173,29 @@ impl QueueEntry {
         if_expired: &str,
     ) -> Result<T, Failure> {
         let failure = tokio::select! {
+            biased;
+            () = signals.received() => Failure::new(Exit::ERROR, "context canceled"),
             acquired = acquire => match acquired {
                 Ok(guard) => return Ok(guard),
-                Err(Error::SessionLost | Error::LockLost) => Failure::new(Exit::ERROR, if_expired),
-                Err(error) => Failure::call(&error),
+                Err(error) => failure(&error, if_expired),
             },
-            () = signals.received() => Failure::new(Exit::ERROR, "context canceled"),
         };
-        // If this fails too, the lease's expiry removes the key.
-        let _ = self.leave().await;
-        Err(failure)
+        self.give_up(failure).await
     }
 
     /// Keeps the first place until a signal arrives.
     async fn hold(&self, signals: &mut Signals, if_expired: &str) -> Result<Exit, Failure> {
         tokio::select! {
-            () = signals.received() => self.leave().await.map(|()| Exit::SUCCESS),
+            () = signals.received() => self.leave().await.map(|_| Exit::SUCCESS),
             () = self.lease.lost() => Err(Failure::new(Exit::ERROR, if_expired)),
         }
     }
 
     /// Reads this key, which must still exist.
-    async fn read(&self, otherwise: &str) -> Result<pb::RangeResponse, Failure> {
+    async fn read(&self) -> Result<pb::RangeResponse, Error> {
         let own = pb::RangeRequest { key: self.key.clone(), ..Default::default() };
         let found = self.client.range(own).await?;
-        if found.kvs.is_empty() { Err(Failure::new(Exit::ERROR, otherwise)) } else { Ok(found) }
+        if found.kvs.is_empty() { Err(Error::LockLost) } else { Ok(found) }
     }
 
     /// Prints this key. If the output fails, the command ends, so it deletes the key.
@@ -205,75 +205,51 @@ impl QueueEntry {
         session: &Session,
         otherwise: &str,
     ) -> Result<(), Failure> {
-        let found = self.read(otherwise).await?;
-        let shown = context.show(session, Answer::Get(&found, GetStyle { value_only: false }));
-        if shown.is_err() {
-            // If this fails too, the lease's expiry removes the key.
-            let _ = self.leave().await;
+        let found = self.read().await.map_err(|error| failure(&error, otherwise))?;
+        match context.show(session, Answer::Get(&found, GetStyle { value_only: false })) {
+            Ok(()) => Ok(()),
+            Err(failure) => self.give_up(failure).await,
         }
-        shown
     }
 
-    /// Deletes this key, also after the session is lost: the cluster may still have its lease.
-    async fn leave(&self) -> Result<(), Failure> {
+    /// Deletes this key, also after the session is lost: the cluster may still have its lease. Returns whether the
+    /// key existed.
+    async fn leave(&self) -> Result<bool, Failure> {
         let delete = pb::DeleteRangeRequest { key: self.key.clone(), ..Default::default() };
-        self.client.delete_range(delete).await.map(drop).map_err(|e| Failure::call(&e))
+        Ok(self.client.delete_range(delete).await?.deleted > 0)
     }
 
-    /// Runs a command with the lock's key in its environment; returns its exit code.
-    async fn run(&self, command: Vec<Vec<u8>>) -> Result<Exit, Failure> {
-        use std::os::unix::ffi::OsStringExt as _;
-        let mut args = command.into_iter().map(std::ffi::OsString::from_vec);
-        let Some(program) = args.next() else { return Ok(Exit::SUCCESS) };
-        let mut process = Process::new(&program);
-        process.args(args).stdin(Stdio::null());
+    /// Tries to delete this key, and fails. If the key stays, the lease's expiry removes it.
+    async fn give_up<T>(&self, failure: Failure) -> Result<T, Failure> {
+        let _ = tokio::time::timeout(GIVE_UP_MAX, self.leave()).await;
+        Err(failure)
+    }
 
+    /// Runs a command under the lock, releases the lock, and returns the command's exit code.
+    async fn run(
+        &self,
+        words: Vec<Vec<u8>>,
+        lock: &LockGuard,
+        signals: &mut Signals,
+    ) -> Result<Exit, Failure> {
         // A revision at which this key was first in the queue. It grows from holder to holder, also with etcdctl.
-        let acquired = revision(self.read(LOCK_EXPIRED).await?.header.as_ref());
-        let key = String::from_utf8_lossy(&self.key).into_owned();
-        for (name, value) in [("ETCD_LOCK_KEY", key), ("ETCD_LOCK_REV", acquired.to_string())] {
-            // Existing variables take precedence, as in etcdctl.
-            if std::env::var_os(name).is_none() {
-                process.env(name, value);
+        let acquired = self.take(self.read(), signals, LOCK_EXPIRED).await?.revision();
+
+        let process = command::prepare(words, &self.key, acquired);
+        match command::run(process, &self.lease, lock).await {
+            Ending::Finished(outcome) => {
+                let was_still_held = self.leave().await?;
+                if was_still_held { outcome } else { Err(command::taken_away()) }
             }
-        }
-        // On a separate thread, because the lease has to be renewed meanwhile.
-        let ended = tokio::task::spawn_blocking(move || process.status()).await;
-        let ended = ended.map_err(|died| Failure::new(Exit::ERROR, died.to_string()))?;
-        match ended {
-            Ok(status) if status.success() => Ok(Exit::SUCCESS),
-            Ok(status) => match status.code() {
-                Some(code) => {
-                    let exit = Exit(u8::try_from(code).unwrap_or(u8::MAX));
-                    Err(Failure::new(exit, format!("exit status {code}")))
-                }
-                // Go reports -1 for a command that a signal has ended.
-                None => Err(Failure::new(Exit(u8::MAX), status.to_string())),
-            },
-            Err(error) => Err(Failure::new(Exit::ERROR, not_run(&program, &error))),
+            Ending::Lost(failure) => self.give_up(failure).await,
         }
     }
 }
 
-fn not_run(program: &std::ffi::OsStr, error: &std::io::Error) -> String {
-    let name = program.to_string_lossy();
-    match error.kind() {
-        std::io::ErrorKind::NotFound if !name.contains('/') => {
-            format!("exec: {}: executable file not found in $PATH", go::quote(name.as_bytes()))
-        }
-        _ => format!("fork/exec {name}: {}", drystone_types::text::io_error(error)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_program_that_is_not_there() {
-        let missing = std::io::Error::from_raw_os_error(2);
-        let message = |program: &str| not_run(std::ffi::OsStr::new(program), &missing);
-        assert_eq!(message("/x"), "fork/exec /x: no such file or directory");
-        assert_eq!(message("x"), "exec: \"x\": executable file not found in $PATH");
+/// The failure for an error, with etcdctl's message if the place in the queue is lost.
+fn failure(error: &Error, if_lost: &str) -> Failure {
+    match error {
+        Error::SessionLost | Error::LockLost => Failure::new(Exit::ERROR, if_lost),
+        _ => Failure::call(error),
     }
 }

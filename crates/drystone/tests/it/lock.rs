@@ -1,0 +1,265 @@
+//! The command of `ctl lock`: it never runs beside the next holder's, and behaves as if it had been started directly.
+
+use crate::{DRYSTONE, path_with_drystone, program, stdout_of};
+use drystone_api::etcdserverpb::StatusRequest;
+use drystone_client::Keys;
+use drystone_cluster::{Cluster, Launch, Stop};
+use drystone_process::{Process, Signal, awaited};
+use std::fs;
+use std::io::Write as _;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// Records that it works until the file `work` is gone, which also ends it after a failed test.
+const WORKER: &str = "touch work; while [ -e work ]; do echo first >> work; sleep 0.05; done";
+/// Long enough for a first command that is still running to show.
+const SECOND: &str = "echo second >> work; sleep 1";
+
+/// A cluster, and a directory in which commands run.
+struct Site {
+    cluster: Cluster,
+    dir: TempDir,
+}
+
+impl Site {
+    async fn start(members: usize) -> Site {
+        let cluster = Cluster::start(&program(), &Launch::of(members)).await.unwrap();
+        let site = Site { cluster, dir: tempfile::tempdir().unwrap() };
+        fs::write(site.dir.path().join("worker"), WORKER).unwrap();
+        site
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(&self.dir).env("PATH", path_with_drystone());
+        command.env("ETCDCTL_ENDPOINTS", self.cluster.endpoints().join(","));
+        command
+    }
+
+    /// Starts `ctl lock` with a shell script as its command.
+    fn lock(&self, name: &str, flags: &[&str], script: &str) -> Process {
+        let mut lock = self.command(DRYSTONE);
+        lock.args(["ctl", "lock", "job"]).args(flags).args(["--", "sh", "-c", script]);
+        Process::start(&mut lock, &self.dir.path().join(format!("{name}.log"))).unwrap()
+    }
+
+    /// A holder whose script has started the worker, and a waiter behind it.
+    async fn holder_and_waiter(&self, flags: &[&str], script: &str) -> (Process, Process) {
+        let holder = self.lock("holder", flags, script);
+        self.wait_for("work", "first");
+        let mut waiter = self.lock("waiter", &["--ttl=60"], SECOND);
+        let kv = self.cluster.client().kv();
+        while kv.range(Keys::prefix("job/")).await.map_or(true, |found| found.count < 2) {
+            assert_eq!(waiter.ended(), None, "{}", waiter.log());
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        (holder, waiter)
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.dir.path().join(file)).unwrap_or_default()
+    }
+
+    fn wait_for(&self, file: &str, text: &str) {
+        awaited(|| {
+            let found = self.read(file);
+            if found.contains(text) { Ok(()) } else { Err(format!("{file} lacks {text}: {found}")) }
+        });
+    }
+
+    fn assert_no_overlap(&self, mut waiter: Process) {
+        assert!(waiter.wait_for_end().success(), "{}", waiter.log());
+        assert_eq!(self.read("work").split_once("second\n").unwrap().1, "");
+    }
+
+    async fn leader(&self) -> usize {
+        let leader = self.cluster.client().status(StatusRequest {}).await.unwrap().leader;
+        self.cluster.members().iter().position(|it| it.id() == leader).unwrap()
+    }
+}
+
+fn assert_fails(mut lock: Process, code: i32, cause: &str) {
+    assert_eq!(lock.wait_for_end().code(), Some(code), "{}", lock.log());
+    assert!(lock.log().contains(cause), "{}", lock.log());
+}
+
+/// Regression: the holder gave up its lease during the outage, but its command kept running.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_quorum_stops_the_command_although_the_cluster_keeps_the_lease() {
+    let mut site = Site::start(3).await;
+    let script = "trap 'echo TERM > signals' TERM; (trap '' TERM; . ./worker) & wait; wait";
+    let (holder, waiter) = site.holder_and_waiter(&["--ttl=8"], script).await;
+
+    let leader = site.leader().await;
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    for follower in followers {
+        site.cluster.member_mut(follower).stop(Stop::Kill).await.unwrap();
+    }
+    assert_fails(holder, 1, "the command was stopped, because the lock could not be renewed");
+    assert_eq!(site.read("signals"), "TERM\n");
+
+    followers.into_iter().for_each(|it| site.cluster.member_mut(it).spawn().unwrap());
+    site.assert_no_overlap(waiter);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_holder_that_is_cut_off_stops_its_command_before_the_lease_expires() {
+    // `timeout` leaves the script's process group.
+    for script in
+        ["trap '' TERM; . ./worker", "timeout 600 sh -c \"trap '' TERM; . ./worker\"; true"]
+    {
+        let site = Site::start(3).await;
+        let member = (site.leader().await + 1) % 3;
+        let endpoint = format!("--endpoints={}", site.cluster.endpoints()[member]);
+        let (holder, waiter) = site.holder_and_waiter(&["--ttl=8", &endpoint], script).await;
+
+        site.cluster.members()[member].signal(Signal::STOP).unwrap();
+        assert_fails(holder, 1, "the command was stopped");
+        site.cluster.members()[member].signal(Signal::CONT).unwrap();
+        site.assert_no_overlap(waiter);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_does_not_outlive_the_lease_of_a_killed_or_suspended_holder() {
+    for signal in [Signal::KILL, Signal::STOP] {
+        let site = Site::start(1).await;
+        let script = "trap '' TERM; . ./worker & wait";
+        let (holder, waiter) = site.holder_and_waiter(&["--ttl=6"], script).await;
+
+        holder.signal(signal).unwrap();
+        site.assert_no_overlap(waiter);
+        if signal == Signal::STOP {
+            holder.signal(Signal::CONT).unwrap();
+            assert_fails(holder, 1, "the command was stopped");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_killed_leader_and_a_paused_member_stop_no_command() {
+    let mut site = Site::start(3).await;
+    let (mut holder, waiter) = site.holder_and_waiter(&["--ttl=12"], ". ./worker").await;
+
+    let leader = site.leader().await;
+    site.cluster.member_mut(leader).restart(Stop::Kill).await.unwrap();
+    let leader = site.leader().await;
+    site.cluster.members()[leader].signal(Signal::STOP).unwrap();
+    tokio::time::sleep(Duration::from_secs(13)).await;
+    site.cluster.members()[leader].signal(Signal::CONT).unwrap();
+
+    assert_eq!(holder.ended(), None, "{}", holder.log());
+    holder.signal(Signal::TERM).unwrap();
+    assert_fails(holder, 255, "SIGTERM");
+    site.assert_no_overlap(waiter);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_key_stops_the_command_and_is_a_failure() {
+    let site = Site::start(1).await;
+    let delete = "drystone ctl del $ETCD_LOCK_KEY";
+    for script in [format!("{delete}; . ./worker"), delete.to_owned()] {
+        assert_fails(
+            site.lock("holder", &[], &script),
+            1,
+            "the lock was lost while the command ran",
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_command_keeps_the_lock_until_its_children_have_cleaned_up() {
+    let site = Site::start(1).await;
+    let script =
+        "(trap 'sleep 1; echo first >> work; touch cleaned; exit' TERM; . ./worker) & wait";
+    let (holder, waiter) = site.holder_and_waiter(&["--ttl=60"], script).await;
+
+    holder.signal(Signal::TERM).unwrap();
+    assert_fails(holder, 255, "SIGTERM");
+    site.assert_no_overlap(waiter);
+    assert!(site.dir.path().join("cleaned").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_gets_signals_but_not_those_that_nohup_ignores() {
+    let site = Site::start(1).await;
+    let script = "for name in HUP USR1 USR2 WINCH; do trap \"echo $name >> signals\" $name; done
+        trap 'exit 7' TERM; touch work; while [ -e work ]; do echo first >> work; sleep 0.05 & wait; done";
+    let mut nohup = site.command("nohup");
+    nohup.args([DRYSTONE, "ctl", "lock", "job", "--ttl=60", "--", "sh", "-c", script]);
+    let holder = Process::start(&mut nohup, &site.dir.path().join("log")).unwrap();
+    site.wait_for("work", "first\nfirst");
+
+    holder.signal(Signal::HUP).unwrap();
+    for (signal, name) in [(Signal::USR1, "USR1"), (Signal::USR2, "USR2"), (Signal::WINCH, "WINCH")]
+    {
+        holder.signal(signal).unwrap();
+        site.wait_for("signals", name);
+    }
+    holder.signal(Signal::TERM).unwrap();
+    assert_fails(holder, 7, "exit status 7");
+    assert_eq!(site.read("signals"), "USR1\nUSR2\nWINCH\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_exits_by_itself_may_leave_a_background_process() {
+    let site = Site::start(1).await;
+    let script = "(while [ -e worker -a ! -e released ]; do sleep 0.05; done; echo alive > after) >&- 2>&- &";
+    stdout_of(site.command(DRYSTONE).args(["ctl", "lock", "job", "--", "sh", "-c", script]));
+
+    fs::write(site.dir.path().join("released"), "").unwrap();
+    site.wait_for("after", "alive");
+}
+
+/// An interactive shell on a terminal of its own.
+struct Terminal(Child);
+
+impl Terminal {
+    fn open(site: &Site) -> Terminal {
+        let mut script = site.command("script");
+        script.args(["--quiet", "--flush", "--command", "bash --norc -i", "screen"]);
+        script.env("SHELL", "/bin/sh").env("HISTFILE", "");
+        Terminal(script.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap())
+    }
+
+    fn press(&mut self, keys: &str) {
+        self.0.stdin.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
+    }
+}
+
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_keeps_the_terminal_at_a_prompt_and_in_a_script() {
+    let asks = "drystone ctl lock job --ttl=60 -- sh ask";
+    for line in [asks.to_owned(), format!("bash -c '{asks}; echo ended $?'")] {
+        let site = Site::start(1).await;
+        let ask = "echo ready > state; while read answer < /dev/tty; do echo $answer > state; done";
+        fs::write(site.dir.path().join("ask"), ask).unwrap();
+        let mut terminal = Terminal::open(&site);
+        terminal.press(&format!("{line}\n"));
+        site.wait_for("state", "ready");
+        terminal.press("before\n");
+        site.wait_for("state", "before");
+
+        // Ctrl-Z returns to the prompt, and `fg` to the command.
+        terminal.press("\x1a");
+        site.wait_for("screen", "Stopped");
+        terminal.press("echo at the prompt > state; fg\n");
+        site.wait_for("state", "at the prompt");
+        terminal.press("after\n");
+        site.wait_for("state", "after");
+
+        // Ctrl-C ends the command, which releases the lock.
+        terminal.press("\x03");
+        site.wait_for("screen", "SIGINT");
+        terminal.press("drystone ctl get job/ --prefix --count-only -w fields > keys\n");
+        site.wait_for("keys", "\"Count\" : 0");
+    }
+}
