@@ -6,6 +6,7 @@
 //! # Invariants
 //! * Where there is glibc, it sends every DNS query, and nothing else reads `resolv.conf`.
 //! * A silent address delays the next one by 300 ms at most.
+//! * A lookup that never ends does not block later lookups of the same name.
 //! * The time that a lookup takes is not charged to any `timeout` around it.
 
 #![doc(hidden)]
@@ -13,6 +14,8 @@
 mod deadline;
 #[cfg(feature = "dns")]
 pub mod dns;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod glibc;
 mod lookups;
 mod names;
 mod progress;
@@ -27,5 +30,5 @@ pub use names::{look_up, look_up_blocking, look_up_or_recall};
 pub use progress::{Progress, ProgressTimer, Tracked};
 pub use race::race;
 pub use tcp::{accept, connect, connect_any, limit_unacknowledged, limit_unsent};
-pub use timeout::timeout;
+pub use timeout::{timeout, untimed};
 pub use writes::{WriteStep, Written};

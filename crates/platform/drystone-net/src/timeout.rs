@@ -22,12 +22,19 @@ struct Clock {
     outer: Option<Arc<Clock>>,
 }
 
-/// Stops the clocks of all enclosing timeouts until it is dropped.
-pub(crate) struct StoppedClocks(Option<Arc<Clock>>);
+/// Stops the clocks of enclosing timeouts until it is dropped.
+pub(crate) struct StoppedClocks {
+    innermost: Option<Arc<Clock>>,
+    count: usize,
+}
 
 impl StoppedClocks {
-    pub(crate) fn new() -> Self {
-        let stopped = Self(CLOCK.try_with(Arc::clone).ok());
+    pub(crate) fn all() -> Self {
+        Self::innermost(usize::MAX)
+    }
+
+    fn innermost(count: usize) -> Self {
+        let stopped = Self { innermost: CLOCK.try_with(Arc::clone).ok(), count };
         for clock in stopped.clocks() {
             clock.stops.fetch_add(1, Ordering::Relaxed);
         }
@@ -35,7 +42,7 @@ impl StoppedClocks {
     }
 
     fn clocks(&self) -> impl Iterator<Item = &Clock> {
-        iter::successors(self.0.as_deref(), |clock| clock.outer.as_deref())
+        iter::successors(self.innermost.as_deref(), |clock| clock.outer.as_deref()).take(self.count)
     }
 }
 
@@ -74,16 +81,31 @@ pub async fn timeout<F: Future>(limit: Duration, future: F) -> io::Result<F::Out
     .await
 }
 
+/// Runs a step that has a limit of its own, such as a TLS handshake after a dial. The innermost [`timeout`] does not
+/// count its time, but the timeouts around that one do.
+pub async fn untimed<F: Future>(step: F) -> F::Output {
+    let _stopped = StoppedClocks::innermost(1);
+    step.await
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_untimed_step_counts_only_against_outer_timeouts() {
+        let seconds = Duration::from_secs;
+        let dial = || timeout(seconds(2), untimed(sleep(seconds(5))));
+        timeout(seconds(6), dial()).await.unwrap().unwrap();
+        timeout(seconds(4), dial()).await.unwrap_err();
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_lookup_uses_up_no_enclosing_timeout() {
         let seconds = Duration::from_secs;
         let dial = |connecting| async move {
             sleep(seconds(1)).await;
-            let lookup = StoppedClocks::new();
+            let lookup = StoppedClocks::all();
             sleep(seconds(5)).await;
             drop(lookup);
             sleep(seconds(connecting)).await;

@@ -2,35 +2,22 @@
 #![expect(unsafe_code, reason = "the standard library asks glibc only for addresses")]
 
 use super::Server;
+use crate::glibc::State;
 use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, RecordType};
 use socket2::SockAddr;
-use std::ffi::{CString, c_char, c_int, c_ulong, c_void};
+use std::ffi::{CString, c_char, c_int, c_ulong};
 use std::{io, mem};
 
 const CLASS_INTERNET: c_int = 1;
 /// `RES_INIT | RES_RECURSE`: no search domains, and none of the options of `resolv.conf`.
 const PLAIN_OPTIONS: c_ulong = 0x41;
+/// `RES_USE_EDNS0`, which Go always sets. Without it, a response of over 512 bytes needs TCP.
+const LARGE_RESPONSES: c_ulong = 0x10_0000;
 /// The values of `h_errno` for a name without such records: `HOST_NOT_FOUND` and `NO_DATA`.
 const NO_RECORDS: [c_int; 2] = [1, 4];
 
-/// `struct __res_state` of `<resolv.h>`, whose layout is part of glibc's ABI.
-#[repr(C)]
-struct State {
-    _retrans_and_retry: [c_int; 2],
-    options: c_ulong,
-    server_count: c_int,
-    /// If this is zero, the server's address is in `first_server`.
-    first_family: u16,
-    _nsaddr_list_to_rhook: [u8; 386 + 11 * size_of::<usize>()],
-    h_errno: c_int,
-    _vcsock_to_nsinit: [c_int; 8],
-    first_server: *const c_void,
-    _rest: [usize; 6],
-}
-
 unsafe extern "C" {
-    fn __res_ninit(state: &mut State) -> c_int;
     fn __res_nclose(state: &mut State);
 }
 
@@ -56,6 +43,8 @@ static SEARCH: Option<Search> = {
 /// glibc 2.34 renamed the function and moved it out of libresolv, so no name links against all versions.
 #[cfg(not(target_feature = "crt-static"))]
 static SEARCH: std::sync::LazyLock<Option<Search>> = std::sync::LazyLock::new(|| {
+    use std::ffi::c_void;
+
     const RTLD_LAZY: c_int = 1;
     unsafe extern "C" {
         fn dlopen(file: *const c_char, flags: c_int) -> *mut c_void;
@@ -76,21 +65,24 @@ pub(super) fn search(name: &str, kind: RecordType, server: Server) -> io::Result
     let mut response = vec![0; u16::MAX.into()];
     let (buffer, size) = (response.as_mut_ptr(), u16::MAX.into());
 
-    // SAFETY: `State` consists of integers and a pointer, and glibc expects it to be zeroed. The name,
+    // SAFETY: `State` consists of integers and pointers, and glibc expects it to be zeroed. The name,
     // the buffer of `size` bytes and the server's address outlive the search. Before glibc frees its
     // list of servers, the list is its own again.
     let (length, h_errno) = unsafe {
         let mut state: State = mem::zeroed();
-        if __res_ninit(&mut state) != 0 {
+        if !state.init() {
             return Err(io::Error::last_os_error());
         }
-        let own = (state.server_count, state.first_server);
+        let own = (state.server_count, state.other_servers);
         if let Some(server) = &server {
-            (state.options, state.first_family) = (PLAIN_OPTIONS, 0);
-            (state.server_count, state.first_server) = (1, server.as_ptr().cast());
+            state.options = PLAIN_OPTIONS;
+            state.server_count = 1;
+            state.servers[0].family = 0;
+            state.other_servers[0] = server.as_ptr().cast();
         }
+        state.options |= LARGE_RESPONSES;
         let length = res_nsearch(&mut state, name.as_ptr(), CLASS_INTERNET, kind, buffer, size);
-        (state.server_count, state.first_server) = own;
+        (state.server_count, state.other_servers) = own;
         __res_nclose(&mut state);
         (length, state.h_errno)
     };
@@ -102,19 +94,4 @@ pub(super) fn search(name: &str, kind: RecordType, server: Server) -> io::Result
     }
     let response = Message::from_vec(&response).map_err(io::Error::other)?;
     Ok(response.answers.into_iter().map(|record| record.data).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The numbers are those that a C compiler computes from the header.
-    #[test]
-    #[cfg(target_pointer_width = "64")]
-    fn the_state_has_glibcs_layout() {
-        assert_eq!(mem::offset_of!(State, first_family), 20);
-        assert_eq!(mem::offset_of!(State, h_errno), 496);
-        assert_eq!(mem::offset_of!(State, first_server), 536);
-        assert!(size_of::<State>() >= 568);
-    }
 }

@@ -7,14 +7,15 @@ fn lookups(age_max: Duration) -> Arc<Lookups<usize, u8>> {
     Lookups::new(age_max, |error| error.kind() == ErrorKind::TimedOut)
 }
 
-fn fails(kind: ErrorKind) -> impl FnOnce(&usize) -> io::Result<u8> {
+fn fails(kind: ErrorKind) -> impl Fn(&usize) -> io::Result<u8> + Clone {
     move |_| Err(kind.into())
 }
 
 /// A lookup that blocks until it is given its result, or the sender is dropped.
-fn silent() -> (mpsc::Sender<u8>, impl FnOnce(&usize) -> io::Result<u8>) {
+fn silent() -> (mpsc::Sender<u8>, impl Fn(&usize) -> io::Result<u8> + Clone) {
     let (answer, answers) = mpsc::channel();
-    (answer, move |_: &usize| answers.recv().map_err(io::Error::other))
+    let answers = Arc::new(Mutex::new(answers));
+    (answer, move |_: &usize| answers.lock().recv().map_err(io::Error::other))
 }
 
 /// Regression: while a name server did not respond, every call to a member blocked a thread,
@@ -106,4 +107,55 @@ async fn old_results_are_not_recalled() {
     }
     full.run_or_recall(LOOKUPS_MAX, fails(ErrorKind::TimedOut)).await.unwrap_err();
     full.run_or_recall(0, fails(ErrorKind::TimedOut)).await.unwrap();
+}
+
+/// Starts an attempt as a waiting caller would after `seconds`, and waits until `threads` are running.
+async fn attempt_after(
+    seconds: u64,
+    lookups: &Arc<Lookups<usize, u8>>,
+    ask: impl Fn(&usize) -> io::Result<u8> + Send + 'static,
+    threads: usize,
+) -> Option<Result<u8, ErrorKind>> {
+    tokio::time::advance(Duration::from_secs(seconds)).await;
+    let (answer, _) = lookups.join(&0, ask).unwrap();
+    while lookups.under_way.lock().threads != threads {
+        std::thread::yield_now();
+    }
+    answer.borrow().as_ref().map(|found| found.as_ref().copied().map_err(io::Error::kind))
+}
+
+/// Regression: every later caller joined a lookup that never ended.
+#[tokio::test(start_paused = true)]
+async fn a_repeat_answers_a_hung_lookup_whose_late_result_is_ignored() {
+    let lookups = lookups(Duration::MAX);
+    let (late, ask) = silent();
+    assert_eq!(attempt_after(0, &lookups, ask, 1).await, None);
+    assert_eq!(attempt_after(4, &lookups, |_| Ok(1), 1).await, None);
+    assert_eq!(attempt_after(1, &lookups, |_| Ok(2), 1).await, Some(Ok(2)));
+
+    late.send(3).unwrap();
+    while lookups.under_way.lock().threads > 0 {
+        std::thread::yield_now();
+    }
+    assert_eq!(lookups.known.lock()[&0].1, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeat_cannot_deny_a_name_until_the_first_attempt_has_timed_out() {
+    let lookups = lookups(Duration::MAX);
+    let (_hung, ask) = silent();
+    let denied = fails(ErrorKind::NotFound);
+    assert_eq!(attempt_after(0, &lookups, ask, 1).await, None);
+    assert_eq!(attempt_after(5, &lookups, denied.clone(), 1).await, None);
+    assert_eq!(attempt_after(55, &lookups, denied, 1).await, Some(Err(ErrorKind::NotFound)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_hour_without_a_response_leaves_most_threads_to_other_names() {
+    let lookups = lookups(Duration::MAX);
+    let (_hung, ask) = silent();
+    for _ in 0..60 {
+        assert_eq!(lookups.run(0, ask.clone()).await.unwrap_err().kind(), ErrorKind::TimedOut);
+    }
+    assert_eq!(lookups.under_way.lock().threads, 10);
 }

@@ -6,7 +6,7 @@ mod name_server;
 use drystone_net::dns::{names_of, services};
 use drystone_net::{look_up, look_up_or_recall};
 use hickory_proto::op::ResponseCode;
-use name_server::{ADDRESS, MANY, NAMES, NameServer};
+use name_server::{ADDRESS, MANY, NAMES, NameServer, SEVERAL};
 use std::process::Command;
 use std::time::Duration;
 use std::{env, fs, thread};
@@ -107,6 +107,38 @@ async fn the_second_name_server_is_asked_only_if_the_first_fails_or_is_silent() 
         let before = second.queries();
         assert_eq!(found().await, [is_found; 3], "{code:?}");
         assert_eq!(second.queries() > before, asks_second, "{code:?}");
+    }
+}
+
+/// Regression: glibc has no timeout over TCP, and later lookups of the name waited for the first one.
+#[tokio::test]
+async fn a_query_that_hangs_over_tcp_is_repeated_at_the_next_name_server() {
+    if !is_isolated() {
+        return;
+    }
+    let serves = Some(ResponseCode::NoError);
+    let _hung = NameServer::hanging("127.0.1.1:53", serves, usize::MAX);
+    let _second = NameServer::start("[::1]:53", serves);
+    let _recovering = NameServer::hanging("127.0.1.2:53", serves, 2);
+    for servers in ["nameserver 127.0.1.1\nnameserver ::1", "nameserver 127.0.1.2"] {
+        configure(&format!("{servers}\nsearch corp.test\noptions use-vc"));
+        let (host, targets) = tokio::join!(look_up("m1", 0), services(SERVICE, None));
+        assert_eq!(host.unwrap(), [(ADDRESS, 0).into()], "{servers}");
+        assert_eq!(targets.unwrap().len(), NAMES.len(), "{servers}");
+    }
+}
+
+#[tokio::test]
+async fn the_records_of_a_large_cluster_need_no_tcp() {
+    if !is_isolated() {
+        return;
+    }
+    let address = "127.0.0.53:53";
+    let _server = NameServer::hanging(address, Some(ResponseCode::NoError), usize::MAX);
+    configure("nameserver 127.0.0.53");
+    for server in [None, address.parse().ok()] {
+        let found = services("_several._tcp.corp.test", server).await.unwrap();
+        assert_eq!(found.len(), usize::from(SEVERAL));
     }
 }
 

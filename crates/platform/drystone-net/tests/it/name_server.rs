@@ -13,6 +13,8 @@ use std::thread;
 pub(crate) const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
 /// The names of every address, and the targets of the services.
 pub(crate) const NAMES: [&str; 2] = ["m1.corp.test.", "m1.xn--bcher-kva.test."];
+/// The number of targets of `_several._tcp.corp.test`, which needs EDNS0 over UDP.
+pub(crate) const SEVERAL: u16 = 20;
 /// The number of targets of `_many._tcp.corp.test`, which is too large for UDP.
 pub(crate) const MANY: u16 = 300;
 
@@ -22,6 +24,11 @@ pub(crate) struct NameServer(Arc<AtomicUsize>);
 impl NameServer {
     /// Responds with `code`, or not at all. With `NoError`, it serves its records.
     pub(crate) fn start(address: &str, code: Option<ResponseCode>) -> Self {
+        Self::hanging(address, code, 0)
+    }
+
+    /// Like [`Self::start`], but the first TCP connections stay open without a response.
+    pub(crate) fn hanging(address: &str, code: Option<ResponseCode>, connections: usize) -> Self {
         let udp = UdpSocket::bind(address).expect("a free address");
         let tcp = TcpListener::bind(address).expect("a free address");
         let queries = Arc::new(AtomicUsize::new(0));
@@ -36,7 +43,8 @@ impl NameServer {
             }
         });
         thread::spawn(move || {
-            for stream in tcp.incoming().flatten() {
+            for (number, stream) in tcp.incoming().flatten().enumerate() {
+                let code = if number < connections { None } else { code };
                 thread::spawn(move || serve(stream, code));
             }
         });
@@ -65,6 +73,7 @@ fn serve(mut stream: TcpStream, code: Option<ResponseCode>) -> io::Result<()> {
 fn respond(request: &[u8], code: Option<ResponseCode>, records_max: usize) -> Option<Vec<u8>> {
     let request = Message::from_vec(request).ok()?;
     let query = request.queries.first()?;
+    let records_max = records_max.max(request.edns.as_ref().map_or(0, |_| SEVERAL.into()));
     let asked = query.name().to_ascii();
     let code = code.filter(|_| !asked.ends_with(".silent.test."))?;
     let names = NAMES.map(|name| Name::from_ascii(name).expect("a valid name"));
@@ -75,6 +84,9 @@ fn respond(request: &[u8], code: Option<ResponseCode>, records_max: usize) -> Op
         ("m1.corp.test.", _) => Ok(Vec::new()),
         ("_etcd._tcp.corp.test." | "_etcd._tcp.xn--bcher-kva.test.", RecordType::SRV) => {
             Ok(names.map(|name| service(name, 2379)).into())
+        }
+        ("_several._tcp.corp.test.", RecordType::SRV) => {
+            Ok((0..SEVERAL).map(|port| service(names[0].clone(), port)).collect())
         }
         ("_many._tcp.corp.test.", RecordType::SRV) => {
             Ok((0..MANY).map(|port| service(names[0].clone(), port)).collect())
