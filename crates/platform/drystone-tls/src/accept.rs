@@ -6,6 +6,7 @@ use crate::key_exchange::P521;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::refusal::{explain, is_refused_remotely};
 use crate::san::{Matcher, Resolver, SystemResolver};
+use crate::shared_check::SharedCheck;
 use crate::verify::ClientVerifier;
 use crate::{Error, Expiry, HANDSHAKE_MAX, Rejected, Revocable, Settings, san};
 use rustls::ServerConfig;
@@ -17,7 +18,6 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -37,8 +37,7 @@ pub struct Acceptor {
 struct Shared {
     materials: Arc<TlsFiles>,
     names: Matcher,
-    /// Held while files are checked, so that many concurrent handshakes occupy only one thread.
-    built: Mutex<Option<(LoadedFiles, Configs)>>,
+    built: SharedCheck<(LoadedFiles, Configs)>,
 }
 
 #[derive(Clone)]
@@ -94,7 +93,7 @@ impl Acceptor {
         let pair = materials.load_without_revoked(settings.wants_client_certs())?;
         configs(&materials, &pair, materials.chosen.provider.clone())?;
         let names = Matcher::new(names);
-        Ok(Self { shared: Arc::new(Shared { materials, names, built: Mutex::new(None) }) })
+        Ok(Self { shared: Arc::new(Shared { materials, names, built: SharedCheck::new() }) })
     }
 
     /// Performs the handshake, within [`HANDSHAKE_MAX`]. `remote` is the client's IP address, if
@@ -185,22 +184,24 @@ impl Acceptor {
 
     /// The configurations for the current files.
     async fn configs(&self, needs_p521: bool) -> Result<Configs, Error> {
-        let mut built = self.shared.built.lock().await;
-        let materials = &self.shared.materials;
-        let found = materials.clone().reload(materials.settings.wants_client_certs()).await?;
-        let provider = &materials.chosen.provider;
-        // rustls would prefer this slow curve to X25519, so only a client that has nothing else gets it.
-        if needs_p521 {
-            let provider = CryptoProvider { kx_groups: vec![&P521], ..(**provider).clone() };
-            return configs(materials, &found, Arc::new(provider));
+        let materials = self.shared.materials.clone();
+        let check = move |last: Option<&(LoadedFiles, Configs)>| {
+            let found = materials.load(materials.settings.wants_client_certs())?;
+            let configs = match last.filter(|(files, _)| files.same(&found)) {
+                Some((_, configs)) => configs.clone(),
+                None => configs(&materials, &found, materials.chosen.provider.clone())?,
+            };
+            Ok((found, configs))
+        };
+        let (found, usual) = self.shared.built.run(check).await?;
+        if !needs_p521 {
+            return Ok(usual);
         }
 
-        if let Some((_, configs)) = built.as_ref().filter(|(files, _)| files.same(&found)) {
-            return Ok(configs.clone());
-        }
-        let configs = configs(materials, &found, provider.clone())?;
-        *built = Some((found, configs.clone()));
-        Ok(configs)
+        // rustls would prefer this slow curve to X25519, so only a client that has nothing else gets it.
+        let materials = &self.shared.materials;
+        let provider = (*materials.chosen.provider).clone();
+        configs(materials, &found, Arc::new(CryptoProvider { kx_groups: vec![&P521], ..provider }))
     }
 }
 

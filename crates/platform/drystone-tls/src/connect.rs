@@ -4,6 +4,7 @@ use crate::bundle::Bundle;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::pair;
 use crate::refusal::explain;
+use crate::shared_check::SharedCheck;
 use crate::verify::ServerVerifier;
 use crate::{Error, Expiry, HANDSHAKE_MAX, Pair, Revocable, Settings};
 use drystone_types::text::with_sources;
@@ -15,7 +16,6 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -35,7 +35,7 @@ type OwnCheck = dyn Fn(&[u8]) -> Result<(), String> + Send + Sync;
 struct Shared {
     materials: Arc<TlsFiles>,
     protocols: Vec<Vec<u8>>,
-    built: Mutex<Option<(LoadedFiles, Arc<ClientConfig>)>>,
+    built: SharedCheck<(LoadedFiles, Arc<ClientConfig>)>,
 }
 
 impl Connector {
@@ -47,7 +47,7 @@ impl Connector {
     pub fn new(settings: &Settings, protocols: &[&str]) -> Result<Self, Error> {
         let materials = Arc::new(TlsFiles::open(settings, Side::Dials)?);
         let protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
-        let shared = Arc::new(Shared { materials, protocols, built: Mutex::new(None) });
+        let shared = Arc::new(Shared { materials, protocols, built: SharedCheck::new() });
         Ok(Self { shared, own_check: None, fixed: None })
     }
 
@@ -164,15 +164,18 @@ impl Connector {
         if let Some(fixed) = &self.fixed {
             return Ok(fixed.clone());
         }
-        let mut built = self.shared.built.lock().await;
-        let materials = &self.shared.materials;
-        let found = materials.clone().reload(!materials.settings.skip_verify).await?;
+
+        let shared = self.shared.clone();
+        let check = move |last: Option<&(LoadedFiles, Arc<ClientConfig>)>| {
+            let found = shared.materials.load(!shared.materials.settings.skip_verify)?;
+            let config = match last.filter(|(files, _)| files.same(&found)) {
+                Some((_, config)) => config.clone(),
+                None => Arc::new(config(&shared, &found)?),
+            };
+            Ok((found, config))
+        };
+        let (found, config) = self.shared.built.run(check).await?;
         self.check_own(&found)?;
-        if let Some((_, config)) = built.as_ref().filter(|(of, _)| of.same(&found)) {
-            return Ok(config.clone());
-        }
-        let config = Arc::new(config(&self.shared, &found)?);
-        *built = Some((found, config.clone()));
         Ok(config)
     }
 }

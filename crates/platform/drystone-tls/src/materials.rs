@@ -107,12 +107,6 @@ impl TlsFiles {
         Ok(LoadedFiles { revoked, ..found })
     }
 
-    /// [`TlsFiles::load`] on a thread that may block.
-    pub(crate) async fn reload(self: Arc<Self>, system_too: bool) -> Result<LoadedFiles, Error> {
-        let found = tokio::task::spawn_blocking(move || self.load(system_too)).await;
-        found.map_err(|error| Error::Refused { reason: error.to_string() })?
-    }
-
     /// Like [`TlsFiles::load`], without the revocation list.
     ///
     /// # Errors
