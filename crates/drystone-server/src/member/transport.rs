@@ -1,7 +1,20 @@
 //! The connections to the other members.
 
+use drystone_config::Config;
 use drystone_machine::Membership;
 use drystone_peer::{PeerUrl, Transport};
+use std::time::Duration;
+
+/// The timeout for connecting to a member, without the TLS handshake (etcd's `PeerDialTimeout`).
+pub(crate) fn dial_timeout(config: &Config) -> Duration {
+    Duration::from_secs(1) + config.election_timeout()
+}
+
+/// The timeout for a whole request on a new connection, which takes several round trips. It is `usual`, unless the
+/// election timeout shows that the members are far apart.
+pub(crate) fn call_timeout(config: &Config, usual: Duration) -> Duration {
+    usual.max(dial_timeout(config))
+}
 
 /// Connects the transport to exactly the current members.
 pub(crate) fn follow(transport: &Transport, membership: &Membership) {

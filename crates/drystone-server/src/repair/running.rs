@@ -3,7 +3,7 @@
 use super::records;
 use super::survey::{ANSWER_MAX, Survey, explain, is_allowed};
 use crate::member::cluster::Cluster;
-use crate::member::transport::parse_urls;
+use crate::member::transport::{call_timeout, parse_urls};
 use drystone_config::RepairConfig;
 use drystone_member::health::{Health, Obstacle, Step};
 use std::convert::Infallible;
@@ -24,7 +24,7 @@ pub(crate) async fn until_wanted(
     hand_over: impl AsyncFn(),
 ) {
     let survey = Survey {
-        fetch: cluster.fetch.with_timeout(ANSWER_MAX),
+        fetch: cluster.fetch.with_timeout(call_timeout(&cluster.config, ANSWER_MAX)),
         config: &cluster.config,
         repair,
         layout: &cluster.layout,

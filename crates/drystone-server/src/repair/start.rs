@@ -4,6 +4,7 @@ use super::survey::{
     ANSWER_MAX, Survey, explain, explain_exit, is_allowed, now_seconds, other_urls, recent_repairs,
 };
 use crate::bootstrap::error::StartError;
+use crate::member::transport::call_timeout;
 use crate::tls;
 use anyhow::{Context as _, bail};
 use drystone_config::{Config, RepairConfig};
@@ -114,7 +115,7 @@ impl<'a> Stopped<'a> {
         let layout = &self.layout;
         let mut config = self.config.clone();
         tls::prepare(&mut config)?;
-        let fetch = Fetch::new(tls::dialer(&config)?, ANSWER_MAX);
+        let fetch = Fetch::new(tls::dialer(&config)?, call_timeout(&config, ANSWER_MAX));
         let survey =
             Survey { fetch, config: &config, repair: self.repair, layout, own: self.owner };
         let can_ask = is_allowed(&config, self.repair) && !other_urls(&config, layout).is_empty();

@@ -87,7 +87,9 @@ impl Dial for PeerDialer {
                 Scheme::Http | Scheme::Unix => stream,
                 Scheme::Https | Scheme::Unixs => {
                     // Raft's streams are responses, so a revoked member could keep sending on this connection.
-                    Box::new(connector.connect_revocable(stream, url.host()).await?)
+                    let handshake = connector.connect_revocable(stream, url.host());
+                    // As in etcd, the handshake has its own timeout, on top of the one for connecting.
+                    Box::new(drystone_net::untimed(handshake).await?)
                 }
             })
         })

@@ -20,7 +20,7 @@ pub struct Config {
     /// refuses unknown versions.
     pub version: ApiVersion,
 
-    /// Timeout for establishing a connection, including the TLS handshake but not the name lookup.
+    /// Timeout for establishing a connection, without the name lookup and the TLS handshake, which have their own.
     pub dial_timeout: Duration,
     /// Read timeout of a peer that has to send a response or a heartbeat.
     pub read_timeout: Duration,

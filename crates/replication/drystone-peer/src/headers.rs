@@ -34,6 +34,8 @@ pub(crate) const RESTORED_STATE: HeaderName = HeaderName::from_static("x-dryston
 pub(crate) const HISTORY: HeaderName = HeaderName::from_static("x-drystone-history");
 /// The responding member's ID, followed by the IDs of the members that it can call, separated by commas.
 pub(crate) const REACHABLE: HeaderName = HeaderName::from_static("x-drystone-reachable");
+/// Makes a probe larger than one packet, and asks for a response of the same size.
+pub(crate) const PADDING: HeaderName = HeaderName::from_static("x-drystone-padding");
 /// Present if the responding member has removed the sender of the request.
 pub(crate) const SENDER_REMOVED: HeaderName = HeaderName::from_static("x-drystone-sender-removed");
 /// Marks the responses of a member that belongs to no cluster yet.

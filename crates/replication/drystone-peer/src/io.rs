@@ -16,7 +16,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// supports plain URLs.
 pub trait Dial: Send + Sync + 'static {
     /// Connects, including the handshake. The caller limits the time and drops the future to
-    /// cancel.
+    /// cancel. A handshake that has its own timeout belongs in `drystone_net::untimed`.
     fn dial(&self, url: PeerUrl) -> BoxFuture<'static, io::Result<Box<dyn Stream>>>;
 }
 

@@ -18,7 +18,8 @@
 //! requests to the other and *reads* messages from them: `msgapp` carries appends in a compact
 //! form, and `message` carries everything else. While a stream is down, each of its messages is
 //! sent as a `POST /raft`, with separate queues for appends and for other messages. A snapshot is a
-//! POST on a dedicated connection. A prober measures latency and clock skew.
+//! POST on a dedicated connection. A prober measures latency and clock skew, and tests whether large
+//! packets pass.
 //!
 //! Between two Drystone members, a snapshot is a directory of files. The sender requests
 //! `GET /raft/probing` with the header `X-Drystone-Snapshot: 1`, and uses this format only if the

@@ -30,6 +30,12 @@ use tokio_util::task::TaskTracker;
 /// survive several silent URLs.
 pub(crate) const NEXT_URL_DELAY: Duration = Duration::from_millis(200);
 
+/// A message of this size fits into one packet on any path.
+const SMALL_BYTES_MAX: usize = 1_000;
+/// The lanes of POSTs: one for entries, and one for all other messages.
+const ENTRIES_LANE: usize = 0;
+const OTHERS_LANE: usize = 1;
+
 /// State shared by the tasks of a transport.
 pub(crate) struct Shared {
     pub(crate) config: Config,
@@ -153,6 +159,7 @@ pub(crate) struct Peer {
     pub(crate) id: MemberId,
     pub(crate) shared: Arc<Shared>,
     pub(crate) health: Health,
+    pub(crate) prober: prober::Prober,
     pub(crate) stop: CancellationToken,
     pub(crate) snapshots_in_flight: AtomicU64,
     is_peer: bool,
@@ -196,6 +203,7 @@ impl Peer {
             id,
             shared: Arc::clone(shared),
             health: Health::new(id),
+            prober: prober::Prober::default(),
             stop: shared.stop.child_token(),
             snapshots_in_flight: AtomicU64::new(0),
             is_peer,
@@ -239,19 +247,31 @@ impl Peer {
 
     /// Queues a message other than a snapshot on its channel. Never waits.
     pub(crate) fn send(&self, message: Message) {
-        let is_append = message.kind == MessageKind::Append;
+        // In the stream, a proposal that does not get through would block reads and small writes.
+        let may_block = message.kind == MessageKind::Propose
+            && self.prober.is_unanswered()
+            && message_bytes(&message) > SMALL_BYTES_MAX;
+
+        let queued = Queued { message, since: Instant::now() };
+        let is_queued =
+            if may_block { self.post(ENTRIES_LANE, queued) } else { self.queue(queued) };
+        if !is_queued {
+            self.lost(1);
+        }
+    }
+
+    /// Queues a message for its stream, or else for a POST; false if there is no room.
+    fn queue(&self, queued: Queued) -> bool {
+        let is_append = queued.message.kind == MessageKind::Append;
         let first = if is_append { StreamKind::MsgApp } else { StreamKind::Message };
-        let lane = usize::from(!is_append);
-        let mut outcome = self.stream(first).push(Queued { message, since: Instant::now() });
+        let lane = if is_append { ENTRIES_LANE } else { OTHERS_LANE };
+        let mut outcome = self.stream(first).push(queued);
         if is_append && let Err(Refused::Detached(message)) = outcome {
             outcome = self.stream(StreamKind::Message).push(message);
         }
-        let is_queued = match outcome {
+        match outcome {
             Err(Refused::Detached(message)) => self.post(lane, message),
             outcome => outcome.is_ok(),
-        };
-        if !is_queued {
-            self.lost(1);
         }
     }
 
@@ -271,16 +291,21 @@ impl Peer {
         rest.is_none_or(|rest| outbox.push(rest).is_ok())
     }
 
-    /// The message to send now, unless it is a proposal that has waited for too long. Raft ignores other late
-    /// messages, but would apply a write that has failed. By default, the limit equals the request timeout.
-    pub(crate) fn unless_overdue(&self, Queued { message, since }: Queued) -> Option<Message> {
-        let wait_max =
-            self.shared.config.dial_timeout.saturating_add(self.shared.config.read_timeout);
-        if message.kind == MessageKind::Propose && since.elapsed() > wait_max {
+    /// The message to send now, unless it [is overdue](Self::is_overdue).
+    pub(crate) fn unless_overdue(&self, queued: Queued) -> Option<Message> {
+        if self.is_overdue(&queued) {
             self.lost(1);
             return None;
         }
-        Some(message)
+        Some(queued.message)
+    }
+
+    /// Whether this is a proposal that has waited for too long. Raft ignores other late messages, but would apply a
+    /// write that has failed. By default, the limit equals the request timeout.
+    fn is_overdue(&self, Queued { message, since }: &Queued) -> bool {
+        let wait_max =
+            self.shared.config.dial_timeout.saturating_add(self.shared.config.read_timeout);
+        message.kind == MessageKind::Propose && since.elapsed() > wait_max
     }
 
     /// Reports messages that were lost between the member and the network.

@@ -87,6 +87,8 @@ struct State {
     /// Since when this member's own calls to the peer's URL have been failing, and the last error. Unlike the peer's
     /// activity, it ignores the connections that the peer opens, which also work with a wrong URL.
     unreachable: Option<(Instant, String)>,
+    /// The same for probes. They are large, so a stream that opens does not show that they would pass.
+    failing_probes: Option<(Instant, String)>,
     round_trip: Option<Duration>,
     /// The newest first. A single slow probe proves nothing.
     latest_round_trips: [Duration; 3],
@@ -190,16 +192,25 @@ impl Health {
         self.state.lock().last_contact = Some(Instant::now());
     }
 
-    /// The outcome of a probe, or of opening a stream.
+    /// The outcome of opening a stream.
     pub(crate) fn dialed(&self, error: Option<String>) {
         let unreachable = &mut self.state.lock().unreachable;
         let since = unreachable.take().map_or_else(Instant::now, |(since, _)| since);
         *unreachable = error.map(|error| (since, error));
     }
 
+    pub(crate) fn probe_failed(&self, began: Instant, error: String) {
+        let failing = &mut self.state.lock().failing_probes;
+        let since = failing.take().map_or(began, |(since, _)| since);
+        *failing = Some((since, error));
+    }
+
     /// A probe succeeded.
     pub(crate) fn probed(&self, round_trip: Duration, clock_difference_nanos: Option<i64>) {
         let mut state = self.state.lock();
+        state.unreachable = None;
+        state.failing_probes = None;
+
         // The same smoothing as in etcd's probing: a weight of one eighth for new values.
         state.round_trip = Some(match state.round_trip {
             Some(old) => old * 7 / 8 + round_trip / 8,
@@ -215,10 +226,11 @@ impl Health {
         let state = self.state.lock();
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let skew = Duration::from_nanos(state.clock_difference_nanos.unwrap_or(0).unsigned_abs());
+        let failure = state.unreachable.iter().chain(&state.failing_probes).min();
         Link {
             to: self.id.0,
-            failing_ms: state.unreachable.as_ref().map_or(0, |(since, _)| ms(since.elapsed())),
-            error: state.unreachable.clone().map(|(_, error)| error).unwrap_or_default(),
+            failing_ms: failure.map_or(0, |(since, _)| ms(since.elapsed())),
+            error: failure.map(|(_, error)| error.clone()).unwrap_or_default(),
             last_contact_ms: state.last_contact.map(|time| ms(time.elapsed())),
             round_trip_ms: state.latest_round_trips.into_iter().min().map_or(0, ms),
             clock_skew_ms: ms(skew.saturating_sub(state.latest_round_trips[0] / 2)),

@@ -17,6 +17,7 @@ use inner::KnownPeers;
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -182,6 +183,16 @@ impl Transport {
     #[must_use]
     pub fn reachable(&self) -> Vec<MemberId> {
         self.inner.reachable()
+    }
+
+    /// Probes the [reachable](Self::reachable) members, and returns those with which large packets cannot be exchanged
+    /// within `limit`.
+    pub async fn find_narrow_links(&self, limit: Duration) -> Vec<MemberId> {
+        let peers = self.reachable().into_iter().filter_map(|id| self.inner.peer(id));
+        let probe = |peer: Arc<Peer>| async move {
+            peer.prober.finds_no_response(limit).await.then_some(peer.id)
+        };
+        futures::future::join_all(peers.map(probe)).await.into_iter().flatten().collect()
     }
 
     /// A count that grows while a snapshot or a large message is arriving. Heartbeats alone do not change it.

@@ -1,6 +1,6 @@
 //! Sends messages as single POSTs while there is no stream for them.
 
-use super::Peer;
+use super::{Peer, Queued};
 use crate::CallError;
 use crate::PeerUrl;
 use crate::call::{Connection, full, refusal};
@@ -8,7 +8,7 @@ use crate::checksum;
 use crate::codec::encode_message;
 use crate::outbox::Ticket;
 use bytes::{Bytes, BytesMut};
-use drystone_raft::{Message, MessageKind};
+use drystone_raft::MessageKind;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, StatusCode};
 use std::future::poll_fn;
@@ -25,13 +25,18 @@ pub(crate) async fn run(peer: Arc<Peer>, lane: usize, ticket: Ticket) {
         if !poll_fn(|cx| outbox.poll_take(cx, ticket, 1, &mut batch)).await {
             return;
         }
-        for message in batch.drain(..).filter_map(|queued| peer.unless_overdue(queued)) {
+        for queued in batch.drain(..) {
+            if peer.is_overdue(&queued) {
+                peer.lost(1);
+                continue;
+            }
+
             peer.is_posting[lane].store(true, Ordering::Relaxed);
-            let mut posted = post(&peer, &mut open, &message).await;
+            let mut posted = post(&peer, &mut open, &queued).await;
             if matches!(&posted, Err(CallError::Status { text, .. }) if text == checksum::MISMATCH)
             {
                 open = None;
-                posted = post(&peer, &mut open, &message).await;
+                posted = post(&peer, &mut open, &queued).await;
             }
             peer.is_posting[lane].store(false, Ordering::Relaxed);
             match posted {
@@ -53,8 +58,9 @@ pub(crate) async fn run(peer: Arc<Peer>, lane: usize, ticket: Ticket) {
 async fn post(
     peer: &Peer,
     open: &mut Option<(PeerUrl, Connection)>,
-    message: &Message,
+    queued: &Queued,
 ) -> Result<(), CallError> {
+    let message = &queued.message;
     let mut body = BytesMut::new();
     encode_message(message, &mut body);
     let body = body.freeze();
@@ -70,6 +76,12 @@ async fn post(
     }
     *open = None;
     *open = Some(peer.connect().await?);
+
+    // A slow handshake can outlast the caller's request.
+    if peer.is_overdue(queued) {
+        peer.lost(1);
+        return Ok(());
+    }
     post_over(peer, open, &body).await
 }
 

@@ -1,15 +1,21 @@
 //! Probes each peer regularly: detects dead connections, and measures delays and clock differences.
+//!
+//! Followers send each other only small messages, so a path that drops large packets would go unnoticed until one of
+//! them leads. A probe is therefore larger than one packet, in both directions.
 
 use super::Peer;
 use crate::CallError;
 use crate::PeerUrl;
 use crate::call::{Connection, empty, refusal};
 use crate::clock::{from_rfc3339, nanos_of};
-use http::{HeaderMap, Method, StatusCode};
+use crate::headers::PADDING;
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use serde::{Deserialize, Serialize};
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
-use tokio::time::sleep;
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
 
 /// The response of `/raft/probing`.
 #[derive(Serialize, Deserialize)]
@@ -20,9 +26,69 @@ pub(crate) struct Probe {
     pub(crate) now: String,
 }
 
-const PROBE_BYTES_MAX: usize = 4096;
+/// More than a jumbo frame.
+pub(crate) const PADDING_BYTES: usize = 9 << 10;
+/// The request's padding is split, because proxies limit the length of a header line to 8 kB.
+const PADDING_LINES: usize = 3;
+const PROBE_BYTES_MAX: usize = PADDING_BYTES + 4096;
 /// The clock difference from which on etcd logs a warning.
 const CLOCK_DIFFERENCE_WARN_NANOS: i64 = 1_000_000_000;
+
+/// The outcome of the last probe.
+#[derive(Clone, Copy, Debug, Default)]
+enum Outcome {
+    /// It began at this time.
+    Passed(Instant),
+    /// The peer accepted the connection, but did not respond.
+    Unanswered,
+    /// It says nothing about large packets, for example because the peer cannot be dialed.
+    #[default]
+    Inconclusive,
+    /// It was inconclusive, and the next probe is on its way.
+    Pending,
+}
+
+/// What the other tasks know of a peer's prober.
+#[derive(Debug, Default)]
+pub(crate) struct Prober {
+    last: watch::Sender<Outcome>,
+    wanted: Notify,
+}
+
+impl Prober {
+    /// Asks for a new probe, and returns whether it gets no response within `limit`. After a failure, it returns what
+    /// that has shown, and does not wait.
+    pub(crate) async fn finds_no_response(&self, limit: Duration) -> bool {
+        let asked = Instant::now();
+        let mut last = self.last.subscribe();
+        self.wanted.notify_one();
+
+        let is_decided = |outcome: &Outcome| match outcome {
+            Outcome::Passed(began) => *began >= asked,
+            Outcome::Unanswered | Outcome::Inconclusive => true,
+            Outcome::Pending => false,
+        };
+        let is_late = timeout(limit, last.wait_for(is_decided)).await.is_err();
+        is_late || self.is_unanswered()
+    }
+
+    pub(crate) fn is_unanswered(&self) -> bool {
+        matches!(*self.last.borrow(), Outcome::Unanswered)
+    }
+
+    fn sending(&self) {
+        if matches!(*self.last.borrow(), Outcome::Inconclusive) {
+            self.last.send_replace(Outcome::Pending);
+        }
+    }
+
+    /// Repeats a failed probe without the usual pause.
+    pub(crate) fn retry(&self) {
+        if !matches!(*self.last.borrow(), Outcome::Passed(_)) {
+            self.wanted.notify_one();
+        }
+    }
+}
 
 /// Probes as long as the peer exists. A failed probe does not mark the peer as inactive: only the
 /// streams do.
@@ -30,18 +96,41 @@ pub(crate) async fn run(peer: Arc<Peer>) {
     let mut open: Option<(PeerUrl, Connection)> = None;
     let mut healthy = true;
     loop {
-        let outcome = probe(&peer, &mut open).await.map_err(|error| crate::error::chain(&error));
-        peer.health.dialed(outcome.clone().err());
-        match outcome {
-            Ok(()) => healthy = true,
+        let began = Instant::now();
+        let outcome = match probe(&peer, &mut open).await {
+            Ok(()) => {
+                healthy = true;
+                // A failed POST has marked it as inactive, and open streams would not undo that.
+                if peer.is_dialed() {
+                    peer.health.activate();
+                }
+                Outcome::Passed(began)
+            }
             Err(error) => {
                 open = None;
+                let outcome = outcome_of(&error);
+                let error = crate::error::chain(&error);
                 if std::mem::take(&mut healthy) {
                     tracing::warn!(peer = %peer.id, error, "prober detected unhealthy status");
                 }
+                peer.health.probe_failed(began, error);
+                outcome
             }
+        };
+        peer.prober.last.send_replace(outcome);
+
+        let _ = timeout(peer.shared.config.probe_pause, peer.prober.wanted.notified()).await;
+    }
+}
+
+fn outcome_of(error: &CallError) -> Outcome {
+    match error {
+        CallError::ReadTimeout { .. } => Outcome::Unanswered,
+        // A TLS handshake has large packets too.
+        CallError::Dial { source, .. } if source.kind() == ErrorKind::TimedOut => {
+            Outcome::Unanswered
         }
-        sleep(peer.shared.config.probe_pause).await;
+        _ => Outcome::Inconclusive,
     }
 }
 
@@ -51,9 +140,9 @@ async fn probe(peer: &Peer, open: &mut Option<(PeerUrl, Connection)>) -> Result<
         Some((to, connection)) if *to == url && connection.is_open() => connection,
         _ => &mut open.insert(peer.connect().await?).1,
     };
+    peer.prober.sending();
     let sent = Instant::now();
-    let answer =
-        connection.send(Method::GET, "/raft/probing", HeaderMap::new(), empty(), 0).await?;
+    let answer = connection.send(Method::GET, "/raft/probing", padding(), empty(), 0).await?;
     if answer.status() != StatusCode::OK {
         return Err(refusal(connection, answer).await);
     }
@@ -70,6 +159,13 @@ async fn probe(peer: &Peer, open: &mut Option<(PeerUrl, Connection)>) -> Result<
     }
     peer.health.probed(round_trip, difference);
     Ok(())
+}
+
+/// Headers, because a peer may respond before it has received a request's body.
+fn padding() -> HeaderMap {
+    let line = HeaderValue::from_bytes(&[b'0'; PADDING_BYTES / PADDING_LINES]);
+    let line = line.expect("digits are valid in a header");
+    std::iter::repeat_n((PADDING, line), PADDING_LINES).collect()
 }
 
 fn half_nanos(round_trip: Duration) -> i128 {

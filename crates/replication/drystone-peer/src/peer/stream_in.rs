@@ -48,6 +48,7 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         }
     };
     peer.health.activate();
+    peer.prober.retry();
     peer.shared.dialer.forget(peer.id);
     // Start scripts wait for this line of etcd.
     tracing::info!(

@@ -13,7 +13,7 @@ use crate::info::{
     version_to_json,
 };
 use crate::peer::Shared;
-use crate::peer::prober::Probe;
+use crate::peer::prober::{PADDING_BYTES, Probe};
 use crate::transport::Inner;
 use crate::{ForwardedClient, HashKv, HashKvRefused, PromoteRefused};
 use bytes::Bytes;
@@ -43,7 +43,10 @@ pub(crate) async fn probing(transport: &Arc<Inner>, headers: &HeaderMap) -> Answ
         return refused;
     }
     let probe = Probe { ok: true, now: to_rfc3339(SystemTime::now()) };
-    let json = serde_json::to_string(&probe).unwrap_or_default() + "\n";
+    let mut json = serde_json::to_string(&probe).unwrap_or_default() + "\n";
+    if headers.contains_key(crate::headers::PADDING) {
+        json += &" ".repeat(PADDING_BYTES);
+    }
     let mut answer = reply::body("text/plain; charset=utf-8", json);
     answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
     answer

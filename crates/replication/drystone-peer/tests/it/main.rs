@@ -7,6 +7,7 @@ mod damage;
 mod etcd;
 mod forwards;
 mod harness;
+mod large_packets;
 mod late_proposals;
 mod refusals;
 mod requests;

@@ -52,9 +52,7 @@ impl Draw {
             let (victim, kinds) = (members[0], kinds(members[1]));
             let fault = kinds[kind % kinds.len()];
 
-            // Only a leader sends large packets all the time.
-            let others = u32::from(!matches!(fault, Fault::Cut(Cut::LargePackets(_))));
-            let leader = self.weighted(&[(victim, 1), (members[1], others), (members[2], others)]);
+            let leader = self.weighted(&[(victim, 1), (members[1], 1), (members[2], 1)]);
             steps.extend([
                 Step::MoveLeader(Who::Member(leader)),
                 Step::Fault(Who::Member(victim), fault),
