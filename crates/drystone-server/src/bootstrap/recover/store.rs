@@ -161,6 +161,7 @@ fn open_rocksdb(
         settings,
         pinned.clone(),
     )?);
+    pinned.store_opened();
     *metrics.current.lock() = Arc::downgrade(&store);
     Ok(Arc::new(drystone_rocks::BufferedBackend::new(store)?))
 }

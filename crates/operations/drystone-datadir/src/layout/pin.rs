@@ -13,6 +13,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 const DESCRIPTORS: &str = "/proc/self/fd";
@@ -32,6 +33,8 @@ pub struct PinnedDir {
     configured: PathBuf,
     /// The path that follows it, or `configured` if the system has none.
     path: PathBuf,
+    /// A new or received store has all [`STORE_FILES`] only once it has been opened.
+    has_open_store: Arc<AtomicBool>,
 }
 
 impl PinnedDir {
@@ -45,13 +48,22 @@ impl PinnedDir {
         let link = descriptors.join(dir.as_raw_fd().to_string());
         let follows = leads_to(&link.join("."), &dir).unwrap_or(false);
         let path = if follows { link } else { configured.to_owned() };
-        Ok(Self { dir, configured: configured.to_owned(), path })
+        Ok(Self { dir, configured: configured.to_owned(), path, has_open_store: Arc::default() })
     }
 
     /// The path to use. It is valid while this value or a clone exists.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Reports that the store in this directory is open. From now on, a missing file has been deleted.
+    pub fn store_opened(&self) {
+        self.has_open_store.store(true, Ordering::Release);
+    }
+
+    fn lacks_store_files(&self) -> bool {
+        self.has_open_store.load(Ordering::Acquire) && !has_all(&self.path, &STORE_FILES)
     }
 
     /// Rewrites `error` to name the directory as the user did.
@@ -86,6 +98,10 @@ impl PinnedDir {
     fn has_left(&self, path: &Path) -> bool {
         leads_to(path, &self.dir).is_ok_and(|is_there| !is_there)
     }
+}
+
+fn has_all(dir: &Path, names: &[&str]) -> bool {
+    names.iter().all(|name| dir.join(name).exists())
 }
 
 fn share(dir: File) -> io::Result<Arc<File>> {
@@ -192,10 +208,14 @@ impl Layout {
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
 
         let pin = PinnedDir::open(dir)?;
-        if self.is_pinned() {
-            *self.pinned_store() = Some(pin.clone());
+        if !self.is_pinned() {
+            return Ok(pin);
         }
-        Ok(pin)
+
+        // An earlier pin of the same directory knows whether its store is open.
+        let mut pinned = self.pinned_store();
+        pinned.take_if(|earlier| !Arc::ptr_eq(&earlier.dir, &pin.dir));
+        Ok(pinned.get_or_insert(pin).clone())
     }
 
     fn pinned_store(&self) -> MutexGuard<'_, Option<PinnedDir>> {
@@ -234,11 +254,12 @@ impl Layout {
             return true;
         }
 
-        let has_all = |dir: &Path, names: &[&str]| names.iter().all(|name| dir.join(name).exists());
-        let store = self.pinned_store().clone();
+        // The lock keeps a snapshot from replacing the store, and deleting its files, during the check.
+        let lacks_store_files =
+            self.pinned_store().as_ref().is_some_and(PinnedDir::lacks_store_files);
         self.identity_path().exists()
             && self.own_stores().is_ok_and(|stores| has_all(stores, &[CURRENT, LOG_ID]))
-            && store.is_none_or(|store| has_all(store.path(), &STORE_FILES))
+            && !lacks_store_files
             && (self.follows_moves() || self.moved().is_none())
     }
 
@@ -323,6 +344,32 @@ mod tests {
         pinned.set_current_store(&next).unwrap_err();
         pinned.sweep_stores(&next).unwrap_err();
         assert!(first.exists() && !next.exists());
+    }
+
+    /// Regression: a member that was installing a snapshot reported that its files had been deleted.
+    #[test]
+    fn a_store_needs_its_files_only_once_it_is_open() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(dir.path(), None);
+        layout.create().unwrap();
+        fs::write(layout.identity_path(), "").unwrap();
+        fs::write(layout.stores.join(LOG_ID), "").unwrap();
+        let pinned = layout.pin().unwrap();
+
+        for index in [0, 9] {
+            let store = pinned.store_at(LogIndex(index));
+            pinned.set_current_store(&store).unwrap();
+            assert!(pinned.accepts_new_files());
+
+            let pin = pinned.pin_store(&store).unwrap();
+            STORE_FILES.iter().for_each(|name| fs::write(store.join(name), "").unwrap());
+            pin.store_opened();
+            pinned.set_current_store(&store).unwrap();
+            assert!(pinned.accepts_new_files());
+
+            fs::remove_file(store.join("LOCK")).unwrap();
+            assert!(!pinned.accepts_new_files());
+        }
     }
 
     #[test]
