@@ -5,6 +5,7 @@ mod decisions;
 mod effects;
 mod erasure;
 mod hand_over;
+mod last_resort;
 mod peers;
 mod priority;
 mod progress;
@@ -112,8 +113,9 @@ pub struct Node<R> {
     watchdog: Watchdog,
     /// Work for the apply side that waits for a durable commit index.
     held: HeldWork,
-    /// While this member is quarantined, the ticks since it has last led or had a message from a leader.
-    quarantine: Option<usize>,
+    is_quarantined: bool,
+    /// The ticks since this member has last led or had a message from a leader.
+    leaderless_ticks: usize,
     connected: Connected,
     hand_over: Option<HandOver>,
     preference: Preference,
@@ -163,7 +165,8 @@ impl<R> Node<R> {
             decided: Vec::new(),
             stall: Stall::new(applied),
             watchdog: Watchdog::default(),
-            quarantine: None,
+            is_quarantined: false,
+            leaderless_ticks: 0,
             connected: Connected::default(),
             hand_over: None,
             preference: Preference::default(),
@@ -199,15 +202,15 @@ impl<R> Node<R> {
     /// A leader whose log, apply side or commits make no progress for one and a half election timeouts
     /// transfers leadership, provided that its followers are much faster and can elect one of themselves.
     /// If it stays, they try to elect another one. While its own log or apply side is stalled, a member
-    /// neither campaigns nor takes over leadership.
+    /// does not take over leadership. It campaigns only if its log works and the others cannot elect a leader.
     pub fn tick(&mut self) {
-        self.tick_quarantine();
+        self.count_leaderless_tick();
         self.tick_hand_over();
         self.check_for_stalls();
         self.tick_watchdog();
         self.hold_back();
         let leads = self.replica.role() == Role::Leader;
-        if leads && (self.quarantine.is_some() || self.is_replaceable()) {
+        if leads && (self.is_quarantined || self.is_replaceable()) {
             self.give_up_leadership();
         }
 

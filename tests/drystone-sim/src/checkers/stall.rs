@@ -10,6 +10,8 @@ use drystone_member::Effects;
 use drystone_raft::{Message, MessageKind};
 
 const CHECKER: &str = "stall";
+/// After so many election timeouts without a leader, a member needs only a working log to campaign.
+const LAST_RESORT_TIMEOUTS: usize = 3;
 
 /// Work that was handed to one side and work that it finished, by numbers that grow.
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,6 +41,8 @@ struct Sides {
     apply: Side,
     /// Whether its last request was a pre-vote.
     has_pre_voted: bool,
+    /// Its ticks since it has last led, or responded to a heartbeat.
+    leaderless_ticks: usize,
 }
 
 impl Sides {
@@ -106,6 +110,7 @@ impl Stall {
         if tick.is_some() {
             sides.log.tick();
             sides.apply.tick();
+            sides.leaderless_ticks += 1;
         }
         let ticks_without_progress = sides.ticks_without_progress();
         if let Some(append) = effects.append.last() {
@@ -124,9 +129,12 @@ impl Stall {
             );
         }
         let later = effects.append.iter().flat_map(|append| &append.then_send);
+        let is_last_resort = sides.leaderless_ticks >= LAST_RESORT_TIMEOUTS * self.election_ticks;
+        let stalled_ticks =
+            if is_last_resort { sides.log.ticks_without_progress } else { ticks_without_progress };
         // An input may have started the election before the tick.
-        let is_stalled = ticks_without_progress
-            > self.election_ticks + usize::from(tick == Some(Tick::AfterInputs));
+        let is_stalled =
+            stalled_ticks > self.election_ticks + usize::from(tick == Some(Tick::AfterInputs));
         let asks = |message: &Message| match message.kind {
             MessageKind::PreVote => is_stalled,
             // The answers to a pre-vote from before the stall may come after it.
@@ -140,6 +148,9 @@ impl Stall {
                 "a stalled member does not stand for election",
                 format_args!("at {now} us m{m} requests votes: {:?}", self.members[m]),
             );
+        }
+        if leads || sent.clone().any(|it| it.kind == MessageKind::HeartbeatResponse) {
+            self.members[m].leaderless_ticks = 0;
         }
         if let Some(last) =
             sent.rfind(|it| matches!(it.kind, MessageKind::PreVote | MessageKind::Vote))

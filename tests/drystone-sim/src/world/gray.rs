@@ -8,7 +8,7 @@ use super::World;
 use super::live::LiveCall;
 use crate::clock::{MILLISECOND, Micros, SECOND};
 use crate::network::LargeMessages;
-use crate::plan::{Op, Put};
+use crate::plan::{Crash, Op, Put};
 use crate::random::Draw;
 use crate::requests::{self, Seen};
 use drystone_api::etcdserverpb::{
@@ -39,6 +39,9 @@ pub enum GrayFailure {
     FaultyMinority,
     /// One follower reaches a working majority that includes the leader, but the leader does not reach all of it.
     HungFollowers,
+    /// The apply side of one follower hangs. Only that follower gets the last entries, and then all but a bare majority
+    /// are killed, including the leader.
+    HungSuccessor,
     /// The disk or the apply side of one member after another hangs, each time for less than the patience.
     RecurringStalls,
     /// Entries take several election timeouts to arrive, but they do arrive.
@@ -53,12 +56,13 @@ pub enum GrayFailure {
 
 impl GrayFailure {
     /// Each with its weight.
-    pub(crate) const CHOICES: [Self; 10] = [
+    pub(crate) const CHOICES: [Self; 11] = [
         Self::FaultyMinority,
         Self::FaultyMinority,
         Self::FaultyMinority,
         Self::FaultyMinority,
         Self::HungFollowers,
+        Self::HungSuccessor,
         Self::RecurringStalls,
         Self::SlowLinks,
         Self::BusyApply,
@@ -72,7 +76,13 @@ impl GrayFailure {
     }
 
     pub(crate) fn needs_writes(self) -> bool {
-        matches!(self, Self::FaultyMinority | Self::HungFollowers | Self::RecurringStalls)
+        matches!(
+            self,
+            Self::FaultyMinority
+                | Self::HungFollowers
+                | Self::HungSuccessor
+                | Self::RecurringStalls
+        )
     }
 }
 
@@ -88,6 +98,8 @@ pub(super) struct GrayDrill {
     stage: Stage,
     terms: Vec<Call<u64>>,
     stalled_until: Micros,
+    /// The number of writes before the leader was killed.
+    writes_before_kill: Option<usize>,
     writes: Vec<LiveCall>,
     renewals: Vec<LiveCall>,
     lookups: Vec<LiveCall>,
@@ -110,6 +122,7 @@ impl World {
             stage: Stage::Resting,
             terms: Vec::new(),
             stalled_until: 0,
+            writes_before_kill: None,
             writes: Vec::new(),
             renewals: Vec::new(),
             lookups: Vec::new(),
@@ -143,13 +156,18 @@ impl World {
             Stage::Failing { since }
                 if self.now < since + self.failure_span() + self.election() =>
             {
-                if drill.failure == GrayFailure::RecurringStalls {
-                    self.stall_briefly(drill);
+                match drill.failure {
+                    GrayFailure::RecurringStalls => self.stall_briefly(drill),
+                    GrayFailure::HungSuccessor => self.strand_newest_entries(drill, since),
+                    _ => {}
                 }
                 self.use_cluster(drill);
             }
             Stage::Failing { since } => {
-                self.judge_gray_drill(drill, since);
+                match drill.writes_before_kill {
+                    Some(count) => self.expect_any_write(&drill.writes[count..]),
+                    None => self.judge_gray_drill(drill, since),
+                }
                 self.heal();
                 self.call(drill.voters[0], Request::LeaseRevoke(LeaseRevokeRequest { id: LEASE }));
                 return false;
@@ -193,6 +211,13 @@ impl World {
                     self.network.cut(leader, **m, until);
                     self.network.cut(**m, leader, until);
                 }
+            }
+            GrayFailure::HungSuccessor => {
+                self.counts.fault("drill: hung successor");
+                drill.voters.shuffle(&mut self.timing);
+                drill.voters.sort_by_key(|m| *m == leader);
+                let hung = &mut self.hosts[drill.voters[0]];
+                hung.process.iter_mut().for_each(|it| it.apply_busy_until = until + span);
             }
             GrayFailure::RecurringStalls => self.counts.fault("drill: recurring stalls"),
             GrayFailure::SlowLinks => {
@@ -255,6 +280,36 @@ impl World {
                     self.network.limit(faulty, other, LargeMessages::Dropped, until);
                 }
             }
+        }
+    }
+
+    /// The later steps of [`GrayFailure::HungSuccessor`]. The first voter is the hung one, and the last one leads.
+    fn strand_newest_entries(&mut self, drill: &mut GrayDrill, since: Micros) {
+        let (survivors, killed) = drill.voters.split_at(drill.voters.len() / 2 + 1);
+        let leader = *killed.last().expect("there are three");
+        let stranded_at = since + 3 * self.election() / 2;
+        if self.now < stranded_at || drill.writes_before_kill.is_some() {
+            return;
+        }
+
+        if drill.stalled_until == 0 {
+            drill.stalled_until = self.now + self.election();
+            survivors[1..].iter().for_each(|m| self.network.cut(leader, *m, drill.stalled_until));
+            return;
+        }
+
+        drill.writes_before_kill = Some(drill.writes.len());
+        for &m in killed {
+            self.crash(m, Crash::Kill);
+            self.come_back(m, self.failure_span() / MILLISECOND);
+        }
+    }
+
+    /// The five election timeouts are not guaranteed here, because the working voters are no majority.
+    fn expect_any_write(&mut self, writes: &[LiveCall]) {
+        if !writes.iter().any(|it| matches!(self.outcome(*it), Some(Outcome::Answered(_)))) {
+            let rule = "members elect a leader although the newest log's member cannot apply";
+            self.checkers.add_violation("liveness", rule, format!("at {} us", self.now));
         }
     }
 

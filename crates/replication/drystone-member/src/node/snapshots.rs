@@ -74,7 +74,7 @@ impl<R> Node<R> {
             return Ok(());
         }
         self.snapshots_failed = 0;
-        if self.quarantine.is_some() {
+        if self.is_quarantined {
             self.snapshots_under_way.remove(&to);
             return Ok(());
         }
@@ -124,7 +124,7 @@ impl<R> Node<R> {
                 self.snapshots_under_way.get(peer),
                 Some(Transfer::Making | Transfer::Sent)
             );
-            if !is_under_way && self.quarantine.is_none() {
+            if !is_under_way && !self.is_quarantined {
                 mark!("member.snapshot_wanted");
                 self.snapshots_under_way.insert(*peer, Transfer::Making);
                 self.pending.snapshots_wanted.push(*peer);

@@ -70,13 +70,19 @@ impl<R> Node<R> {
 
     /// Tells Raft whether this member may campaign.
     pub(super) fn hold_back(&mut self) {
-        self.hold_back_if(self.stalled_side().is_some());
+        self.hold_back_if(self.is_stalled(Side::Log) || self.is_held_back_by_apply());
     }
 
     /// Lets a candidate count a vote even during another slow sync. It has just synced its own vote, so its
     /// disk works.
     pub(super) fn accept_vote(&mut self) {
-        self.hold_back_if(self.is_stalled(Side::Apply));
+        self.hold_back_if(self.is_held_back_by_apply());
+    }
+
+    /// If it wins as a last resort, the watchdog hands over as soon as a follower has caught up.
+    fn is_held_back_by_apply(&self) -> bool {
+        let is_needed = || self.is_last_resort() && !mutant!("member.stalled_apply_never_leads");
+        self.is_stalled(Side::Apply) && !is_needed()
     }
 
     fn hold_back_if(&mut self, is_stalled: bool) {

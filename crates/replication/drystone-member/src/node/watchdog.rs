@@ -177,7 +177,7 @@ impl<R> Node<R> {
     pub(super) fn would_take_over(&self) -> Option<bool> {
         let ticks = self.replica.election_ticks();
         let is_stalled = self.watchdog.notice.stalled_ticks > ticks;
-        let is_sound = self.quarantine.is_none() && !self.has_lost_entries();
+        let is_sound = !self.is_quarantined && !self.has_lost_entries();
         is_stalled.then(|| is_sound && self.would_do_better(ticks))
     }
 

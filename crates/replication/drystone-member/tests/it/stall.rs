@@ -49,8 +49,8 @@ fn a_stalled_leader_without_a_successor_steps_down_half_an_election_timeout_late
         let asked = bench.sent.iter().filter(|it| it.kind == MessageKind::TimeoutNow);
         let asked = Vec::from_iter(asked.map(|message| message.to));
         assert_eq!(asked, [THREE, TWO], "{works:?}");
-        // And it does not come back by itself.
-        for _ in 0..10 * ELECTION {
+        // And it leaves the election to the others.
+        for _ in 0..if works == Works::NoLog { 10 * ELECTION } else { 3 * ELECTION } {
             bench.tick();
             assert!(!bench.leads(), "{works:?}");
         }
@@ -136,7 +136,7 @@ fn a_member_with_a_stalled_log_or_apply_side_neither_campaigns_nor_takes_over_le
             |bench: &Bench| bench.sent(MessageKind::PreVote) + bench.sent(MessageKind::Vote);
         bench.receive_timeout_now();
         assert_eq!((asked(&bench), bench.node.leadership().term), (0, Term(1)), "{works:?}");
-        bench.ticks(10 * ELECTION);
+        bench.ticks(if works == Works::NoLog { 10 * ELECTION } else { 3 * ELECTION });
         assert_eq!((asked(&bench), bench.leads()), (0, false), "{works:?}");
         // Its work comes back, and it is like any other.
         bench.works = Works::All;
@@ -144,6 +144,24 @@ fn a_member_with_a_stalled_log_or_apply_side_neither_campaigns_nor_takes_over_le
         bench.ticks(3 * ELECTION);
         assert!(bench.leads(), "{works:?}");
     }
+}
+
+/// Regression: it never campaigned, although the others could not win against its longer log.
+#[test]
+fn a_member_with_a_stalled_apply_side_leads_as_a_last_resort_and_hands_over() {
+    let mut bench = stalled_follower(Works::NoApply);
+    for _ in 0..=ELECTION {
+        bench.tick();
+        bench.receive_heartbeat();
+    }
+
+    let ticks = (1..=5 * ELECTION).find(|_| {
+        bench.tick();
+        bench.leads()
+    });
+    assert!(ticks > Some(3 * ELECTION), "{ticks:?}");
+    assert!(bench.ticks_until_deposed(ELECTION).is_some());
+    assert_eq!(bench.sent(MessageKind::TimeoutNow), 1);
 }
 
 #[test]
