@@ -7,15 +7,20 @@ mod recovery;
 mod report;
 
 use crate::member::cluster::{Cluster, explain};
-use crate::member::reader::Reader;
+use crate::member::proposer::Proposer;
 use crate::member::transport::parse_urls;
+use drystone_access::Authority;
 use drystone_api::adminpb as pb;
+use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::AlarmRequest;
 use drystone_config::Listeners;
 use drystone_limits::memory::Memory;
 use drystone_machine::Member;
+use drystone_machine::command::Command;
 use drystone_peer::{CallError, Fetch, PeerUrl};
 use drystone_types::text::with_sources;
-use futures::future::join_all;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
@@ -50,10 +55,9 @@ impl From<String> for NoReport {
 #[derive(Debug)]
 pub(crate) struct Surveyor {
     cluster: Arc<Cluster>,
-    reader: Arc<Reader>,
+    proposer: Arc<Proposer>,
     listeners: Arc<OnceLock<Listeners>>,
     memory: Arc<Memory>,
-    sync_probe: disk::Probe<()>,
     file_probe: disk::Probe<pb::Details>,
     verification: report::Preparation,
     preload: report::Preparation,
@@ -64,16 +68,15 @@ pub(crate) struct Surveyor {
 
 impl Surveyor {
     pub(crate) fn new(
-        reader: Arc<Reader>,
+        proposer: Arc<Proposer>,
         listeners: Arc<OnceLock<Listeners>>,
         memory: Arc<Memory>,
     ) -> Self {
         Self {
-            cluster: reader.cluster.clone(),
-            reader,
+            cluster: proposer.cluster.clone(),
+            proposer,
             listeners,
             memory,
-            sync_probe: disk::Probe::default(),
             file_probe: disk::Probe::default(),
             verification: report::Preparation::default(),
             preload: report::Preparation::default(),
@@ -82,11 +85,37 @@ impl Surveyor {
         }
     }
 
-    pub(crate) async fn survey(&self) -> pb::ClusterSurvey {
-        let before = self.cluster.members();
-        let responses = join_all(before.iter().map(|member| self.ask(member))).await;
-        let responses = BTreeMap::from_iter(before.iter().map(|it| it.id).zip(responses));
+    /// Commits an entry that changes nothing, so that the next survey [tests the disks](drystone_admin::quorum).
+    pub(crate) async fn commit_test_entry(&self) -> Result<(), EtcdError> {
+        let own = Authority::of_this_member();
+        self.proposer.propose(&own, Command::Alarm(AlarmRequest::default())).await.map(drop)
+    }
 
+    pub(crate) async fn survey(&self) -> pb::ClusterSurvey {
+        self.survey_until(|_| false).await
+    }
+
+    /// A survey that does not wait for the remaining members once it `is_enough`.
+    pub(crate) async fn survey_until(
+        &self,
+        is_enough: impl Fn(&pb::ClusterSurvey) -> bool,
+    ) -> pb::ClusterSurvey {
+        let ask = |member: Member| async move { (member.id, self.ask(&member).await) };
+        let mut pending = FuturesUnordered::from_iter(self.cluster.members().into_iter().map(ask));
+        let mut responses = BTreeMap::new();
+        loop {
+            responses.extend(pending.next().await);
+            let survey = self.assemble(&responses);
+            if pending.is_empty() || is_enough(&survey) {
+                return survey;
+            }
+        }
+    }
+
+    fn assemble(
+        &self,
+        responses: &BTreeMap<u64, Result<pb::Report, NoReport>>,
+    ) -> pb::ClusterSurvey {
         // This member's own report has brought it up to date, so its view is read afterwards.
         let view = self.cluster.view();
         let describe = |member: &Member| {

@@ -6,6 +6,7 @@
 //! delays are bounded, and the member serves clients throughout.
 
 use crate::member::cluster::Cluster;
+use drystone_admin::quorum::{largest_group, majority};
 use drystone_peer::{CallError, PeerUrl};
 use drystone_types::MemberId;
 use futures::future::join_all;
@@ -63,16 +64,9 @@ impl Survey {
 
     /// Whether enough other voters are running for a quorum, but none of them is connected to one.
     fn shows_split_quorum(&self, voters: usize) -> bool {
-        let quorum = voters / 2 + 1;
-        let may_call = |from: &MemberId, to: &MemberId| {
-            self.0[from].as_ref().is_none_or(|reachable| reachable.contains(to))
-        };
-        let could_lead = |id: &MemberId| {
-            let is_connected =
-                |other: &&MemberId| *other == id || may_call(id, other) || may_call(other, id);
-            self.0.keys().filter(is_connected).count() >= quorum
-        };
-        self.0.len() >= quorum && !self.0.keys().any(could_lead)
+        let running = Vec::from_iter(self.0.keys());
+        let calls = |from, to| self.0[from].as_ref().map(|reachable| reachable.contains(to));
+        running.len() >= majority(voters) && largest_group(&running, calls) < majority(voters)
     }
 }
 

@@ -35,6 +35,7 @@ impl Reconfigurer {
             ));
         }
         let _alone = self.replacing.try_lock().map_err(|_| Status::unavailable(IS_BUSY))?;
+        surveyor.commit_test_entry().await?;
         let survey = surveyor.survey().await;
         let known = survey.members.iter().chain(&survey.former_members).find(|it| it.id == old.0);
         let member = known.cloned().ok_or(EtcdError::MemberNotFound)?;

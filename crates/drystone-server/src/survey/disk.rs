@@ -34,13 +34,6 @@ impl<T: Clone + Send + Sync + 'static> Probe<T> {
         let left = READ_MAX.saturating_sub(began.elapsed());
         tokio::time::timeout(left, result.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
     }
-
-    /// For how long the work has been running.
-    pub(super) fn pending_for(&self) -> Duration {
-        let latest = self.0.lock();
-        let pending = latest.as_ref().filter(|(_, result)| result.has_changed().is_ok());
-        pending.map(|(began, _)| began.elapsed()).unwrap_or_default()
-    }
 }
 
 impl Surveyor {
@@ -100,12 +93,10 @@ mod tests {
         let (release, hang) = std::sync::mpsc::channel();
         assert_eq!(probe.run(move || hang.recv().unwrap()).await, None);
         assert_eq!(probe.run(|| unreachable!()).await, None);
-        assert!(probe.pending_for() >= READ_MAX);
 
         release.send(1).unwrap();
-        while !probe.pending_for().is_zero() {
+        while probe.run(|| 2).await != Some(2) {
             tokio::task::yield_now().await;
         }
-        assert_eq!(probe.run(|| 2).await, Some(2));
     }
 }

@@ -15,7 +15,6 @@ impl Surveyor {
     pub(super) fn with_health_facts(&self, others: pb::Details) -> pb::Details {
         let cluster = &self.cluster;
         let stalled = *cluster.raft.stalled_ticks.lock();
-        let wal_stalled = cluster.time_of_ticks(stalled.log).max(self.sync_probe.pending_for());
         let backup = cluster.backup.lock().clone();
         let backup_age = backup.report.lag + cluster.now().saturating_sub(backup.reported_at);
         let recent = &cluster.metrics.calls.recent;
@@ -25,7 +24,7 @@ impl Surveyor {
         let gauge = |name| whole(cluster.metrics.registry.value(name));
 
         pb::Details {
-            wal_stalled_ms: ms(wal_stalled),
+            wal_stalled_ms: ms(cluster.time_of_ticks(stalled.log)),
             apply_stalled_ms: ms(cluster.time_of_ticks(stalled.apply)),
             commit_stalled_ms: ms(cluster.time_of_ticks(stalled.commits)),
             wal_sync_ms: cluster.metrics.log.typical_sync().map_or(0, ms),

@@ -3,6 +3,7 @@
 use super::Surveyor;
 use super::recovery::is_best_survivor;
 use drystone_admin::local::{Request, listen, respond};
+use drystone_api::adminpb as pb;
 use futures::{StreamExt as _, stream};
 use std::time::Duration;
 
@@ -11,6 +12,17 @@ const CONNECTIONS_MAX: usize = 8;
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 
 impl Surveyor {
+    /// If no entry is committed, this member counts as behind, and so vouches for no other member's stop.
+    pub(super) async fn survey_after_commit(&self) -> pb::ClusterSurvey {
+        let has_committed = self.commit_test_entry().await.is_ok();
+        let mut survey = self.survey().await;
+        let own = survey.members.iter_mut().find(|it| it.id == self.cluster.member.0);
+        if let Some(report) = own.and_then(|it| it.report.as_mut()) {
+            report.is_current &= has_committed;
+        }
+        survey
+    }
+
     /// Returns when `utl recover` has chosen this member.
     pub(crate) async fn serve_locally_until_recovery(&self) {
         let listener = match listen(&self.cluster.config.data_dir) {

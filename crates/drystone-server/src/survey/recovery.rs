@@ -21,6 +21,10 @@ pub(super) fn is_best_survivor(survey: &pb::ClusterSurvey) -> bool {
 
 impl Surveyor {
     pub(super) async fn survey_for(&self, request: Request) -> pb::ClusterSurvey {
+        if request == Request::TestDisks {
+            return self.survey_after_commit().await;
+        }
+
         let mut survey = self.survey().await;
         if request == Request::Survey || !is_best_survivor(&survey) {
             return survey;
@@ -31,7 +35,7 @@ impl Surveyor {
         match request {
             Request::Recover if agreed.is_ok() => agreed = self.collect_promises(&survey).await,
             Request::PlanRecovery => survey.archived = self.describe_backup().await,
-            Request::Recover | Request::Survey => {}
+            Request::Recover | Request::Survey | Request::TestDisks => {}
         }
         pb::ClusterSurvey {
             recovery_error: agreed.err().unwrap_or_default(),

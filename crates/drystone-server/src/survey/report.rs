@@ -2,16 +2,17 @@
 
 use super::{READ_MAX, Surveyor};
 use crate::member::view::ThisMember;
+use drystone_admin::quorum::DROPS_LARGE_PACKETS;
 use drystone_admin::survey::{WAITING_FOR_DISK, is_waiting_for_disk};
 use drystone_api::adminpb as pb;
 use drystone_config::{AutoCompaction, Config};
 use drystone_go::format_duration;
 use drystone_machine::restore;
 use drystone_member::health::Health;
+use drystone_types::MemberId;
 use drystone_types::auth::TokenSpec;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::task::spawn_blocking;
@@ -50,18 +51,21 @@ impl Preparation {
 
 impl Surveyor {
     pub(crate) async fn report(&self) -> pb::Report {
-        let read =
-            async { matches!(timeout(READ_MAX, self.reader.confirm_read()).await, Ok(Ok(()))) };
-        // An idle log has no sync that could hang, so `can-stop` would count on a member with a dead disk.
-        let wal = self.cluster.layout.wal().to_owned();
-        let sync = self.sync_probe.run(move || drop(File::open(wal).and_then(|it| it.sync_all())));
-        let (is_current, _, files) = tokio::join!(read, sync, self.check_files());
+        let read = timeout(READ_MAX, self.proposer.reader.confirm_read());
+        let links = async { Some(self.cluster.transport.get()?.find_narrow_links(READ_MAX).await) };
+        let (read, narrow, files) = tokio::join!(read, links, self.check_files());
 
         self.prepare_switch();
-        self.describe(is_current, files)
+        let mut report = self.describe(matches!(read, Ok(Ok(()))), files);
+        let narrow = narrow.unwrap_or_default();
+        let links = report.details.iter_mut().flat_map(|it| &mut it.links);
+        for link in links.filter(|link| narrow.contains(&MemberId(link.to))) {
+            link.error = DROPS_LARGE_PACKETS.to_owned();
+        }
+        report
     }
 
-    /// A report that needs no other member and no sync, and so assumes that this member is current.
+    /// A report that needs no other member, and so assumes that this member is current.
     pub(crate) async fn local_report(&self) -> pb::Report {
         self.describe(true, self.check_files().await)
     }
@@ -69,8 +73,11 @@ impl Surveyor {
     fn describe(&self, is_current: bool, files: Option<pb::Details>) -> pb::Report {
         let cluster = &self.cluster;
         let health = cluster.health();
+        // A stall is counted in ticks, so one that began with the read looks a little shorter.
+        let wal_stalled = cluster.time_of_ticks(cluster.raft.stalled_ticks.lock().log);
+        let has_held_up_read = !is_current && wal_stalled >= READ_MAX * 3 / 4;
         let problem = match health {
-            _ if files.is_none() => WAITING_FOR_DISK,
+            _ if files.is_none() || has_held_up_read => WAITING_FOR_DISK,
             _ if *cluster.lifecycle.closing.borrow() => "stopping",
             Health::Sound if cluster.lifecycle.is_ready() => "",
             Health::Sound => "starting",

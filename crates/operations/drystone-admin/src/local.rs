@@ -24,6 +24,8 @@ pub enum Request {
     Recover = 2,
     /// A survey that also describes the continuous backup. Drystone 0.3 treats it as a plain survey.
     PlanRecovery = 3,
+    /// A survey after a commit, which [tests the disks](crate::quorum). Drystone 0.5 treats it as a plain survey.
+    TestDisks = 4,
 }
 
 fn address(data_dir: &Path) -> io::Result<PathBuf> {
@@ -53,8 +55,9 @@ pub async fn respond<F: Future<Output = ClusterSurvey>>(
 ) -> io::Result<(Request, ClusterSurvey)> {
     require_user(&stream, rustix::process::geteuid().as_raw())?;
     let byte = timeout(TIMEOUT, stream.read_u8()).await??;
-    let request =
-        [Request::Recover, Request::PlanRecovery].into_iter().find(|it| *it as u8 == byte);
+    let request = [Request::Recover, Request::PlanRecovery, Request::TestDisks]
+        .into_iter()
+        .find(|it| *it as u8 == byte);
     let request = request.unwrap_or(Request::Survey);
 
     let survey = survey(request).await;

@@ -1,7 +1,18 @@
 //! Which members the cluster can do without.
+//!
+//! An idle member shows nothing about its disk. So whoever acts on one of these decisions first commits an entry, and
+//! then takes the survey. A member applies only entries that it has synced, so it is current only if its disk works.
+//! The entry lists the alarms, which changes nothing in etcd or in any release. Mere reports commit nothing.
 
-use crate::survey::{details, is_current, label, problem, surveyor, voters};
+use crate::survey::{details, is_current, is_waiting_for_disk, label, problem, surveyor, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
+
+/// The error of a link whose probes get no response. It is a text, because a surveyor of an older release passes that on.
+pub const DROPS_LARGE_PACKETS: &str =
+    "probes that are larger than one packet get no response. Check the MTU on this path";
+
+const SPLIT: &str = "the other voters cannot reach each other, so the cluster would lose quorum. \
+                     Check their peer URLs, DNS, and whether large packets pass between them";
 
 pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
@@ -15,7 +26,7 @@ pub fn has_quorum(survey: &ClusterSurvey) -> bool {
 /// How many more voters can fail, whichever they are, without a loss of quorum.
 pub fn failures_tolerated(survey: &ClusterSurvey) -> usize {
     let needed = majority(voters(survey).count());
-    let worst = voters(survey).map(|voter| largest_group(survey, voter)).min().unwrap_or(0);
+    let worst = voters(survey).map(|voter| healthy_group(survey, voter.id)).min().unwrap_or(0);
     (worst + 1).saturating_sub(needed)
 }
 
@@ -35,43 +46,84 @@ pub fn can_stop(survey: &ClusterSurvey, member: &Member) -> Result<(), String> {
     }
 }
 
+/// Whether the voters that remain are known to have a quorum, whatever the members without a report would say.
+pub fn is_removal_proven_safe(survey: &ClusterSurvey, id: u64) -> bool {
+    healthy_group(survey, id) >= majority(other_voters(survey, id).count())
+}
+
+/// Fails if the voters that remain are known to have no quorum. As in etcd, a member that is merely slow counts.
+pub fn can_remove(survey: &ClusterSurvey, id: u64) -> Result<(), String> {
+    let is_hung = |voter: &&Member| voter.report.as_ref().is_some_and(is_waiting_for_disk);
+    let (hung, working): (Vec<_>, Vec<_>) = other_voters(survey, id).partition(is_hung);
+    if largest_group(&working, calls) >= majority(hung.len() + working.len()) {
+        return Ok(());
+    }
+
+    Err(if hung.is_empty() { SPLIT.to_owned() } else { explain_problems(&hung) })
+}
+
 /// Succeeds if `needed` voters besides `member` are healthy and connected.
 pub(crate) fn require_others(
     survey: &ClusterSurvey,
     member: &Member,
     needed: usize,
 ) -> Result<(), String> {
-    if largest_group(survey, member) >= needed {
+    if healthy_group(survey, member.id) >= needed {
         return Ok(());
     }
 
-    let others = Vec::from_iter(voters(survey).filter(|voter| voter.id != member.id));
-    let problems = Vec::from_iter(
-        others.iter().filter_map(|it| Some(format!("{} is {}", label(it), problem(it)?))),
-    );
+    let others = Vec::from_iter(other_voters(survey, member.id));
     Err(if others.len() < needed {
         "a cluster with fewer than three voters needs all of them for a quorum. Add members before \
          you stop this member"
             .to_owned()
-    } else if problems.is_empty() {
-        "the other voters cannot reach each other, so the cluster would lose quorum. Check their peer URLs and DNS".to_owned()
+    } else if others.iter().all(|it| problem(it).is_none()) {
+        SPLIT.to_owned()
     } else {
-        format!(
-            "{}, so the cluster would have no quorum. `drystone ctl cluster status` shows the cause",
-            problems.join(" and ")
-        )
+        explain_problems(&others)
     })
 }
 
+fn explain_problems(members: &[&Member]) -> String {
+    let problems =
+        members.iter().filter_map(|it| Some(format!("{} is {}", label(it), problem(it)?)));
+    format!(
+        "{}, so the cluster would have no quorum. `drystone ctl cluster status` shows the cause",
+        Vec::from_iter(problems).join(" and ")
+    )
+}
+
+fn other_voters(survey: &ClusterSurvey, absent: u64) -> impl Iterator<Item = &Member> {
+    voters(survey).filter(move |voter| voter.id != absent)
+}
+
 /// The most healthy voters that one of them could lead without `absent`.
-fn largest_group(survey: &ClusterSurvey, absent: &Member) -> usize {
-    let healthy =
-        || voters(survey).filter(|voter| voter.id != absent.id && problem(voter).is_none());
-    // etcd and Drystone 0.2 do not report their connections, so only a link between two of them is assumed.
-    let calls = |from: &Member, to: &Member| details(from).map(|it| it.reachable.contains(&to.id));
-    let is_linked = |a: &Member, b: &Member| calls(a, b).max(calls(b, a)).unwrap_or(true);
-    let group = |leader: &Member| {
-        healthy().filter(|it| it.id == leader.id || is_linked(leader, it)).count()
+fn healthy_group(survey: &ClusterSurvey, absent: u64) -> usize {
+    let healthy = other_voters(survey, absent).filter(|voter| problem(voter).is_none());
+    largest_group(&Vec::from_iter(healthy), calls)
+}
+
+fn calls(from: &Member, to: &Member) -> Option<bool> {
+    // One end's word is enough, because etcd and Drystone 0.5 send only small probes.
+    let loses_probes = |from: &Member, to: &Member| {
+        let mut links = details(from).into_iter().flat_map(|it| &it.links);
+        links.any(|link| link.to == to.id && link.error == DROPS_LARGE_PACKETS)
     };
-    healthy().map(group).max().unwrap_or(0)
+    if loses_probes(from, to) || loses_probes(to, from) {
+        return Some(false);
+    }
+    details(from).map(|it| it.reachable.contains(&to.id))
+}
+
+/// The most of `members` that one of them could lead. Raft works if either end of a link can call the other.
+///
+/// `calls` is `None` for a member that does not report its connections, such as etcd. Only a link between two of those
+/// is assumed.
+pub fn largest_group<T: Copy>(members: &[T], calls: impl Fn(T, T) -> Option<bool>) -> usize {
+    let is_linked = |a, b| calls(a, b).max(calls(b, a)).unwrap_or(true);
+    let group = |(at, leader): (usize, &T)| {
+        let all = members.iter().enumerate();
+        all.filter(|(other, member)| *other == at || is_linked(*leader, **member)).count()
+    };
+    members.iter().enumerate().map(group).max().unwrap_or(0)
 }

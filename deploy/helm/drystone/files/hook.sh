@@ -94,9 +94,20 @@ remove_surplus() {
     ((${#surplus[@]} == 0))
 }
 
+# Readiness shows neither an idle disk that hangs nor a link that drops large packets. Only a refusal
+# counts: `member can-stop` needs a login, and this upgrade may be what corrects the password.
+each_can_stop() {
+    local n error
+    for ((n = 0; n < REPLICAS; n++)); do
+        if ! error=$(ctl member can-stop "$CLUSTER-$n" 2>&1) && [[ $error == *"cannot stop"* ]]; then
+            echo "this change requires a rolling restart. ${error##*$'\n'}"
+            return 1
+        fi
+    done
+}
+
 # The StatefulSet replaces pods from the last to the first, and waits only for those it has replaced.
 # So a pod that is down stays down while every later one restarts.
-# Not `member can-stop`: it needs a login, and this upgrade may be what corrects the password.
 restart_keeps_quorum() {
     local n serving=0 voters=$REPLICAS down=()
     for ((n = REPLICAS - 1; n >= 0; n--)); do
@@ -120,10 +131,13 @@ restart_keeps_quorum() {
                 fi
             done
         fi
-        if ((${#down[@]} == 0 || 2 * (voters - ${#down[@]} - 1) > voters)); then
+        if ((${#down[@]} == 0 && serving == REPLICAS && REPLICAS >= 3)); then
+            each_can_stop && return
+        elif ((${#down[@]} == 0 || 2 * (voters - ${#down[@]} - 1) > voters)); then
             return 0
+        else
+            echo "this change requires a rolling restart, during which the cluster would lose quorum. Not serving: ${down[*]}"
         fi
-        echo "this change requires a rolling restart, during which the cluster would lose quorum. Not serving: ${down[*]}"
     fi
     if [[ -v NEXT_REVISION ]]; then
         echo "  to accept an outage, add --set allowOutageUntilRevision=$NEXT_REVISION"

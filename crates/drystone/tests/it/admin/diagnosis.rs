@@ -76,6 +76,47 @@ fn a_hung_disk_is_named_everywhere_even_in_an_idle_cluster() {
     site.eventually("ctl cluster status && ctl member can-stop m2");
 }
 
+/// Regression: they counted on the disk, because an idle member has no sync that could hang.
+#[test]
+fn each_command_that_gives_up_a_voter_tests_the_disks_of_an_idle_cluster() {
+    if !can_trace() {
+        return;
+    }
+    let site = Site::started(3, "");
+    site.eventually("ctl move-leader m1 && ctl cluster status");
+    let at_hung_member = format!("drystone ctl --endpoints {} member can-stop", site.address(3));
+
+    for (command, refusal) in [
+        ("ctl member can-stop --data-dir d2", "m3 is waiting for its disk"),
+        (&format!("{at_hung_member} m2"), "m3 is waiting for its disk"),
+        ("ctl member replace m2 --yes", "m3 is waiting for its disk"),
+        ("ctl member remove m2", "unhealthy cluster"),
+    ] {
+        let mut tracer = site.hang_disk(3);
+        site.fails(command, refusal);
+        tracer.end(Signal::KILL);
+        site.eventually("ctl cluster status");
+    }
+
+    let _tracer = site.hang_disk(3);
+    site.ok(&format!("{at_hung_member} m3; ctl member can-stop --data-dir d3"));
+    site.ok("first; ctl member remove m3");
+}
+
+#[test]
+fn can_stop_commits_one_entry_and_a_status_commits_none() {
+    let site = Site::started(3, "");
+    let index = r#"index() { (first; ctl get k >/dev/null; ctl endpoint status -w fields) | sed -n 's/"RaftIndex" : //p'; }"#;
+    for (command, entries) in
+        [("cluster status", 0), ("member can-stop m2", 1), ("member can-stop --data-dir d2", 1)]
+    {
+        // A new cluster also commits entries of its own.
+        site.eventually(&format!(
+            "{index}; before=$(index); ctl {command} && [ $(index) = $((before + {entries})) ]"
+        ));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_leave_a_member_that_is_left_behind_but_not_a_stalled_cluster() {
     if !can_trace() {

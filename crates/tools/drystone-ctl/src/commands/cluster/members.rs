@@ -2,7 +2,7 @@
 
 use super::Task;
 use super::admin::{Admin, POLL_INTERVAL, explain, try_survey};
-use super::status::{Endpoints, healthiest};
+use super::status::{Endpoints, Response, healthiest};
 use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -72,50 +72,100 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
             || !survey.former_members.is_empty() && began.elapsed() < REPLACEMENT_GAP
     };
 
-    let check = || async {
-        let survey = if let Some(admin) = &admin {
-            let responses = match endpoints.ask_one_cluster().await {
-                Ok(responses) => responses,
-                Err(split) => return Ok(Err(split.message)),
-            };
-            // Without any survey, one more request shows whether to wait. A member that has just been restarted may
-            // be the only endpoint.
-            match healthiest(&responses) {
-                Some(best) => best.clone(),
-                None => match try_survey(&admin.client).await {
-                    Err(it) if it.is_deadline() || it.is_transient() => {
-                        return Ok(Err(explain(it)));
-                    }
-                    outcome => outcome.map_err(explain)?,
-                },
-            }
-        } else {
-            local::ask(Path::new(&data_dir), local::Request::Survey).await?
-        };
+    let decide = |survey: &ClusterSurvey| -> Attempt<Member> {
         let [name] = name.clone().unwrap_or_else(|| [format!("{:x}", survey.surveyor)]);
         let Some(member) = find(&survey.members, &name)? else {
             let reason = not_found(&survey.members, &name);
             return match survey.former_members.iter().rfind(|it| is_named(it, &name)) {
                 // IDs are never reused, so this process has no vote.
-                Some(removed) if removed.name != name => Ok(Ok(label(removed))),
+                Some(removed) if removed.name != name => Ok(Ok(removed.clone())),
                 Some(_) if began.elapsed() < REPLACEMENT_GAP => Ok(Err(reason)),
                 _ => Err(reason.into()),
             };
         };
 
-        match quorum::can_stop(&survey, member)
+        match quorum::can_stop(survey, member)
             .map_err(|reason| format!("cannot stop {}: {reason}", label(member)))
         {
-            Err(reason) if !is_worth_waiting(&survey) => Err(reason.into()),
-            verdict => Ok(verdict.map(|()| label(member))),
+            Err(reason) if !is_worth_waiting(survey) => Err(reason.into()),
+            verdict => Ok(verdict.map(|()| member.clone())),
         }
     };
 
-    let name = repeat(&mut task, waits, check).await?;
+    let check = || async {
+        match &admin {
+            Some(admin) => check_at_endpoints(admin, &endpoints, &decide).await,
+            None => check_locally(Path::new(&data_dir), &decide).await,
+        }
+    };
+
+    let name = label(&repeat(&mut task, waits, check).await?);
     task.finish(
         &format!("{name} can stop: the cluster keeps its quorum without this member."),
         &json!({"member": name, "can_stop": true}),
     )
+}
+
+/// Decides twice. Only a yes is tested with a commit, so a command that waits does not keep writing.
+async fn check_locally(
+    data_dir: &Path,
+    decide: impl Fn(&ClusterSurvey) -> Attempt<Member>,
+) -> Attempt<Member> {
+    match decide(&local::ask(data_dir, local::Request::Survey).await?)? {
+        Ok(_) => decide(&local::ask(data_dir, local::Request::TestDisks).await?),
+        refused => Ok(refused),
+    }
+}
+
+/// Like [`check_locally`].
+async fn check_at_endpoints(
+    admin: &Admin,
+    endpoints: &Endpoints,
+    decide: impl Fn(&ClusterSurvey) -> Attempt<Member>,
+) -> Attempt<Member> {
+    let (responses, survey) = match take_survey(admin, endpoints).await? {
+        Ok(found) => found,
+        Err(reason) => return Ok(Err(reason)),
+    };
+    if let Err(reason) = decide(&survey)? {
+        return Ok(Err(reason));
+    }
+
+    // If the commit fails, the survey usually has the better explanation.
+    let committed = endpoints.commit_test_entry(&responses, &survey).await;
+    let verdict = match take_survey(admin, endpoints).await? {
+        Ok((_, survey)) => decide(&survey)?,
+        Err(reason) => Err(reason),
+    };
+    Ok(verdict.and_then(|member| match committed {
+        // A member that does not count may be the reason for the failure, and needs its restart.
+        Err(error) if !member.is_learner && problem(&member).is_none() => {
+            Err(format!("cannot stop {}: a test entry was not committed: {error}", label(&member)))
+        }
+        _ => Ok(member),
+    }))
+}
+
+/// The response of each endpoint, and the survey to go by.
+async fn take_survey(
+    admin: &Admin,
+    endpoints: &Endpoints,
+) -> Attempt<(Vec<Response>, ClusterSurvey)> {
+    let responses = match endpoints.ask_one_cluster().await {
+        Ok(responses) => responses,
+        Err(split) => return Ok(Err(split.message)),
+    };
+
+    // Without any survey, one more request shows whether to wait. A member that has just been restarted may
+    // be the only endpoint.
+    let survey = match healthiest(&responses) {
+        Some(best) => best.clone(),
+        None => match try_survey(&admin.client).await {
+            Err(it) if it.is_deadline() || it.is_transient() => return Ok(Err(explain(it))),
+            outcome => outcome.map_err(explain)?,
+        },
+    };
+    Ok(Ok((responses, survey)))
 }
 
 fn is_named(member: &Member, name_or_id: &str) -> bool {

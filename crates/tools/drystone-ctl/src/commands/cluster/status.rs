@@ -17,11 +17,13 @@ use drystone_admin::restore::unfinished_rollback;
 use drystone_admin::survey::{self, cluster_id, details, is_leader, label, problem, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::MemberListRequest;
+use drystone_api::etcdserverpb::{AlarmRequest, MemberListRequest};
 use drystone_client::Client;
 use drystone_go::format_bytes;
+use futures::future::select_ok;
 use serde_json::{Value, json};
 use std::path::Path;
+use std::time::Duration;
 use tokio::sync::OnceCell;
 
 const NO_RESPONSE: &str = "the state of the cluster is unknown: see the warnings below. If the \
@@ -31,6 +33,9 @@ const NO_RESPONSE: &str = "the state of the cluster is unknown: see the warnings
 
 const DENIED: &str = "the state of the cluster is unknown, because the request was denied. Log in \
                       as root or as a user with the monitor privilege, by using --user or --cert";
+
+/// How long one endpoint gets to commit an entry before the next one is asked too.
+const NEXT_ENDPOINT_DELAY: Duration = Duration::from_secs(1);
 
 /// The response of one endpoint.
 pub(super) type Response = (String, Result<ClusterSurvey, NoSurvey>);
@@ -153,6 +158,37 @@ impl Endpoints {
             }
             None => Ok(responses),
         }
+    }
+
+    /// Commits an entry that changes nothing, so that the next survey [tests the disks](drystone_admin::quorum).
+    /// `survey` is the latest one.
+    pub(super) async fn commit_test_entry(
+        &self,
+        responses: &[Response],
+        survey: &ClusterSurvey,
+    ) -> Result<(), String> {
+        let can_commit = |member: &Member| !member.is_learner && problem(member).is_none();
+        let usable = responses.iter().zip(&self.clients).filter_map(|((_, survey), kept)| {
+            survey::surveyor(survey.as_ref().ok()?).filter(|it| can_commit(it))?;
+            kept.get().map(|(client, _)| client.clone())
+        });
+
+        // The only endpoint may be a learner, or the member whose disk hangs. So the last attempt uses the other voters.
+        let others = survey.members.iter().filter(|it| can_commit(it) && it.id != survey.surveyor);
+        let other_urls = &Vec::from_iter(others.flat_map(|it| it.client_urls.clone()));
+
+        let attempt = |(turn, client): (u32, Option<Client>)| {
+            Box::pin(async move {
+                tokio::time::sleep(NEXT_ENDPOINT_DELAY * turn).await;
+                let client = match client {
+                    Some(client) => client,
+                    None => self.settings.client(other_urls).await.map_err(|it| it.message)?,
+                };
+                client.alarm(AlarmRequest::default()).await.map_err(explain)
+            })
+        };
+        let attempts = Vec::from_iter((0..).zip(usable.map(Some).chain([None])).map(attempt));
+        select_ok(attempts).await.map(drop)
     }
 
     /// Each endpoint is asked, because they may not belong to one cluster.
