@@ -587,6 +587,11 @@ pub const MUTANTS: &[Mutant] = &[
         "A leader that makes no progress keeps its followers from electing another.",
     ),
     mutant(
+        "member.stalled_apply_never_leads",
+        "liveness",
+        "A member whose apply side is stalled never campaigns, also if it alone has the newest entries.",
+    ),
+    mutant(
         "member.stalled_leader_stays",
         "stall",
         "A leader whose log or apply side is stalled stays leader (etcd #15247).",

@@ -62,7 +62,8 @@ pub(super) fn launch(
 ) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
     let Parts { cluster, member, node, mut log, mut applier, expected, terms, layout } = parts;
     let dialer = ReverseDialer::new(dialer);
-    let fetch = Fetch::new(Arc::new(dialer.clone()), FETCH_TIMEOUT);
+    let fetch_timeout = crate::member::transport::call_timeout(&config, FETCH_TIMEOUT);
+    let fetch = Fetch::new(Arc::new(dialer.clone()), fetch_timeout);
     let machine = applier.machine();
     let resumed = Resumed { machine, expected: &expected, terms };
     let cluster =
@@ -129,7 +130,8 @@ fn make_services(
     let reader = proposer.reader.clone();
     let listeners = Arc::new(OnceLock::new());
     let memory = Memory::of_member(drystone_config::hard_memory_limit());
-    let surveyor = crate::survey::Surveyor::new(reader.clone(), listeners.clone(), memory.clone());
+    let surveyor =
+        crate::survey::Surveyor::new(proposer.clone(), listeners.clone(), memory.clone());
     Ok(Services {
         surveyor: Arc::new(surveyor),
         authorizer: Arc::new(Authorizer::open(reader.clone())?),
@@ -211,6 +213,7 @@ fn connect(
     config.peer_urls = parse_urls(own_urls.unwrap_or(&flags.initial_advertise_peer_urls));
     config.token_hash = Some(crate::bootstrap::founding::token_hash(&services.cluster.config));
     config.stream_bytes_max = scaled(config.stream_bytes_max).max(config.pipeline_bytes_max);
+    config.dial_timeout = crate::member::transport::dial_timeout(&services.cluster.config);
     config.read_timeout = services.cluster.config.raft_read_timeout;
     config.write_timeout = services.cluster.config.raft_write_timeout;
     let handler = PeerHandler {

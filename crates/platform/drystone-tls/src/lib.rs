@@ -64,6 +64,7 @@ mod revocable;
 mod revoked;
 mod san;
 mod settings;
+mod shared_check;
 mod signature;
 mod verify;
 mod version;
