@@ -200,8 +200,27 @@ impl Script<'_> {
         self.stop_clusters(1);
         self.newest(|it| it.world.calm());
         self.bucket.set(Mode::Sound);
+        self.hand_out_key()?;
         self.checker.await_repair().await?;
         self.step(Step::Restores).await
+    }
+
+    /// Does what the operator of an encrypted archive must do: restarts the members that lack a key with one.
+    fn hand_out_key(&self) -> Result<(), Broken> {
+        {
+            let mut sim = self.sim.lock();
+            if !sim.has_used_key && sim.key == 0 {
+                return Ok(());
+            }
+            sim.key = sim.key.max(1);
+        }
+
+        for member in 0..3 {
+            if self.newest(|it| it.archivers.get(&member.into()).is_some_and(|it| it.key == 0)) {
+                self.kill(member)?;
+            }
+        }
+        Ok(())
     }
 
     async fn step(&mut self, step: Step) -> Result<(), Broken> {
@@ -252,7 +271,7 @@ impl Script<'_> {
             }
         }
         self.sim.advance(Duration::ZERO, &self.bucket)?;
-        self.checker.check_removals()
+        self.checker.check_requests()
     }
 
     fn write(&mut self) {
@@ -286,6 +305,10 @@ impl Script<'_> {
             drop(flushes);
             sleep(4 * STRIDE).await;
         }
+        self.kill(member)
+    }
+
+    fn kill(&self, member: u8) -> Result<(), Broken> {
         self.strike(Fault::Crash { member, crash: Crash::Kill, moment: Moment::Now, ms: 10 })
     }
 

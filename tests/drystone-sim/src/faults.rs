@@ -73,6 +73,11 @@ pub const MUTANTS: &[Mutant] = &[
         "A leader that was frozen or stalled takes the state before as current until it applies.",
     ),
     mutant(
+        "archive.plaintext_follows_encryption",
+        "backup",
+        "A leader without a key writes to an archive that is encrypted.",
+    ),
+    mutant(
         "archive.retention_takes_any_timeline",
         "backup",
         "The retention removes from every earlier timeline, whichever cluster wrote it.",

@@ -22,6 +22,11 @@ const HEADER_NUMBERS: usize = 9;
 /// The most that one entry can have. Larger lengths are damage.
 const ENTRY_BYTES_MAX: u64 = 1 << 30;
 
+/// Whether an object is an unencrypted batch, by its first bytes.
+pub(crate) fn is_batch(beginning: &[u8]) -> bool {
+    beginning.starts_with(MAGIC)
+}
+
 /// An applied entry, and its time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedEntry {

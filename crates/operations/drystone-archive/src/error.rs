@@ -49,6 +49,26 @@ pub enum Error {
         /// The object.
         object: String,
     },
+    /// A member without a key would add plaintext to an encrypted archive.
+    #[error(
+        "this member has no --backup-key-file, but timeline {timeline} at --backup-url is \
+         encrypted. Restart the member with the key file. To back up without encryption, set \
+         --backup-url to a new location"
+    )]
+    KeyRequired {
+        /// Its folder below the URL.
+        timeline: String,
+    },
+    /// A member without a key cannot tell whether the archive is encrypted.
+    #[error(
+        "this member has no --backup-key-file, and timeline {timeline} at --backup-url is too \
+         corrupted to tell whether it is encrypted. Restart the member with a key file, or set \
+         --backup-url to a new location"
+    )]
+    MaybeEncrypted {
+        /// Its folder below the URL.
+        timeline: String,
+    },
     /// The bytes of an object are not what was written.
     #[error("{object} is corrupted: {reason}")]
     Damaged {

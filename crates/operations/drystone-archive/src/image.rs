@@ -17,6 +17,12 @@ const PIECE_BYTES: usize = 256 << 10;
 /// Compressed bytes that are unpacked at a time. They may expand a thousandfold.
 const UNPACK_BYTES: usize = 4 << 10;
 
+/// Whether an object is an unencrypted image, by its first bytes. In format 1, an image is a bbolt database.
+pub(crate) fn is_image(beginning: &[u8]) -> bool {
+    const BBOLT_MAGIC: [u8; 4] = 0xED0C_DAED_u32.to_le_bytes();
+    beginning.starts_with(&MAGIC[..7]) || beginning.get(16..20) == Some(&BBOLT_MAGIC[..])
+}
+
 /// What precedes the snapshot in an image.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

@@ -42,6 +42,8 @@
 //! * A state is never treated as current at a time when a later entry may already have been
 //!   acknowledged.
 //! * Retention deletes objects only from timelines that this cluster is known to have written.
+//! * A member without a key writes nothing beside an encrypted timeline, unless its cluster's newest
+//!   timeline is already unencrypted.
 //! * A replay never goes beyond its target, and never applies two versions of one entry.
 
 mod archiver;

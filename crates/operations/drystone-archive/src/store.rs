@@ -2,6 +2,7 @@
 
 mod notes;
 mod open;
+mod plaintext;
 
 use crate::image::Unpacker;
 use crate::name::{self, BaseName, LogName};

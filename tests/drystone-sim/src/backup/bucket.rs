@@ -58,6 +58,14 @@ struct Owners {
     by_timeline: BTreeMap<u64, BTreeSet<Client>>,
     /// The first object that a cluster has removed from a timeline of another history.
     foreign_removal: Option<String>,
+    /// The timelines that members with a key have written to, each with its history.
+    encrypted: BTreeMap<u64, u64>,
+    /// The timelines that have lost objects.
+    incomplete: BTreeSet<u64>,
+    /// The newest timeline that a member without a key has tried to write to.
+    newest_plaintext: Option<u64>,
+    /// The first such attempt that an encrypted timeline forbade.
+    leak: Option<String>,
 }
 
 pub(super) fn timeline_of(path: &Path) -> Option<u64> {
@@ -71,6 +79,9 @@ pub(super) struct Bucket {
     state: Arc<Mutex<(Mode, StdRng)>>,
     owners: Arc<Mutex<Owners>>,
     client: Client,
+    has_key: bool,
+    /// [`Owners::encrypted`] when the client started. It cannot have overlooked those in a race.
+    encrypted_before: BTreeMap<u64, u64>,
 }
 
 impl fmt::Debug for Bucket {
@@ -88,12 +99,24 @@ impl fmt::Display for Bucket {
 impl Bucket {
     pub(super) fn new(random: StdRng) -> Self {
         let state = Arc::new(Mutex::new((Mode::Sound, random)));
-        Self { objects: Arc::default(), state, owners: Arc::default(), client: Client::default() }
+        Self {
+            objects: Arc::default(),
+            state,
+            owners: Arc::default(),
+            client: Client::default(),
+            has_key: false,
+            encrypted_before: BTreeMap::new(),
+        }
     }
 
-    /// The same bucket, for the requests of a cluster.
-    pub(super) fn for_client(&self, client: Client) -> Self {
-        Self { client, ..self.clone() }
+    /// The same bucket, for the requests of a member that starts now.
+    pub(super) fn for_client(&self, client: Client, has_key: bool) -> Self {
+        let encrypted_before = self.owners.lock().encrypted.clone();
+        Self { client, has_key, encrypted_before, ..self.clone() }
+    }
+
+    pub(super) fn leak(&self) -> Option<String> {
+        self.owners.lock().leak.clone()
     }
 
     pub(super) fn foreign_removal(&self) -> Option<String> {
@@ -101,13 +124,36 @@ impl Bucket {
     }
 
     fn note_write(&self, path: &Path) {
-        if let Some(timeline) = timeline_of(path) {
-            self.owners.lock().by_timeline.entry(timeline).or_default().insert(self.client);
+        let Some(timeline) = timeline_of(path) else { return };
+        let owners = &mut *self.owners.lock();
+        owners.by_timeline.entry(timeline).or_default().insert(self.client);
+        if self.has_key {
+            return;
+        }
+
+        let forbids = |(id, history): &(&u64, &u64)| {
+            let is_own = **history == self.client.history;
+            let follows_plaintext =
+                owners.newest_plaintext.is_some_and(|plaintext| plaintext > **id || !is_own);
+            !follows_plaintext && !owners.incomplete.contains(id)
+        };
+        if let Some((id, _)) = self.encrypted_before.iter().find(forbids) {
+            owners.leak.get_or_insert(format!("{:x?} wrote {path} after {id:x}", self.client));
+        }
+        owners.newest_plaintext = owners.newest_plaintext.max(Some(timeline));
+    }
+
+    fn note_stored(&self, path: &Path) {
+        if self.has_key {
+            let written = timeline_of(path).map(|id| (id, self.client.history));
+            self.owners.lock().encrypted.extend(written);
         }
     }
 
     fn note_removal(&self, path: &Path) {
-        let Owners { by_timeline, foreign_removal } = &mut *self.owners.lock();
+        let Owners { by_timeline, foreign_removal, incomplete, .. } = &mut *self.owners.lock();
+        incomplete.extend(timeline_of(path));
+
         let Some(writers) = timeline_of(path).and_then(|id| by_timeline.get(&id)) else { return };
         let client = self.client;
         let has_id = client.history != HistoryId::NONE.0;
@@ -133,6 +179,7 @@ impl Bucket {
         if kind > 0 && !paths.is_empty() {
             paths = vec![paths.swap_remove(at % paths.len())];
         }
+        self.owners.lock().incomplete.extend(paths.iter().filter_map(timeline_of));
         for path in &paths {
             let read = async { self.objects.get(path).await?.bytes().await };
             let mut bytes = read.await.unwrap_or_default().to_vec();
@@ -172,6 +219,7 @@ impl ObjectStore for Bucket {
         self.note_write(path);
         self.pass(Mode::DeniesWrites).await?;
         let done = self.objects.put_opts(path, bytes, how).await;
+        self.note_stored(path);
         self.pass(Mode::Down).await.and(done)
     }
 

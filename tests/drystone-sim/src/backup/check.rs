@@ -1,5 +1,6 @@
 //! The checker of the backup: every restore gives a state that the cluster had or is refused, whenever the
-//! lag is low, the newest state restores, and no cluster removes what another one has written.
+//! lag is low, the newest state restores, no cluster removes what another one has written, and an encrypted archive
+//! gets no plaintext.
 
 use super::bucket::{Bucket, timeline_of};
 use super::cluster::{Claim, Cluster, Sim};
@@ -65,7 +66,10 @@ impl Checker {
         self.damaged.extend(paths.iter().filter_map(timeline_of));
     }
 
-    pub(super) fn check_removals(&self) -> Result<(), Broken> {
+    pub(super) fn check_requests(&self) -> Result<(), Broken> {
+        if let Some(text) = self.bucket.leak() {
+            return Err(("an encrypted archive gets no plaintext", text));
+        }
         match self.bucket.foreign_removal() {
             Some(text) => Err(("a cluster removes only what its own history has written", text)),
             None => Ok(()),

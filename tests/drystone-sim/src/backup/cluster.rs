@@ -62,6 +62,7 @@ pub(super) struct Cluster {
 pub(super) struct Archiver {
     task: AbortHandle,
     recent: Arc<Recent>,
+    pub(super) key: u8,
     pub(super) flushes: Option<mpsc::Sender<oneshot::Sender<()>>>,
     pub(super) claim: Option<Claim>,
 }
@@ -79,6 +80,8 @@ pub(super) struct Clusters {
     pub(super) clusters: Vec<Cluster>,
     /// The key of members that start; 0 for none.
     pub(super) key: u8,
+    /// Whether any member has started with a key.
+    pub(super) has_used_key: bool,
     /// How often a clock was set.
     pub(super) jumps: u64,
     /// Those that the checker has not seen yet.
@@ -102,7 +105,8 @@ impl Sim {
 
     /// Runs the clusters, and starts, feeds and kills archivers with their members.
     pub(super) fn advance(&self, time: Duration, bucket: &Bucket) -> Result<(), Broken> {
-        let Clusters { now_ms, tasks, clusters, key: key_number, .. } = &mut *self.lock();
+        let Clusters { now_ms, tasks, clusters, key: key_number, has_used_key, .. } =
+            &mut *self.lock();
         *now_ms += time.as_millis() as u64;
         for (number, cluster) in clusters.iter_mut().enumerate().filter(|(_, it)| it.is_running) {
             let Cluster { world, archivers, appended_ms, config, .. } = cluster;
@@ -114,8 +118,9 @@ impl Sim {
                 let now = Now::new(true_ms + cluster.skews_ms[m], steady_ms(at));
                 match notice {
                     Notice::Started => {
-                        let bucket = bucket
-                            .for_client(Client { cluster: number, history: cluster.history.0 });
+                        *has_used_key |= *key_number > 0;
+                        let client = Client { cluster: number, history: cluster.history.0 };
+                        let bucket = bucket.for_client(client, *key_number > 0);
                         let archive = Archive::in_store(Arc::new(bucket), key(*key_number));
                         let source = Member {
                             sim: self.clone(),
@@ -135,7 +140,13 @@ impl Sim {
                         ));
                         archivers.insert(
                             m,
-                            Archiver { task, recent, flushes: Some(flushes), claim: None },
+                            Archiver {
+                                task,
+                                recent,
+                                key: *key_number,
+                                flushes: Some(flushes),
+                                claim: None,
+                            },
                         );
                     }
                     Notice::Appending(entries, term) => {

@@ -57,6 +57,7 @@ impl<S: Source> Job<S> {
         }
         let own = archive.timeline(*cluster, self.timeline, true).await?;
         self.check_single_writer(&own, term).await?;
+        self.permit_writing().await?;
 
         // Only images and batches that were listed before the wait are deleted.
         let trimmed = before(outdated.trimmed, Some(outdated.kept));

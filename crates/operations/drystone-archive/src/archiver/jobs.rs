@@ -24,6 +24,11 @@ pub(super) struct Job<S> {
 }
 
 impl<S: Source> Job<S> {
+    /// See [`Archive::permit_writing`].
+    pub(super) async fn permit_writing(&self) -> Result<(), Error> {
+        self.archive.permit_writing(self.cluster, self.source.history(), Some(self.timeline)).await
+    }
+
     /// Writes an image, unless the sender of `cancelled` is dropped. Returns its size.
     pub(super) async fn image(
         &self,
@@ -56,11 +61,13 @@ impl<S: Source> Job<S> {
             first = pieces.recv() => first,
         };
         let Some(Piece::Size(bytes)) = first else { return Ok(None) };
+
+        self.permit_writing().await?;
         let mut upload = self.archive.put_base(self.cluster, self.timeline, name, bytes).await?;
         let filled = tokio::select! {
             biased;
             _ = cancelled => Err(Error::Cancelled),
-            filled = fill(&mut upload, pieces) => filled,
+            filled = self.fill(&mut upload, pieces) => filled,
         };
         if let Ok(true) = filled {
             return Ok(Some(upload.finish().await?));
@@ -68,6 +75,22 @@ impl<S: Source> Job<S> {
         // The first error is the one to report.
         let _ = upload.abort().await;
         filled.map(|_| None)
+    }
+
+    /// Returns whether the image is complete, and may be published.
+    async fn fill(
+        &self,
+        upload: &mut BaseUpload,
+        mut pieces: mpsc::Receiver<Piece>,
+    ) -> Result<bool, Error> {
+        loop {
+            match pieces.recv().await {
+                Some(Piece::Bytes(bytes)) => upload.write(&bytes).await?,
+                // The upload may have outlasted this member's leadership.
+                Some(Piece::End) => return self.permit_writing().await.map(|()| true),
+                _ => return Ok(false),
+            }
+        }
     }
 
     /// The highest entry in the heads of this cluster's timelines. The search stops once it reaches `wanted`.
@@ -88,16 +111,5 @@ impl<S: Source> Job<S> {
             }
         }
         Ok(end)
-    }
-}
-
-/// Returns whether the image is complete.
-async fn fill(upload: &mut BaseUpload, mut pieces: mpsc::Receiver<Piece>) -> Result<bool, Error> {
-    loop {
-        match pieces.recv().await {
-            Some(Piece::Bytes(bytes)) => upload.write(&bytes).await?,
-            Some(Piece::End) => return Ok(true),
-            _ => return Ok(false),
-        }
     }
 }

@@ -245,6 +245,8 @@ impl<S: Source> Archiver<S> {
     }
 
     pub(super) async fn write_head(&self, position: &Position) -> Result<(), Error> {
+        self.permit_writing(Some(position.timeline)).await?;
+
         let mut head = position.head(self.source.history(), self.archive.key_id());
         head.period_ms = self.schedule.check_period_ms();
         self.archive.put_head(self.config.cluster, position.timeline, &head).await
@@ -272,8 +274,11 @@ impl<S: Source> Archiver<S> {
                 self.history = self.source.history();
                 self.position = self.find().await?;
             }
-            self.write_up_to(last).await?;
-            self.source.recent().archived(last);
+            match self.write_up_to(last).await {
+                // The new leader has a key, and its timeline begins after these entries.
+                Ok(_) | Err(Error::KeyRequired { .. }) => self.source.recent().archived(last),
+                Err(error) => return Err(error),
+            }
         }
         self.position = None;
         Ok(())

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod member;
+mod plaintext;
 
 use crate::{Archive, Config, Error, Listing, Target};
 use bucket::{Bucket, Rules};
@@ -320,7 +321,7 @@ async fn a_follower_releases_only_the_log_that_it_has_found_in_the_archive() {
 
 #[tokio::test(start_paused = true)]
 async fn a_share_that_is_mounted_between_any_two_requests_is_continued() {
-    for requests in 1..12 {
+    for requests in 1..24 {
         let bucket = Bucket::new(Rules::default());
         let leader = Member::new(1);
         let running = leader.run(&bucket, config(3_600, 0));

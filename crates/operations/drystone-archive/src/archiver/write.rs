@@ -52,13 +52,18 @@ impl<S: Source> Archiver<S> {
         Ok(())
     }
 
+    /// See [`Archive::permit_writing`](crate::Archive::permit_writing).
+    pub(super) async fn permit_writing(&self, timeline: Option<u64>) -> Result<(), Error> {
+        self.archive.permit_writing(self.config.cluster, self.source.history(), timeline).await
+    }
+
     fn note_gap(&mut self) {
         self.report.gap_ms = self.source.now().wall_ms;
         self.report.failures += 1;
         tracing::warn!(
             "the backup has a gap: this member cannot continue from the last archived \
              entry, usually because entries were removed from the WAL before they were \
-             archived. Run `drystone utl backup verify --all` to list the revisions that \
+             archived. Run `drystone utl backup verify` to list the revisions that \
              cannot be restored"
         );
     }
@@ -75,11 +80,9 @@ impl<S: Source> Archiver<S> {
     }
 
     async fn begin_timeline(&mut self, occasion: Occasion) -> Result<(), Error> {
+        self.permit_writing(self.position.map(|position| position.timeline)).await?;
+
         let newest = self.archive.timeline_ids(self.config.cluster).await?.pop();
-        let newest_head = match newest {
-            Some(id) => self.archive.head(self.config.cluster, id).await?,
-            None => None,
-        };
         let mut archived_end = None;
         if self.position.is_none() {
             // A share may have been mounted since the caller looked. The next round then continues its timeline.
@@ -122,14 +125,6 @@ impl<S: Source> Archiver<S> {
         let timeline = format!("{:016x}", position.timeline);
         let revision = position.revision;
         tracing::info!(timeline, revision, "started a new backup timeline");
-        if self.archive.key_id() == 0 && newest_head.is_some_and(|head| head.key != 0) {
-            tracing::warn!(
-                timeline,
-                "the backup is no longer encrypted: the previous timeline was encrypted, \
-                 but this member has no --backup-key-file. If this is unintended, restart \
-                 the member with --backup-key-file and delete the new timeline's directory"
-            );
-        }
 
         self.source.recent().archived(position.index);
         self.history = self.source.history();
@@ -172,6 +167,7 @@ impl<S: Source> Archiver<S> {
             let invalid = |Invalid(reason)| Error::damaged("the next batch", reason);
             let (name, batch, after) = batch.ok_or(Error::Cancelled)?.map_err(invalid)?;
             let cluster = self.config.cluster;
+            self.permit_writing(Some(after.timeline)).await?;
             self.report.bytes += self.archive.put_log(cluster, after.timeline, name, batch).await?;
 
             // Release the entries only after the upload has succeeded. After a failure, the next

@@ -4,6 +4,8 @@ use super::{Finding, State};
 use anyhow::Context as _;
 use drystone_archive::{Archive, Key, Target, format_time};
 use drystone_config::Config;
+use drystone_machine::HistoryId;
+use drystone_types::ClusterId;
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,8 +14,6 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 const OTHER_KEY: &str = "the existing backup was encrypted with a different key; keep the old key so that you can \
      restore earlier states";
-const UNENCRYPTED: &str = "the existing backup is encrypted, but new backups will be unencrypted because \
-     --backup-key-file is not set";
 
 pub(super) fn check(config: &Config) -> Option<Finding> {
     let backup = config.backup.as_ref()?;
@@ -32,7 +32,10 @@ fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
     let newest = async {
         let mut state = State::Good;
         let mut texts = Vec::new();
-        for cluster in archive.clusters().await? {
+        let clusters = archive.clusters().await?;
+        require_key_if_encrypted(&archive, &clusters).await?;
+
+        for cluster in clusters {
             let listings = archive.listings_for(cluster, Target::Newest).await?;
             if listings.is_empty() {
                 continue;
@@ -44,9 +47,9 @@ fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
             texts.push(format!(
                 "cluster {cluster} is archived up to revision {revision} as of {time}"
             ));
-            if listing.head.is_some_and(|head| head.key != key_id) {
+            if key_id != 0 && listing.head.is_some_and(|head| head.key != key_id) {
                 state = State::Warning;
-                texts.push(if key_id == 0 { UNENCRYPTED } else { OTHER_KEY }.into());
+                texts.push(OTHER_KEY.into());
             }
         }
         if texts.is_empty() {
@@ -66,4 +69,16 @@ fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let found = runtime.block_on(async { tokio::time::timeout(TIMEOUT, newest).await });
     found.map_err(|_| anyhow::anyhow!("timed out waiting for the archive to respond"))?
+}
+
+/// Fails if the member could not write here, whichever of the `clusters` it belongs to.
+async fn require_key_if_encrypted(archive: &Archive, clusters: &[ClusterId]) -> anyhow::Result<()> {
+    let mut permitted = Ok(());
+    for cluster in clusters {
+        permitted = archive.permit_writing(*cluster, HistoryId::NONE, None).await;
+        if permitted.is_ok() {
+            break;
+        }
+    }
+    Ok(permitted?)
 }

@@ -111,6 +111,30 @@ impl Bucket {
         paths
     }
 
+    /// Every object with the tag of its last write.
+    pub(super) async fn versions(&self) -> Vec<ObjectMeta> {
+        self.objects.list(None).try_collect().await.unwrap()
+    }
+
+    /// Replaces the objects with `part` in their paths, or deletes them.
+    pub(super) async fn replace(&self, part: &str, bytes: Option<&'static str>) {
+        for path in self.paths(part).await {
+            match bytes {
+                Some(bytes) => drop(self.objects.put(&path, bytes.into()).await.unwrap()),
+                None => self.objects.delete(&path).await.unwrap(),
+            }
+        }
+    }
+
+    /// Exchanges all objects for those of `share`.
+    pub(super) async fn mount(&self, share: &Self) {
+        self.replace("", None).await;
+        for path in share.paths("").await {
+            let bytes = share.objects.get(&path).await.unwrap().bytes().await.unwrap();
+            self.objects.put(&path, bytes.into()).await.unwrap();
+        }
+    }
+
     pub(super) async fn damage(&self, path: &Path) {
         let mut bytes = self.objects.get(path).await.unwrap().bytes().await.unwrap().to_vec();
         bytes[50] ^= 1;

@@ -65,8 +65,16 @@ impl Member {
         bucket: &Bucket,
         config: Config,
     ) -> mpsc::Sender<oneshot::Sender<()>> {
+        self.run_in(bucket.archive(), config)
+    }
+
+    pub(super) fn run_in(
+        self: &Arc<Self>,
+        archive: crate::Archive,
+        config: Config,
+    ) -> mpsc::Sender<oneshot::Sender<()>> {
         let (flush, flushes) = mpsc::channel(1);
-        tokio::spawn(crate::archive(bucket.archive(), self.clone(), config, flushes));
+        tokio::spawn(crate::archive(archive, self.clone(), config, flushes));
         flush
     }
 
