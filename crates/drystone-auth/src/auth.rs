@@ -22,6 +22,9 @@ pub const ROOT: &str = "root";
 /// Keys of [`Table::Auth`], which are etcd's.
 const ENABLED_KEY: &[u8] = b"authEnabled";
 const REVISION_KEY: &[u8] = b"authRevision";
+/// Also in [`Table::Auth`], so that every restore carries it with the users. Its presence means that
+/// [`ENABLED_KEY`] alone tells whether auth was disabled. That stays true under etcd and earlier releases.
+const EXACT_FLAG_KEY: &[u8] = b"drystoneExactAuthFlag";
 /// The auth revision of a new store.
 const FIRST_REVISION: u64 = 1;
 
@@ -31,6 +34,8 @@ const FIRST_REVISION: u64 = 1;
 #[derive(Clone)]
 pub struct Auth {
     enabled: bool,
+    /// `None` if the store does not say: see [`Auth::was_disabled`].
+    was_disabled: Option<bool>,
     revision: u64,
     users: RedBlackTreeMapSync<String, Arc<User>>,
     roles: RedBlackTreeMapSync<String, Arc<Role>>,
@@ -44,6 +49,7 @@ pub struct Auth {
 impl PartialEq for Auth {
     fn eq(&self, other: &Self) -> bool {
         (self.enabled, self.revision) == (other.enabled, other.revision)
+            && self.was_disabled == other.was_disabled
             && self.users == other.users
             && self.roles == other.roles
             && self.policy == other.policy
@@ -55,6 +61,7 @@ impl fmt::Debug for Auth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Auth")
             .field("enabled", &self.enabled)
+            .field("was_disabled", &self.was_disabled)
             .field("revision", &self.revision)
             .field("users", &self.users)
             .field("roles", &self.roles)
@@ -68,6 +75,7 @@ impl Default for Auth {
     fn default() -> Self {
         Self {
             enabled: false,
+            was_disabled: None,
             revision: FIRST_REVISION,
             users: RedBlackTreeMapSync::new_sync(),
             roles: RedBlackTreeMapSync::new_sync(),
@@ -95,6 +103,9 @@ impl Auth {
                     ));
                 }
             };
+            auth.was_disabled = Some(!auth.enabled);
+        } else if store.get(Table::Auth, EXACT_FLAG_KEY)?.is_some() {
+            auth.was_disabled = Some(false);
         }
         if let Some(revision) = store.get(Table::Auth, REVISION_KEY)? {
             let bytes = revision.as_ref().try_into();
@@ -116,6 +127,28 @@ impl Auth {
     #[must_use]
     pub fn is_enabled(&self) -> bool {
         self.enabled
+    }
+
+    /// Whether auth is off because it was disabled, and not because it was never enabled. Unless the store has
+    /// a record of that, a user `root` with the role `root` counts as one.
+    #[must_use]
+    pub fn was_disabled(&self) -> bool {
+        self.was_disabled.unwrap_or_else(|| self.user(ROOT).is_some_and(|root| root.has_role(ROOT)))
+    }
+
+    /// Keeps [`Auth::was_disabled`] at the value that it had `before` the users changed. It writes a record only
+    /// if that is needed, and never while auth is enabled.
+    pub fn keep_was_disabled(&mut self, out: &mut Batch, before: bool) {
+        if self.enabled || self.was_disabled() == before {
+            return;
+        }
+
+        if before {
+            out.put(Table::Auth, ENABLED_KEY, &[0][..]);
+        } else {
+            out.put(Table::Auth, EXACT_FLAG_KEY, &[1][..]);
+        }
+        self.was_disabled = Some(before);
     }
 
     /// The auth revision. It starts at 1 and increases with each change to users, roles or
@@ -197,6 +230,7 @@ impl Auth {
             return Err(Error::RootRoleNotExist);
         }
         self.enabled = true;
+        self.was_disabled = Some(false);
         out.put(Table::Auth, ENABLED_KEY, &[1][..]);
         Ok(())
     }
@@ -208,6 +242,7 @@ impl Auth {
             return false;
         }
         self.enabled = false;
+        self.was_disabled = Some(true);
         out.put(Table::Auth, ENABLED_KEY, &[0][..]);
         self.increment_revision(out);
         true

@@ -3,6 +3,8 @@
 //! All of it is in [`Table::Meta`]. Snapshots, backup images and transfers between members carry that table whole.
 //! A conversion to or from etcd drops all of it, because etcd would not keep it current. A restore asks
 //! [`OwnRecord::on_restore`], so a new record does not compile until that is decided.
+//!
+//! The one exception is a mark that `drystone-auth` keeps with the users, and that etcd cannot make outdated.
 
 use crate::{BackendError, Read, Table};
 use bytes::Bytes;

@@ -62,7 +62,7 @@ async fn a_random_history_with_kills_and_collections_matches_etcd() {
     let flags = ["--value-cache-bytes=1", "--block-cache-bytes=80000", "--snapshot-count=30"];
     let launch = Launch { flags: flags.map(String::from).into(), ..Launch::of(1) };
     let mut drystone = Cluster::start(&crate::program(), &launch).await.unwrap();
-    until("the feature level", || has_metric(&drystone.members()[0], "drystone_feature_level 10"));
+    until("the feature level", || has_metric(&drystone.members()[0], "drystone_feature_level 11"));
 
     let dir = tempfile::tempdir().unwrap();
     for round in 0..8 {

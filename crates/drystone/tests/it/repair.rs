@@ -30,7 +30,7 @@ pub(crate) async fn start(members: usize) -> Cluster {
         Launch { flags: vec!["--damage-scan-interval=300ms".into()], ..Launch::of(members) };
     let cluster = Cluster::start(&crate::program(), &launch).await.unwrap();
     until("the feature level", || {
-        cluster.members().iter().all(|it| has_metric(it, "drystone_feature_level 10"))
+        cluster.members().iter().all(|it| has_metric(it, "drystone_feature_level 11"))
     });
     cluster.client().kv().put("key", "value").await.unwrap();
     let has_id = |member: &Member| member.data_dir().join("member/history.json").exists();

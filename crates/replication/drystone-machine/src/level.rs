@@ -56,8 +56,11 @@ impl FeatureLevel {
     /// the keys of another. The lease ID of a lost lock stays taken. etcd gets no history from before a tenant restore.
     #[doc(hidden)]
     pub const CLIENT_SAFE_SWITCH: Self = Self(10);
+    /// The rules of release 0.6, which make the safe outcome the default. Only `auth disable` makes authentication
+    /// count as disabled on purpose, and only enabling it, or a restore of users that have it enabled, undoes that.
+    pub const SAFE_DEFAULTS: Self = Self(11);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::CLIENT_SAFE_SWITCH;
+    pub const SUPPORTED: Self = Self::SAFE_DEFAULTS;
 
     /// The level of a store.
     ///

@@ -83,7 +83,12 @@ impl Machine {
         output: &mut Output,
     ) -> Result<Answer, EtcdError> {
         let before = (self.auth.is_enabled(), self.auth.revision());
+        let was_disabled = self.auth.was_disabled();
         let reply = self.run_auth(command, output);
+
+        if self.has_safe_defaults() && !matches!(command, AuthCommand::AuthDisable(_)) {
+            self.auth.keep_was_disabled(&mut self.batch, was_disabled);
+        }
         if before != (self.auth.is_enabled(), self.auth.revision()) {
             mark!("machine.auth_changed");
             output.auth_changed = true;

@@ -34,6 +34,11 @@ impl Machine {
         self.membership.feature_level() >= FeatureLevel::CLIENT_SAFE_SWITCH
     }
 
+    /// See [`FeatureLevel::SAFE_DEFAULTS`].
+    pub(super) fn has_safe_defaults(&self) -> bool {
+        self.membership.feature_level() >= FeatureLevel::SAFE_DEFAULTS
+    }
+
     /// Removes the changes that have no effect from `changes`, so that the audit log leaves them out.
     pub(super) fn publish(
         &mut self,

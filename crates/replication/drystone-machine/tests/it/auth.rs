@@ -653,3 +653,45 @@ fn random_logs_are_applied_as_far_as_the_naive_model_permits() {
     }
     assert!(refused > 500 && permitted > 500, "{refused} refused, {permitted} permitted");
 }
+
+#[test]
+fn from_level_11_only_enabling_and_disabling_decide_whether_auth_was_disabled() {
+    use drystone_machine::{Auth, FeatureLevel};
+
+    for seed in 0..200 {
+        let mut random = SmallRng::seed_from_u64(seed);
+        let mut bench = Bench::new();
+        let raised_at = random.random_range(0..12);
+        // `Some` once an entry has enabled or disabled auth, or the level has fixed the answer.
+        let mut expected = None;
+
+        for step in 0..24 {
+            if step == raised_at {
+                super::settings::raise(&mut bench.machine, FeatureLevel::SAFE_DEFAULTS, &[])
+                    .unwrap();
+                expected = Some(bench.machine.auth().was_disabled());
+            }
+
+            let was_enabled = bench.machine.auth().is_enabled();
+            let requests = [
+                add_user("root"),
+                grant_role("root", "root"),
+                revoke_role("root", "root"),
+                delete_user("root"),
+                enable(),
+                disable(),
+            ];
+            let _ = bench.as_user("root", requests.choose(&mut random).unwrap().clone());
+
+            let auth = bench.machine.auth();
+            if auth.is_enabled() != was_enabled {
+                expected = Some(was_enabled);
+            }
+            let has_root = auth.user("root").is_some_and(|root| root.has_role("root"));
+            assert_eq!(auth.was_disabled(), expected.unwrap_or(has_root), "seed {seed}");
+
+            let stored = bench.machine.backend().view().unwrap();
+            assert_eq!(Auth::open(&*stored).unwrap(), *auth, "seed {seed}");
+        }
+    }
+}

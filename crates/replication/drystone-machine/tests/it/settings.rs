@@ -48,7 +48,11 @@ fn granted_ttl(machine: &mut Machine, id: i64, settings: Option<EntrySettings>) 
     }
 }
 
-fn raise(machine: &mut Machine, level: FeatureLevel, ids: &[u64]) -> Result<(), MachineError> {
+pub(super) fn raise(
+    machine: &mut Machine,
+    level: FeatureLevel,
+    ids: &[u64],
+) -> Result<(), MachineError> {
     change_rules(machine, level.raise(ids.iter().copied().map(MemberId)))
 }
 

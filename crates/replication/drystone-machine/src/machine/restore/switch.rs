@@ -344,6 +344,10 @@ impl Machine {
 
         let mut auth = incoming.auth;
         let ended = auth.succeed(&mut self.batch, &self.auth);
+        if self.has_safe_defaults() && self.auth.was_disabled() {
+            // Authentication stays off because of `auth disable`, whatever the source has.
+            auth.keep_was_disabled(&mut self.batch, true);
+        }
         output.tokens.extend(ended.into_iter().map(TokenChange::UserDropped));
         output.tokens.extend((!auth.is_enabled()).then_some(TokenChange::AllDropped));
 
