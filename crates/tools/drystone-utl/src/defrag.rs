@@ -7,6 +7,7 @@ use crate::space::{bytes_below, check_space};
 use anyhow::anyhow;
 use clap::Args;
 use drystone_backend::BackendError;
+use drystone_machine::Membership;
 use drystone_rocks::{Config, RocksBackend};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -42,12 +43,20 @@ pub(crate) fn run(args: &Defrag, timeout: Option<Duration>) -> anyhow::Result<()
         let shown = path.to_string_lossy();
         log("defragmenting", &json!({"path": shown, "current-db-size-bytes": bytes}));
         // RocksDB rewrites this file at every start, so its owner is the member's user.
-        let rewrite = || Ok(open_store(store.path())?.rewrite()?);
-        reading("rewriting the store", bytes, || {
+        let rewrite = || {
+            let opened = open_store(store.path())?;
+            opened.rewrite()?;
+            Ok(Membership::load(&opened)?)
+        };
+        let membership = reading("rewriting the store", bytes, || {
             as_owner_of(&store.path().join("CURRENT"), rewrite)
         })
         .map_err(|error| store.explain(error))?;
         store.refuse_moved()?;
+
+        if let Some(warning) = dir.remove_etcd_files(&membership)? {
+            eprintln!("warning: {warning}");
+        }
 
         // Only a running member knows whether the others and the backup still need its log.
         let fields = json!({

@@ -5,10 +5,10 @@ use std::path::Path;
 
 /// Runs `work` as the owner of `file`, if this process runs as root. Changing the owners afterward would not survive
 /// an interruption.
-pub(crate) fn as_owner_of(
+pub(crate) fn as_owner_of<T: Send>(
     file: &Path,
-    work: impl FnOnce() -> anyhow::Result<()> + Send,
-) -> anyhow::Result<()> {
+    work: impl FnOnce() -> anyhow::Result<T> + Send,
+) -> anyhow::Result<T> {
     let owner =
         file.metadata().ok().filter(|it| it.uid() != 0 && rustix::process::geteuid().is_root());
     let Some(owner) = owner else { return work() };

@@ -1,4 +1,5 @@
-//! `Maintenance.Defragment`: erases compacted revisions from the store and the WAL, while the member serves.
+//! `Maintenance.Defragment`: erases compacted revisions from the store, the WAL and etcd's original files, while the
+//! member serves.
 
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
@@ -7,6 +8,7 @@ use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_backend::Reclaimer;
+use drystone_datadir::etcd::remove_kept_files;
 use drystone_datadir::space::free_bytes;
 use drystone_machine::Alarm;
 use drystone_member::ErasureObstacle;
@@ -23,7 +25,7 @@ const REWRITTEN_BYTES_MAX: u64 = 64 << 20;
 const SMALL_FILES_BYTES: u64 = 1 << 20;
 
 /// Once the store has begun, it continues if the caller gives up. As in etcd, it waits for snapshot downloads.
-/// Returns a warning if the WAL still has old entries.
+/// Returns a warning if some files still have old values.
 pub(super) async fn run(
     proposer: &Proposer,
     authority: &Authority,
@@ -62,6 +64,7 @@ pub(super) async fn run(
 
     // If rewriting the files has failed, as on a full disk, the store takes no more writes. This flush
     // then ends the member with the cause.
+    let membership = cluster.membership();
     let member = cluster.clone();
     let flushed = tokio::task::spawn_blocking(move || crate::member::threads::flush(&member));
     flushed.await.map_err(|_| EtcdError::Stopped)?;
@@ -69,8 +72,14 @@ pub(super) async fn run(
         return Err(Status::internal(format!("defragmentation failed: {error}")));
     }
 
+    let layout = cluster.layout.clone();
+    let removed = tokio::task::spawn_blocking(move || remove_kept_files(&layout, &membership));
+    let removed = removed.await.map_err(|_| EtcdError::Stopped)?;
+    let etcd_warning =
+        removed.map_err(|error| Status::internal(format!("defragmentation failed: {error:#}")))?;
+
     await_log(cluster, || earlier.is_some() || erasure.obstacle().is_none()).await;
-    let warning = earlier.or(erasure.obstacle()).map(|obstacle| {
+    let log_warning = earlier.or(erasure.obstacle()).map(|obstacle| {
         let next = if earlier.is_none() && waits_for_others(&obstacle) {
             "The member will erase them as soon as it can, and log `erased old WAL entries`"
         } else {
@@ -78,6 +87,8 @@ pub(super) async fn run(
         };
         format!("the WAL may still contain compacted values, because {obstacle}. {next}")
     });
+    let warning =
+        log_warning.into_iter().chain(etcd_warning).reduce(|a, b| format!("{a}. Also, {b}"));
     warning.iter().for_each(|warning| tracing::warn!("{warning}"));
 
     tracing::info!(

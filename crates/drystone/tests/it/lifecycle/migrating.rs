@@ -210,3 +210,36 @@ fn migrate_check_asks_for_endpoints_if_members_share_a_client_url() {
     assert!(!text.contains("remove it"), "{text}");
     site.awaited(|| run(&["ctl", "--endpoints", &site.endpoints(&[0, 1]), "migrate", "check"]));
 }
+
+#[test]
+fn defrag_deletes_the_files_of_etcd_once_the_migration_is_finished() {
+    let Some(etcd) = etcd_program("etcd") else { return };
+    for is_online in [true, false] {
+        let mut site = Site::new();
+        let wal_dir = format!("--wal-dir={}", site.text("wal"));
+        site.start_program(&etcd, 0, &[0], &[&wal_dir]);
+        site.ask(0, "put k Zq7xKw93PfLm");
+        site.terminate(0);
+
+        site.start(0, &[0], &[&wal_dir]);
+        site.ask(0, "put k new");
+        site.ask(0, "compaction 3 --physical");
+        site.ask(0, "defrag");
+        site.wait_for_log(0, "Defragment again after `drystone ctl migrate finish`");
+        site.shell("grep -q Zq7xKw93PfLm m0/member/snap/etcd/db; grep -rq Zq7xKw93PfLm wal/etcd");
+
+        site.ask(0, "migrate finish");
+        if is_online {
+            site.ask(0, "defrag");
+            site.shell("! grep -rl Zq7xKw93PfLm m0 wal");
+            site.kill(0);
+        } else {
+            site.terminate(0);
+            site.shell("$DRYSTONE utl defrag --data-dir m0 --wal-dir wal");
+        }
+        assert!(!site.path("m0/member/snap/etcd").exists() && !site.path("wal/etcd").exists());
+
+        site.start(0, &[0], &[&wal_dir]);
+        assert_eq!(site.ask(0, "get k"), "k\nnew\n");
+    }
+}

@@ -56,7 +56,7 @@ impl<'a> InPlace<'a> {
     /// The folders in which etcd's files are kept.
     #[must_use]
     pub fn kept(&self) -> [PathBuf; 2] {
-        [self.layout.wal().join(KEPT), self.layout.member().join("snap").join(KEPT)]
+        kept_folders(self.layout)
     }
 
     /// Checks all that could stop the conversion to `import` on this machine. Changes nothing.
@@ -192,6 +192,11 @@ impl<'a> InPlace<'a> {
         make_room(self.stage.wal())?;
         make_room(self.stage.data_dir())
     }
+}
+
+/// The folders in which etcd's WAL and its database are kept.
+pub(super) fn kept_folders(layout: &Layout) -> [PathBuf; 2] {
+    [layout.wal().join(KEPT), layout.member().join("snap").join(KEPT)]
 }
 
 /// The names of the log's files in a folder, which need not exist.
