@@ -1,5 +1,6 @@
 //! Opens snapshots and states of a backup. `drystone utl` converts what needs RocksDB to be read.
 
+use crate::PrivateDir;
 use crate::error::{Error, Result};
 use crate::file::{StoreFile, unreadable};
 use crate::identity::Identity;
@@ -9,12 +10,10 @@ use crate::temp_table::blocking;
 use crate::time::format_time;
 use drystone_snapshot::SnapshotFile;
 use drystone_snapshot::checkpoint::is_archive;
-use std::fs::{File, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::OnceLock;
-use tempfile::TempDir;
 use tokio::process::Command;
 
 /// What `utl backup export --write-out=json` prints about its choice of a state.
@@ -189,14 +188,11 @@ fn utl() -> Command {
     command
 }
 
-/// A directory that only this user can read. Dropping it removes it.
-pub(crate) fn private_directory() -> Result<TempDir> {
-    let permissions = Permissions::from_mode(0o700);
-    tempfile::Builder::new()
-        .prefix("drystone-")
-        .permissions(permissions)
-        .tempdir()
-        .map_err(Error::temporary)
+/// A temporary directory for the files of `command`.
+pub(crate) fn private_directory(command: &mut Command) -> Result<PrivateDir> {
+    let dir = PrivateDir::create(&std::env::temp_dir()).map_err(Error::temporary)?;
+    command.stdin(dir.share().map_err(Error::temporary)?);
+    Ok(dir)
 }
 
 pub(crate) fn does_not_start(name: &str, error: &std::io::Error) -> Error {
@@ -226,7 +222,7 @@ fn with_own_flags(text: &str) -> String {
 
 /// The outcome of a command that takes the name of a snapshot to write.
 struct Exported {
-    dir: TempDir,
+    dir: PrivateDir,
     output: std::process::Output,
     /// The default for a command that prints none, such as an older `drystone` in `PATH`.
     report: ExportReport,
@@ -236,7 +232,7 @@ impl Exported {
     const FILE: &str = "snapshot.db";
 
     async fn by(mut command: Command, name: &str) -> Result<Self> {
-        let dir = private_directory()?;
+        let dir = private_directory(&mut command)?;
         let output = command.arg(dir.path().join(Self::FILE)).output().await;
         let output = output.map_err(|error| does_not_start(name, &error))?;
         let report = serde_json::from_slice(&output.stdout).unwrap_or_default();

@@ -96,12 +96,8 @@ impl Inspector {
 
         let _one_at_a_time = self.reading_log.lock().await;
         // The command may be killed, so its files are in a directory that is removed here.
-        let dir = private_directory()?;
-        command
-            .env("TMPDIR", dir.path())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        let dir = private_directory(&mut command)?;
+        command.env("TMPDIR", dir.path()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| does_not_start(NAME, &error))?;
         let mut changes = BufReader::new(child.stdout.take().expect("it is a pipe"));
         self.progress().set("restoring the backup into a temporary directory", 0);

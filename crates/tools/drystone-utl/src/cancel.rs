@@ -1,10 +1,12 @@
-//! What happens at SIGINT and SIGTERM.
+//! What happens at SIGINT, SIGTERM, SIGHUP and SIGQUIT.
 
-use drystone_go::signals::Signals;
+use drystone_go::process::signal;
+use futures::future::select_all;
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use tokio::signal::unix::SignalKind;
 
 /// Attempts to remove a folder into which another thread still writes.
 const ATTEMPTS: usize = 10;
@@ -52,20 +54,35 @@ fn listening() -> io::Result<MutexGuard<'static, Cleanup>> {
 
 fn listen() -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate()];
+    kinds.extend([SignalKind::hangup(), SignalKind::quit()].into_iter().filter(|it| is_fatal(*it)));
     let mut signals = {
         let _context = runtime.enter();
-        Signals::new()?
+        kinds.iter().copied().map(signal).collect::<io::Result<Vec<_>>>()?
     };
+
     std::thread::spawn(move || {
-        let code = 128 + runtime.block_on(signals.next()).as_raw_value();
+        let received = select_all(signals.iter_mut().map(|it| Box::pin(it.recv())));
+        let code = 128 + kinds[runtime.block_on(received).1].as_raw_value();
         let cleanup = cleanup();
-        eprintln!("canceled");
-        cleanup.advice.iter().for_each(|advice| eprintln!("{advice}"));
         cleanup.temporary.iter().for_each(|path| remove(path));
+
+        // After SIGHUP the terminal is gone, and `eprintln!` would panic.
+        for line in std::iter::once("canceled").chain(cleanup.advice.as_deref()) {
+            let _ = writeln!(io::stderr(), "{line}");
+        }
         // Not `process::exit`: that destroys RocksDB's globals while other threads use them.
         signal_hook::low_level::exit(code);
     });
     Ok(())
+}
+
+/// Whether the signal is known to end this process. Under `nohup`, SIGHUP must stay ignored.
+fn is_fatal(kind: SignalKind) -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let ignored = ignored.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());
+    ignored.is_some_and(|mask| mask & (1 << (kind.as_raw_value() - 1)) == 0)
 }
 
 /// Removes a file or a folder, if it exists.
@@ -76,5 +93,5 @@ pub(crate) fn remove(path: &Path) {
             _ => return,
         }
     }
-    eprintln!("cannot remove {}", path.display());
+    let _ = writeln!(io::stderr(), "cannot remove {}", path.display());
 }

@@ -1,48 +1,37 @@
-//! A temporary folder that is removed in any case, also by Ctrl-C.
+//! A temporary folder that is gone when the command has ended.
 
-use crate::cancel::{remove, remove_if_cancelled};
+use crate::cancel::remove_if_cancelled;
 use crate::space::check_space;
 use anyhow::Context;
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt as _;
+use drystone_inspect::PrivateDir;
 use std::path::{Path, PathBuf};
 
 /// The folder. Dropping it removes it.
-pub(crate) struct Workspace {
-    dir: PathBuf,
-}
+pub(crate) struct Workspace(PrivateDir);
 
 impl Workspace {
     /// Creates a folder in `parent` that only this user can read.
     pub(crate) fn create(parent: &Path) -> anyhow::Result<Self> {
-        // In a container each run has the same process id, and a killed one leaves its folder.
-        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let dir = parent.join(format!("drystone-utl-{}-{now:x}", std::process::id()));
-        fs::create_dir_all(parent)
-            .and_then(|()| DirBuilder::new().mode(0o700).create(&dir))
-            .with_context(|| format!("cannot create {}", dir.display()))?;
-        let workspace = Self { dir };
-        remove_if_cancelled(workspace.dir.clone())?;
-        Ok(workspace)
+        let dir = PrivateDir::create(parent).with_context(|| {
+            format!("cannot create a temporary directory in {}", parent.display())
+        })?;
+        remove_if_cancelled(dir.path().to_owned())?;
+        Ok(Self(dir))
     }
 
     /// [`Workspace::create`], if `bytes` are free there.
     pub(crate) fn with_room(parent: &Path, bytes: u64) -> anyhow::Result<Self> {
+        // First, because it frees the space of abandoned ones.
+        let workspace = Self::create(parent)?;
         check_space(parent, bytes)?;
-        Self::create(parent)
+        Ok(workspace)
     }
 
     pub(crate) fn dir(&self) -> &Path {
-        &self.dir
+        self.0.path()
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.dir.join(name)
-    }
-}
-
-impl Drop for Workspace {
-    fn drop(&mut self) {
-        remove(&self.dir);
+        self.dir().join(name)
     }
 }
