@@ -2,11 +2,13 @@
 
 use super::site::Site;
 use super::{ALL, run};
-use crate::drystone;
-use drystone_process::Signal;
+use crate::{DRYSTONE, drystone};
+use drystone_process::{Process, Signal};
 use serde_json::Value;
 use std::fs;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::UNIX_EPOCH;
 
 const OFTEN: &str = "--backup-interval=100ms";
@@ -186,9 +188,17 @@ fn a_new_key_begins_a_timeline_and_each_key_restores_its_own() {
     assert_eq!(site.revision_at(&both), Ok(3));
 
     site.terminate(0);
-    assert!(!site.log(0).contains("no longer encrypted"));
+    let listed = site.backup("list", &[]).unwrap();
     site.start_archiving(0, &[0], &[]);
-    site.wait_for_log(0, "the backup is no longer encrypted");
+    site.put(0, "e");
+    site.wait_for_log(0, "this member has no --backup-key-file");
+    site.terminate(0);
+    assert_eq!(site.backup("list", &[]).unwrap(), listed);
+
+    // The WAL has kept what the member could not archive.
+    site.start_archiving(0, &[0], &["--backup-key-file", &new]);
+    site.archived(2, 6);
+    assert_eq!(site.revision_at(&["--key-file", &new]), Ok(6));
 
     fs::write(&new, "junk").unwrap();
     let check = ["config", "check", "--backup-url=file:///b", "--backup-key-file", &new];
@@ -441,10 +451,61 @@ fn verify_finds_a_gap_between_timelines() {
 
     site.start_archiving(0, &[0], &[]);
     site.wait_for_log(0, "the backup has a gap");
-    let timelines = site.archived(2, 24);
-    let refusal = site.backup("verify", &["--all"]).unwrap_err();
+    site.archived(2, 24);
+    let refusal = site.backup("verify", &[]).unwrap_err();
     has(&refusal, "between revision 4 as of");
     has(&refusal, "and revision 24 as of");
-    let newest = timelines[1]["timeline"].as_str().unwrap();
-    site.backup("verify", &["--all", "--timeline", newest]).unwrap();
+    site.backup("verify", &["--since=1h"]).unwrap_err();
+    site.backup("verify", &["--all", "--since", advised_since(&refusal)]).unwrap();
+}
+
+fn advised_since(refusal: &str) -> &str {
+    refusal.split_once("add --since ").unwrap().1.trim()
+}
+
+#[test]
+fn verify_finds_a_gap_before_the_newest_images() {
+    let mut site = with_three_keys(&[]);
+    for key in ["d", "e"] {
+        site.backup("image", &[]).unwrap();
+        site.put(0, key);
+    }
+    site.terminate(0);
+    site.backup("verify", &[]).unwrap();
+
+    fs::remove_file(&site.objects(&site.archived(1, 6)[0], "log")[0]).unwrap();
+    let refusal = site.backup("verify", &[]).unwrap_err();
+    has(&refusal, "missing from the timeline");
+    site.backup("verify", &["--since", advised_since(&refusal)]).unwrap();
+}
+
+#[test]
+fn no_decrypted_data_is_left_however_a_command_ends() {
+    let mut site = with_three_keys(&[]);
+    site.terminate(0);
+    let temporary = site.path("tmp");
+    let left = || fs::read_dir(&temporary).map_or(0, Iterator::count);
+
+    // The command stops at this image, with its temporary directory in use.
+    let image = site.objects(&site.archived(1, 4)[0], "base").pop().unwrap();
+    site.shell(&format!("rm {0}; mkfifo {0}", image.display()));
+    let start = |prelude: &str, command: &str| {
+        let script = format!("{prelude} exec {DRYSTONE} {command}");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &script]).env("TMPDIR", &temporary);
+        let mut process = Process::start(&mut shell, &site.path("command.log")).unwrap();
+        process.wait_until(|| left() == 1);
+        process
+    };
+
+    let verify = format!("utl backup verify {}", site.url());
+    for signal in [Signal::HUP, Signal::QUIT, Signal::TERM, Signal::ABORT, Signal::KILL] {
+        assert!(!start("ulimit -c 0;", &verify).end(signal).success());
+        site.awaited(|| (left() == 0).then_some(()).ok_or(format!("left after {signal:?}")));
+    }
+
+    let mut under_nohup = start("trap '' HUP;", &verify);
+    under_nohup.signal(Signal::HUP).unwrap();
+    let status = under_nohup.end(Signal::TERM);
+    assert!(status.code() == Some(143) || status.signal() == Some(15), "{status}");
 }

@@ -1,5 +1,6 @@
 //! `backup verify`.
 
+use super::moment::read_time;
 use super::replay::{Route, download, needed_bytes, replay};
 use super::{Opened, Source};
 use crate::hashkv::hash;
@@ -23,12 +24,16 @@ pub(crate) struct Verify {
     /// Fail if the latest backed-up state is older than this, such as 10m.
     #[arg(long, value_name = "DURATION", value_parser = drystone_go::read::duration)]
     max_age: Option<Duration>,
-    /// Also read every object in every timeline, and fail on any corrupted object or gap.
+    /// Accept gaps that had ended by this time, such as 2026-01-31T12:00:00Z or 720h (ago).
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Also read every object in every timeline, and fail on any corrupted object.
     #[arg(long)]
     all: bool,
 }
 
 pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
+    let since_ms = args.since.as_deref().map_or(Ok(0), |text| read_time("--since", text))?;
     let opened = args.source.open(Target::Newest)?;
     let all = opened.listings(None)?;
     let listings = args.source.chosen(&all)?;
@@ -54,46 +59,70 @@ pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
     lines(&format!("this state was current at {}, {shown} {side}\n", format_time(time_ms)))?;
     let mut faults = Vec::new();
     if args.all {
-        for listing in listings {
+        for listing in listings.iter().filter(|it| it.last().time_ms >= since_ms) {
             faults.extend(read_all(&opened, listing)?);
         }
     }
+
     // The leader may be removing old objects, so only what two listings agree on is missing.
     let mut missing = gaps(listings);
+    missing.retain(|gap| gap.end_ms > since_ms);
     if !missing.is_empty() {
         let again = gaps(&opened.listings(None)?);
-        missing.retain(|gap| again.contains(gap));
+        missing.retain(|gap| again.iter().any(|it| it.text == gap.text));
     }
-    faults.extend(missing);
+    let last_gap_ms = missing.iter().map(|gap| gap.end_ms).max();
+    faults.extend(missing.into_iter().map(|gap| gap.text));
+
     choice.notes.iter().for_each(|note| eprintln!("note: {note}"));
-    faults.iter().for_each(|fault| eprintln!("warning: {fault}"));
+    faults.iter().for_each(|fault| eprintln!("{fault}"));
     if args.max_age.is_some_and(|max| age > max) {
         bail!(
             "the newest state is older than --max-age. Check the leader's log for backup \
              errors, and check that the clocks are correct"
         );
     }
-    if args.all && !faults.is_empty() {
+    if let Some(end_ms) = last_gap_ms {
+        bail!(
+            "some earlier states cannot be restored. To accept these gaps and fail only on later \
+             ones, add --since {}",
+            format_time(end_ms)
+        );
+    }
+    if !faults.is_empty() {
         bail!("some earlier states cannot be restored");
     }
     Ok(())
 }
 
+/// States that are missing from the archive.
+struct Gap {
+    text: String,
+    /// When the next restorable state was current.
+    end_ms: u64,
+}
+
 /// What is missing inside the timelines, and between them.
-fn gaps(listings: &[Listing]) -> Vec<String> {
+fn gaps(listings: &[Listing]) -> Vec<Gap> {
+    let inside = listings.iter().flat_map(|listing| {
+        listing.gaps().into_iter().zip(super::list::gaps(listing)).map(|(gap, text)| {
+            let next = listing.timeline.bases.iter().find(|base| base.name.index >= gap.last);
+            Gap { text, end_ms: next.map_or(listing.last().time_ms, |base| base.name.time_ms) }
+        })
+    });
+
     let between = listings.iter().enumerate().filter_map(|(at, listing)| {
         let (before, after) = listing.gap_after(&listings[..at])?;
-        Some(format!(
-            "not archived: the states between revision {} as of {} and revision {} as of \
-             {}; to verify only the states after this gap, add --timeline {}",
+        let text = format!(
+            "not archived: the states between revision {} as of {} and revision {} as of {}",
             before.revision,
             format_time(before.time_ms),
             after.revision,
             format_time(after.time_ms),
-            listing.name()
-        ))
+        );
+        Some(Gap { text, end_ms: after.time_ms })
     });
-    listings.iter().flat_map(super::list::gaps).chain(between).collect()
+    inside.chain(between).collect()
 }
 
 /// Replays the entries between the last two images, and compares the result with the second one.
