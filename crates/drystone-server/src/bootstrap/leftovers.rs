@@ -84,7 +84,8 @@ fn refuse(obstacle: Obstacle, config: &Config, owner: Identity) -> anyhow::Resul
     bail!(
         "part of this member's data is missing, and --auto-join will not discard the rest because \
          it may be the only copy: {reason}. If the WAL is missing, you can save the store with \
-         `drystone utl export --data-dir {} FILE`. If you do not need this data, {}",
+         `drystone utl export --allow-incomplete --data-dir {} FILE`. If you do not need this \
+         data, {}",
         config.data_dir.display(),
         commands(owner.member, config)
     )
@@ -119,8 +120,8 @@ pub(super) fn keep(layout: &Layout, owner: Identity, reason: &str) -> anyhow::Re
         tracing::warn!(
             kept = %kept.display(),
             "kept this member's old store because {reason}. You can read the old store with \
-             `drystone utl export --data-dir`. Delete the old store once you have confirmed that \
-             the cluster has your data"
+             `drystone utl export --allow-incomplete --data-dir`. Delete the old store once you \
+             have confirmed that the cluster has your data"
         );
     }
     Ok(())

@@ -66,8 +66,8 @@ impl Lost {
             Loss::Log => format!(
                 "found a store in {stores}, but its WAL is missing from {log}. Move the WAL back \
                  to its original location. If no other member has the data, save the store with \
-                 `drystone utl export --data-dir {data_dir} FILE` and restore from that file. To \
-                 discard the data of a single-member cluster and start empty, remove {}",
+                 `drystone utl export --allow-incomplete --data-dir {data_dir} FILE` and restore \
+                 from that file. To discard the data of a single-member cluster and start empty, remove {}",
                 layout.member().display()
             ),
             Loss::EndOfLog => format!(

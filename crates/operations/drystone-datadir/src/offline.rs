@@ -3,7 +3,7 @@
 use crate::layout::{Fingerprint, Layout, PinnedDir, StoredIdentity};
 use anyhow::{Context, bail, ensure};
 use drystone_backend::{Backend, Read};
-use drystone_machine::Membership;
+use drystone_machine::{Membership, decode_request};
 use drystone_member::start;
 use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, MemberId};
 use drystone_wal::{DirLock, Disk as _, Identity, ReadOnlyDisk, Reader, Recovered, Wal};
@@ -36,8 +36,8 @@ impl DataDir {
         if !dir.has_log() {
             bail!(
                 "there is no WAL in {}. If the WAL is in a different directory, specify it \
-                 with --wal-dir. If the WAL is lost, run `drystone utl export` to save the \
-                 data in the store",
+                 with --wal-dir. If the WAL is lost, run `drystone utl export \
+                 --allow-incomplete` to save the data in the store",
                 dir.log_path().display()
             );
         }
@@ -120,6 +120,14 @@ impl DataDir {
         self.unless_replaced(|| PinnedDir::open(&self.store_path()?))
     }
 
+    /// See [`remove_kept_files`](crate::etcd::remove_kept_files).
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn remove_etcd_files(&self, membership: &Membership) -> anyhow::Result<Option<String>> {
+        self.unless_replaced(|| crate::etcd::remove_kept_files(&self.layout, membership))
+    }
+
     /// Runs `read`, and fails if it may have seen other data than the locked one.
     fn unless_replaced<T>(&self, read: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
         let check = || {
@@ -186,7 +194,7 @@ impl DataDir {
         self.copy_acknowledged(to).map(|(store, _)| store)
     }
 
-    /// As [`DataDir::copy_state`]. Also returns the number of entries at the end of the log that were
+    /// As [`DataDir::copy_state`]. Also returns the number of writes at the end of the log that were
     /// left out: the cluster may have committed them, but this member does not know it. Without a
     /// log, the store is copied as it is.
     ///
@@ -223,7 +231,7 @@ impl DataDir {
         Ok((store, found.is_complete.then_some(left_out)))
     }
 
-    /// Returns the number of entries that are not known to be committed.
+    /// Returns the number of writes that are not known to be committed.
     fn apply_committed(&self, store: &Arc<dyn Backend>, log: &Recovered) -> anyhow::Result<usize> {
         let mut machine = start::open_machine(store.clone(), log)?;
         let mut rest = log.entries.as_slice();
@@ -237,7 +245,7 @@ impl DataDir {
             let committed = rest.partition_point(|entry| entry.index <= log.hard_state.commit);
             let (entries, later) = rest.split_at(committed.max(alone).min(ENTRIES_MAX));
             if entries.is_empty() {
-                return Ok(rest.len());
+                return Ok(rest.iter().filter(|entry| may_be_write(entry)).count());
             }
 
             assert!(is_alone || entries.len() <= committed, "only committed entries are applied");
@@ -245,6 +253,21 @@ impl DataDir {
             rest = later;
         }
     }
+}
+
+/// False for the entries that members propose among themselves, which change nothing that a snapshot restores. A
+/// cluster that is stopped member by member often leaves some of those uncommitted.
+fn may_be_write(entry: &Entry) -> bool {
+    if entry.kind != EntryKind::Normal || entry.data.is_empty() {
+        return false;
+    }
+    !decode_request(&entry.data).is_ok_and(|request| {
+        request.cluster_member_attr_set.is_some()
+            || request.cluster_version_set.is_some()
+            || request.lease_checkpoint.is_some()
+            || request.authenticate.is_some()
+            || request.auth_status.is_some()
+    })
 }
 
 /// The version that etcd's tools show for the data of a store; `None` before 3.6.

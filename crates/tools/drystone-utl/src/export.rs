@@ -32,6 +32,10 @@ pub(crate) struct Export {
     /// The member's --wal-dir, if it has one.
     #[arg(long, value_name = "DIR", requires = "data_dir")]
     wal_dir: Option<PathBuf>,
+    /// Write the snapshot even if it may lack acknowledged writes, as after a crash or the loss of
+    /// the WAL.
+    #[arg(long, requires = "data_dir", conflicts_with = "to_data_dir")]
+    allow_incomplete: bool,
     /// Export this native snapshot (from a server with --native-snapshot) instead of a data
     /// directory.
     #[arg(long, value_name = "FILE")]
@@ -60,7 +64,19 @@ pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
         (Some(data_dir), None) => {
             let dir = DataDir::open_even_without_log(data_dir, args.wal_dir.as_deref())?;
             let workspace = crate::offline::workspace(data_dir, folder)?;
-            let store = load(&dir, &workspace)?;
+            let (store, missing) = load(&dir, &workspace)?;
+
+            let last = store.applied().index;
+            match missing {
+                None => {}
+                Some(_) if args.allow_incomplete => {
+                    eprintln!("the snapshot ends at entry {last}; any later writes are missing");
+                }
+                Some(reason) => bail!(
+                    "the snapshot could lack acknowledged writes: {reason}. To export only the \
+                     data up to entry {last}, add --allow-incomplete"
+                ),
+            }
             save(&*store, path)
         }
         (None, Some(from)) => {
@@ -78,13 +94,18 @@ pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
     }
 }
 
-/// Copies the store and applies the log, or as much of a corrupted log as is usable.
-fn load(dir: &DataDir, workspace: &Workspace) -> anyhow::Result<Arc<dyn Backend>> {
+/// Copies the store and applies the log, or as much of a corrupted log as is usable. Also returns why acknowledged
+/// writes may be missing, if they may.
+fn load(
+    dir: &DataDir,
+    workspace: &Workspace,
+) -> anyhow::Result<(Arc<dyn Backend>, Option<String>)> {
     let bytes = crate::space::bytes_below(&dir.store_path()?);
     let copy = || dir.copy_acknowledged(&workspace.path("store"));
     let damage = match reading("loading the store", bytes, copy) {
-        Ok((store, left_out)) => {
-            return warn_of_missing_writes(dir, &*store, left_out).map(|()| store);
+        Ok((store, uncertain)) => {
+            let missing = missing_writes(dir, &*store, uncertain)?;
+            return Ok((store, missing));
         }
         Err(error) if matches!(error.downcast_ref(), Some(drystone_wal::Error::Corrupt { .. })) => {
             error
@@ -93,23 +114,20 @@ fn load(dir: &DataDir, workspace: &Workspace) -> anyhow::Result<Arc<dyn Backend>
     };
 
     let copy = || dir.copy_salvaged(&workspace.path("salvaged"));
-    let (store, left_out) = reading("reading the intact entries", bytes, copy)?;
-    match left_out {
-        Some(left_out) => {
+    let (store, uncertain) = reading("reading the intact entries", bytes, copy)?;
+    let missing = match uncertain {
+        Some(uncertain) => {
             eprintln!(
                 "warning: {damage}. The corrupted records are not needed to create the snapshot"
             );
-            warn_of_missing_writes(dir, &*store, left_out)?;
+            missing_writes(dir, &*store, uncertain)?
         }
         None if is_empty(&*store)? => bail!(
             "{damage}. No keys can be recovered from this data directory; restore a backup instead"
         ),
-        None => eprintln!(
-            "warning: {damage}. The snapshot ends at entry {}; any later writes are missing",
-            store.applied().index
-        ),
-    }
-    Ok(store)
+        None => Some(format!("{damage}. If another member has the data, use that member")),
+    };
+    Ok((store, missing))
 }
 
 fn to_data_dir(args: &Export, from: &Path, to: &Path) -> anyhow::Result<()> {
@@ -169,37 +187,35 @@ fn check_version(version: &str, target: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Says which acknowledged writes the snapshot may lack.
-fn warn_of_missing_writes(
+/// Why `store` may lack acknowledged writes, and how to get them. `uncertain` writes are in the log after it.
+fn missing_writes(
     dir: &DataDir,
     store: &dyn Backend,
-    left_out: usize,
-) -> anyhow::Result<()> {
-    let applied = store.applied().index;
+    uncertain: usize,
+) -> anyhow::Result<Option<String>> {
     if !dir.has_log() {
         let log = dir.log_path().display();
         // A store that was never flushed. A restored one has keys before its first entry.
-        if applied.0 == 0 && is_empty(store)? {
+        if store.applied().index.0 == 0 && is_empty(store)? {
             bail!(
                 "there is no WAL in {log} and the store is empty, so all of the data was in \
                  the WAL. If the WAL is in a different directory, specify it with --wal-dir"
             );
         }
-        eprintln!(
-            "warning: there is no WAL in {log}; if it is in a different directory, specify \
-             it with --wal-dir. The snapshot contains only the data in the store, up to \
-             entry {applied}. If the member was stopped cleanly, no data is missing. If it \
-             crashed, later writes are missing"
-        );
-    } else if left_out > 0 {
-        eprintln!(
-            "warning: the snapshot ends at entry {applied}. It leaves out {left_out} later \
-             entries because this member cannot tell whether they were committed. Those \
-             entries may contain acknowledged writes. To keep them, start a copy of the \
-             member with --force-new-cluster"
-        );
+        return Ok(Some(format!(
+            "there is no WAL in {log}, and the store lacks the last writes unless the member was \
+             stopped cleanly. If the WAL is in a different directory, specify it with --wal-dir"
+        )));
     }
-    Ok(())
+
+    Ok((uncertain > 0).then(|| {
+        format!(
+            "this member cannot tell whether the last writes in its WAL were committed (count: \
+             {uncertain}). If the cluster can regain its quorum, start the members and save a \
+             snapshot. If the other members are lost, start this member once with \
+             --force-new-cluster, which keeps those writes, then stop it and export again"
+        )
+    }))
 }
 
 fn is_empty(store: &dyn Backend) -> anyhow::Result<bool> {

@@ -41,7 +41,7 @@ fn a_running_member_is_replaced_with_one_command_through_its_own_endpoint() {
 
     site.ok("first; ctl member replace m1 -y --wait-timeout 1m");
     assert_eq!(site.ok("ctl member list").lines().filter(|line| before.contains(line)).count(), 2);
-    site.ok("ctl cluster status; drystone utl export --data-dir d1/member/replaced-* old.db");
+    site.ok("ctl cluster status; drystone utl export --allow-incomplete --data-dir d1/member/replaced-* old.db");
     site.assert_equal_hashes();
 }
 

@@ -21,10 +21,12 @@ impl Site {
         log
     }
 
-    /// Runs the export that `refusal` prints, into `s.db`. Returns its warnings.
+    /// Runs the export that `refusal` prints, into `s.db`, and then with the flag that its error names, if any.
+    /// Returns their messages.
     fn export_as_advised(&self, refusal: &str) -> String {
         let flags = between(refusal, "`drystone utl export", "FILE`");
-        self.shell(&format!("rm -f s.db; $DRYSTONE utl export {flags} s.db 2>&1"))
+        let export = format!("$DRYSTONE utl export {flags} s.db 2>&1");
+        self.shell(&format!("rm -f s.db; {export} || {export} --allow-incomplete"))
     }
 
     fn replace_log_as_advised(&self, refusal: &str) {
@@ -243,7 +245,7 @@ fn after_etcds_usual_reset_a_lone_member_starts_empty_or_from_its_store() {
 #[test]
 fn the_export_for_a_corrupted_log_has_the_writes_that_the_store_lacks() {
     for (corrupted, warning, color) in
-        [("saved", "are not needed", "newest"), ("second", "writes are missing", "first")]
+        [("saved", "are not needed", "newest"), ("second", "add --allow-incomplete", "first")]
     {
         let mut site = Site::new();
         let wal_dir = format!("--wal-dir={}", site.text("wal"));

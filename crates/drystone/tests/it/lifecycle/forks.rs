@@ -76,7 +76,7 @@ fn the_current_member_of_a_fork_is_neither_repaired_nor_replaced_from_the_copies
     site.is_advised(2, ALL, &[], FORKED);
     site.remove("m2/member/wal");
     site.is_advised(2, ALL, &["--auto-join"], FORKED);
-    assert_eq!(site.exported_keys("m2"), "2");
+    assert_eq!(site.exported_keys("m2", &["--allow-incomplete"]), "2");
 
     COPIED.iter().for_each(|n| site.kill(*n));
     site.copy("exported.db", "s.db");
@@ -100,7 +100,10 @@ fn auto_join_keeps_a_store_without_recorded_terms_and_a_log_without_its_store() 
     };
 
     let old = rejoin_without(&mut site, "store/terms.json wal");
-    assert_eq!(site.exported_keys(&format!("m2/member/replaced-{old}")), "1");
+    assert_eq!(
+        site.exported_keys(&format!("m2/member/replaced-{old}"), &["--allow-incomplete"]),
+        "1"
+    );
 
     let old = rejoin_without(&mut site, "identity.json store");
     site.shell(&format!("grep -q only-copy m2/member/wal/replaced-{old}/*.wal"));

@@ -36,13 +36,14 @@ impl Site {
     /// Stops a member, and counts the keys in its data directory.
     pub(super) fn stored_keys(&mut self, n: usize) -> String {
         self.terminate(n);
-        self.exported_keys(&format!("m{n}"))
+        self.exported_keys(&format!("m{n}"), &[])
     }
 
-    pub(super) fn exported_keys(&self, dir: &str) -> String {
+    pub(super) fn exported_keys(&self, dir: &str, flags: &[&str]) -> String {
         let (dir, file) = (self.text(dir), self.text("exported.db"));
-        run(&["utl", "export", "--data-dir", &dir, &file]).unwrap();
+        run(&[&["utl", "export", "--data-dir", &dir, &file], flags].concat()).unwrap();
         let status = run(&["utl", "snapshot", "status", &file, "-w", "fields"]).unwrap();
+        std::fs::remove_file(file).unwrap();
         status.lines().find_map(|line| line.strip_prefix("\"Keys\" : ")).unwrap().to_owned()
     }
 }
