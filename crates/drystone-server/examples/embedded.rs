@@ -18,7 +18,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         "--listen-peer-urls=http://127.0.0.1:0",
     ];
     let server = Server::builder(Settings::parse(flags, [])?).start().await?;
-    server.ready().await;
+    server.ready().await?;
 
     let config = Config::parse([format!("http://{}", server.client_addresses()[0])])?;
     let anonymous = Client::new(config.clone())?.kv();

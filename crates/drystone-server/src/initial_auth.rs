@@ -50,8 +50,13 @@ fn is_pending(auth: &Auth) -> bool {
         || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
 }
 
-/// Returns once the file is in force, or does not apply.
-pub(crate) async fn ensure(proposer: &Proposer, passwords: &Passwords, path: &str) {
+/// Returns once clients may be served: authentication is on, or an operator has turned it off. Otherwise returns why
+/// they may not. The member must have caught up, because its own data may be from before `auth enable`.
+pub(crate) async fn ensure(
+    proposer: &Proposer,
+    passwords: &Passwords,
+    path: &str,
+) -> Result<(), String> {
     let mut logged = String::new();
     while is_pending(&proposer.cluster.auth()) {
         let Err(error) = apply(proposer, passwords, path).await else { continue };
@@ -69,12 +74,31 @@ pub(crate) async fn ensure(proposer: &Proposer, passwords: &Passwords, path: &st
         }
     }
 
-    if !proposer.cluster.auth().is_enabled() {
-        tracing::warn!(
-            "authentication is disabled: ignoring --initial-auth-file because the cluster has had \
-             users before or was restored"
-        );
+    let auth = proposer.cluster.auth();
+    if auth.is_enabled() || auth.was_disabled() {
+        return Ok(());
     }
+
+    // The other members need a quorum to reach the same conclusion. Without one, they would wait and not say why.
+    if !proposer.cluster.is_only_voter() {
+        tokio::time::sleep(2 * proposer.cluster.config.election_timeout()).await;
+    }
+    Err(refusal(&auth, path))
+}
+
+fn refusal(auth: &Auth, path: &str) -> String {
+    let steps = match auth.user(ROOT) {
+        None => "`drystone ctl user add root`, `drystone ctl user grant-role root root` and ",
+        Some(root) if !root.has_role(ROOT) => "`drystone ctl user grant-role root root` and ",
+        Some(_) => "",
+    };
+    format!(
+        "refusing to serve clients without authentication: it is off, and --initial-auth-file \
+         {path} does not apply because the cluster has already had users or roles. To enable \
+         authentication, block your clients, start the members without the initial-auth-file \
+         setting, and run {steps}`drystone ctl auth enable`. To run without authentication, just \
+         remove that setting"
+    )
 }
 
 async fn apply(proposer: &Proposer, passwords: &Passwords, path: &str) -> anyhow::Result<()> {

@@ -12,7 +12,6 @@ use drystone_datadir::space::with_inode_advice;
 use drystone_go::process::{die_by, notify_ready};
 use drystone_go::signals::Signals;
 use drystone_logging as logging;
-use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -192,7 +191,10 @@ async fn run_until_stopped(
         signal = signals.next() => return Ok(StopReason::Signal(signal)),
     };
     let ended = tokio::select! {
-        never = notify_when_ready(&server) => match never {},
+        refusal = notify_when_ready(&server) => {
+            server.stop().await;
+            return Err(refusal);
+        }
         signal = signals.next() => {
             let name = if signal == SignalKind::terminate() { "terminated" } else { "interrupt" };
             tracing::info!(signal = name, "received signal; shutting down");
@@ -244,9 +246,11 @@ async fn start(settings: &Settings, peers: &Handle) -> anyhow::Result<Server> {
     Ok(start().await?)
 }
 
-/// Notifies the service manager, if there is one, once clients are served. Never returns.
-async fn notify_when_ready(server: &Server) -> Infallible {
-    server.ready().await;
+/// Notifies the service manager, if there is one, once clients are served. Returns only if they never will be.
+async fn notify_when_ready(server: &Server) -> anyhow::Error {
+    if let Err(refusal) = server.ready().await {
+        return refusal;
+    }
     notify_ready();
     std::future::pending().await
 }

@@ -2,6 +2,7 @@
 
 use super::Listener;
 use crate::http::Endpoint;
+use crate::initial_auth;
 use crate::integrity::start::Recheck;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
@@ -41,9 +42,12 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
             recheck.run(&services.reader).await;
         }
         crate::membership::version::decided(&services.proposer).await;
-        if let Some(path) = &initial_auth_file {
-            crate::initial_auth::ensure(&services.proposer, &services.authorizer.passwords, path)
-                .await;
+        if let Some(path) = &initial_auth_file
+            && let Err(reason) =
+                initial_auth::ensure(&services.proposer, &services.authorizer.passwords, path).await
+        {
+            services.cluster.lifecycle.refuse_clients(reason);
+            return true;
         }
         crate::membership::superseded::stop_if_superseded(&services.cluster).await
     };
@@ -61,7 +65,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
         }
     };
     tokio::select! {
-        is_superseded = prepared => if is_superseded { return },
+        is_barred = prepared => if is_barred { return },
         never = report_fork(&services.cluster, &mut serve) => match never {},
         never = log_waiting(&services.cluster) => match never {},
         _ = stop.changed() => return,

@@ -46,7 +46,7 @@ impl Member {
             "--election-timeout=50000".to_owned(),
         ];
         let server = Server::builder(Settings::parse(flags, []).unwrap()).start().await.unwrap();
-        server.ready().await;
+        server.ready().await.unwrap();
 
         let url = format!("http://{}", server.client_addresses()[0]);
         let endpoint = Channel::from_shared(url).unwrap().initial_stream_window_size(64 << 10);

@@ -201,7 +201,7 @@ async fn a_member_with_different_data_is_quarantined_and_the_others_continue() {
     // The quarantine outlasts a restart, and the member's hash raises no alarm after a compaction.
     c.stop().await;
     let c = Server::start(configs[2].clone()).await.unwrap();
-    c.ready().await;
+    c.ready().await.unwrap();
     let differs = connect(&c).await;
     let compaction = CompactionRequest { revision, physical: true };
     KvClient::new(sound.clone()).compact(compaction).await.unwrap();
@@ -259,7 +259,7 @@ async fn a_store_that_was_altered_is_found_although_the_others_have_compacted_si
     KvClient::new(sound).compact(compaction).await.unwrap();
     catch_up(&b).await;
     let c = Server::start(configs[2].clone()).await.unwrap();
-    c.ready().await;
+    c.ready().await.unwrap();
     let range = RangeRequest { key: "a".into(), ..Default::default() };
     let refused = KvClient::new(connect(&c).await).range(range).await.unwrap_err();
     assert_eq!(refused.message(), "etcdserver: corrupt cluster");
@@ -300,7 +300,7 @@ async fn a_leader_that_reads_a_damaged_block_is_quarantined_and_another_leads() 
     stop(servers).await;
     let servers = start(&configs).await;
     for server in &servers {
-        server.ready().await;
+        server.ready().await.unwrap();
     }
     let leader = eventually(|| async { servers.iter().position(Server::is_leader) }).await;
     damage_a_block(folders[leader].path());
@@ -323,7 +323,7 @@ async fn a_single_member_with_a_damaged_block_raises_an_alarm_and_its_start_says
     write(&connect(&server).await, "a", &large_value()).await;
     server.stop().await;
     let server = start().await.unwrap();
-    server.ready().await;
+    server.ready().await.unwrap();
     damage_a_block(folder.path());
     read_everything(&server).await;
     let alarm = eventually(|| async {

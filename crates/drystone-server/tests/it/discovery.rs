@@ -52,7 +52,7 @@ fn client_of(server: &Server) -> Client {
 /// all know each other's names.
 async fn check_one_cluster(servers: &[Server], names: &[&str]) {
     for server in servers {
-        tokio::time::timeout(PATIENCE, server.ready()).await.unwrap();
+        tokio::time::timeout(PATIENCE, server.ready()).await.unwrap().unwrap();
     }
     client_of(&servers[0]).put(put("a", "1")).await.unwrap();
     for server in servers {
@@ -102,7 +102,7 @@ async fn three_members_find_each_other_by_dns() {
 /// A server with a registry for a cluster of this size in its keys.
 async fn registry(folder: &TempDir, size: &str) -> Server {
     let server = Server::start(crate::config(folder.path())).await.unwrap();
-    tokio::time::timeout(PATIENCE, server.ready()).await.unwrap();
+    tokio::time::timeout(PATIENCE, server.ready()).await.unwrap().unwrap();
     announce(&client_of(&server), size).await;
     server
 }
@@ -178,7 +178,7 @@ async fn a_registry_with_tls_and_a_password_is_used() {
     );
     config.listen_client_urls = vec!["https://127.0.0.1:0".to_owned()];
     let registry = Server::start(config).await.unwrap();
-    tokio::time::timeout(PATIENCE, registry.ready()).await.unwrap();
+    tokio::time::timeout(PATIENCE, registry.ready()).await.unwrap().unwrap();
     let mut as_root = ClientConfig::parse([registry.client_addresses()[0].to_string()]).unwrap();
     as_root.tls = Some(TlsSettings { trusted_ca: Some(ca.clone()), ..TlsSettings::default() });
     let client = Client::new(as_root).unwrap();

@@ -168,7 +168,7 @@ async fn a_dropped_server_releases_its_data_directory() {
     let server = tokio::task::block_in_place(|| {
         drystone_process::awaited(|| restart().map_err(|error| format!("{error:#}")))
     });
-    server.ready().await;
+    server.ready().await.unwrap();
     server.stop().await;
 }
 

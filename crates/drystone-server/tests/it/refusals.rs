@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// Writes a key and stops the server. Returns how often the key was written before.
 async fn write_and_stop(started: anyhow::Result<Server>) -> i64 {
     let server = started.unwrap();
-    server.ready().await;
+    server.ready().await.unwrap();
     let endpoint = format!("http://{}", server.client_addresses()[0]);
     let request = PutRequest { prev_kv: true, ..put("a", "1") };
     let response = KvClient::connect(endpoint).await.unwrap().put(request).await.unwrap();

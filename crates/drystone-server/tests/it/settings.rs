@@ -1,6 +1,7 @@
 //! The flags that only `Settings` holds, on embedded servers.
 
 use super::{READY_MAX, eventually, put};
+use drystone_api::etcdserverpb::AuthRoleAddRequest;
 use drystone_client::Client;
 use drystone_process::free_ports;
 use drystone_server::{Server, Settings};
@@ -8,6 +9,13 @@ use std::path::Path;
 
 /// Returns the server and its client URL.
 async fn start(folder: &Path, name: &str, flags: &[String]) -> (Server, String) {
+    let (server, url) = launch(folder, name, flags).await;
+    tokio::time::timeout(READY_MAX, server.ready()).await.unwrap().unwrap();
+    (server, url)
+}
+
+/// [`start`], without waiting until the server is ready.
+async fn launch(folder: &Path, name: &str, flags: &[String]) -> (Server, String) {
     let ports = free_ports(2).unwrap();
     let [client, peer] = [0, 1].map(|n| format!("http://127.0.0.1:{}", ports[n]));
     let own = [
@@ -20,9 +28,7 @@ async fn start(folder: &Path, name: &str, flags: &[String]) -> (Server, String) 
         "--bcrypt-cost=4".to_owned(),
     ];
     let settings = Settings::parse(own.iter().chain(flags), []).unwrap();
-    let server = Server::builder(settings).start().await.unwrap();
-    tokio::time::timeout(READY_MAX, server.ready()).await.unwrap();
-    (server, client)
+    (Server::builder(settings).start().await.unwrap(), client)
 }
 
 fn connect(url: &str) -> Client {
@@ -40,6 +46,25 @@ async fn an_auth_file_turns_authentication_on() {
 
     let refused = connect(&url).put(put("k", "v")).await.unwrap_err();
     assert!(refused.to_string().contains("user name is empty"), "{refused}");
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_auth_file_that_does_not_apply_is_an_error_and_nobody_is_served() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, url) = start(folder.path(), "a", &[]).await;
+    connect(&url).role_add(AuthRoleAddRequest { name: "unused".into() }).await.unwrap();
+    server.stop().await;
+
+    let file = folder.path().join("auth.yaml");
+    std::fs::write(&file, "users:\n  root: {password: secret}\n").unwrap();
+    let (server, _) =
+        launch(folder.path(), "a", &[format!("--initial-auth-file={}", file.display())]).await;
+    let refusal = tokio::time::timeout(READY_MAX, server.ready()).await.unwrap().unwrap_err();
+    assert!(refusal.to_string().contains("without authentication"), "{refusal}");
+
+    let address = server.client_addresses()[0];
+    eventually(|| async { std::net::TcpStream::connect(address).err() }).await;
     server.stop().await;
 }
 

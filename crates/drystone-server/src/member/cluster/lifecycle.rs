@@ -11,6 +11,8 @@ pub(crate) struct Lifecycle {
     serves_only_status: AtomicBool,
     /// True once this member is published to the cluster and serves clients.
     pub(crate) ready: watch::Sender<bool>,
+    /// Why this member will never become ready.
+    refusal: watch::Sender<Option<String>>,
     /// True once `/readyz` has passed, after which missing peer connections no longer fail it.
     has_connected: AtomicBool,
     /// True once shutdown began: no new connections or long calls, open calls are still answered.
@@ -53,6 +55,23 @@ impl Lifecycle {
     pub(crate) fn become_ready(&self) {
         self.ready.send_replace(true);
         self.serves_only_status.store(false, Ordering::Release);
+    }
+
+    pub(crate) fn refuse_clients(&self, reason: String) {
+        self.refusal.send_replace(Some(reason));
+    }
+
+    /// Waits until this member serves clients, or has refused to.
+    pub(crate) async fn wait_until_ready(&self) -> anyhow::Result<()> {
+        let mut ready = self.ready.subscribe();
+        let mut refusal = self.refusal.subscribe();
+
+        // The senders are in `self`, so neither wait can fail.
+        tokio::select! {
+            _ = ready.wait_for(|is_ready| *is_ready) => {}
+            _ = refusal.wait_for(Option::is_some) => {}
+        }
+        self.refusal.borrow().clone().map_or(Ok(()), |reason| Err(anyhow::Error::msg(reason)))
     }
 
     pub(crate) fn refuse_proposals(&self) {

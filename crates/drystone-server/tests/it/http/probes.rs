@@ -93,7 +93,7 @@ async fn the_results_of_health_checks_are_counted() {
     let (server, channel) = start_as(config_with(folder.path(), &[PROBES])).await;
     let to = server.metrics_addresses()[0];
     // This port answers before the member is ready.
-    tokio::time::timeout(PATIENCE, server.ready()).await.unwrap();
+    tokio::time::timeout(PATIENCE, server.ready()).await.unwrap().unwrap();
     let seen = async || Scrape::parse(&get(to, "/metrics").await.body).unwrap();
     let before = seen().await;
     assert_eq!(before.value("etcd_server_health_success", &[]), Some(0.0));

@@ -53,7 +53,7 @@ async fn only_health_checks_compare_the_certificate_with_the_remote_address() {
     let mut config = config_with(data.path(), &flags);
     config.listen_client_urls = vec!["https://127.0.0.1:0".to_owned()];
     let server = Server::start(config).await.unwrap();
-    server.ready().await;
+    server.ready().await.unwrap();
     let (probes, clients) = (server.metrics_addresses()[0], server.client_addresses()[0]);
     for name in ["near", "anywhere"] {
         let answer = livez(&files, probes, name).await.unwrap();

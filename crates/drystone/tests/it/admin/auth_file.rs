@@ -1,0 +1,105 @@
+//! Members with `--initial-auth-file` on data to which the file does not apply.
+
+use super::Site;
+
+const WITHOUT_FILE: &str = "--initial-auth-file=";
+const ADD_ROOT: &str = "ctl user add root:pw; ctl user grant-role root root";
+
+impl Site {
+    /// Checks that member `n` exits without having served clients, and returns its last error.
+    fn auth_refusal(&mut self, n: u8) -> String {
+        let mut member = self.running.remove(&n).unwrap();
+        assert_eq!(member.wait_for_end().code(), Some(1));
+
+        let log = member.log();
+        let last_start = log.rsplit("Running: ").next().unwrap();
+        assert!(!last_start.contains("ready to serve"), "{last_start}");
+        let refusal = last_start.lines().find(|it| it.contains("without authentication"));
+        refusal.unwrap_or_else(|| panic!("{last_start}")).to_owned()
+    }
+
+    /// Kills the members, and replaces their data with `s.db`.
+    fn restore_offline(&mut self, members: u8) {
+        self.running.clear();
+        for n in 1..=members {
+            self.ok(&format!(
+                r#"setting() {{ sed -n "s/^$1: //p" drystone-cluster/m{n}/drystone.yaml | tr -d '"'; }}
+                rm -r d{n}; drystone utl snapshot restore s.db --name m{n} --data-dir d{n} \
+                --initial-cluster "$(setting initial-cluster)" \
+                --initial-advertise-peer-urls "$(setting initial-advertise-peer-urls)""#
+            ));
+        }
+    }
+
+    fn restart_with_file(&mut self) {
+        self.kill(1);
+        self.start(1, "");
+    }
+
+    fn assert_strangers_are_denied(&self) {
+        self.fails("drystone init --client stranger; as stranger; ctl get k", "permission denied");
+    }
+}
+
+#[test]
+fn restored_members_exit_and_the_advice_enables_authentication() {
+    let mut site = Site::started(3, WITHOUT_FILE);
+    site.ok("ctl put k v; ctl role add unused; first; ctl get k; ctl snapshot save s.db");
+    site.restore_offline(3);
+    (1..=3).for_each(|n| site.start(n, ""));
+    let refusals = [1, 2, 3].map(|n| site.auth_refusal(n));
+
+    // The third member misses all of this, so its own data still calls for a refusal.
+    (1..=2).for_each(|n| site.start(n, WITHOUT_FILE));
+    site.wait_for_voters(2);
+    let commands = Vec::from_iter(refusals[0].split('`').skip(1).step_by(2));
+    assert_eq!(commands.len(), 3, "{commands:?}");
+    site.ok(&format!(
+        "echo pw | {} --interactive=false; {}",
+        commands[0],
+        commands[1..].join("; ")
+    ));
+
+    site.start(3, "");
+    site.wait_for_voters(3);
+    site.assert_strangers_are_denied();
+    assert_eq!(site.contents(), "k v");
+}
+
+#[test]
+fn a_root_user_does_not_stand_in_for_auth_disable_even_after_a_restore() {
+    let mut site = Site::started(1, WITHOUT_FILE);
+    site.ok(&format!("{ADD_ROOT}; ctl put k v; ctl snapshot save s.db"));
+    site.restart_with_file();
+    assert!(site.auth_refusal(1).contains("and run `drystone ctl auth enable`"));
+
+    site.restore_offline(1);
+    site.start(1, "");
+    site.auth_refusal(1);
+
+    // The manual's way to the same keys, which serves nobody without authentication.
+    site.ok("rm -r d1");
+    site.start(1, "");
+    site.wait_for_voters(1);
+    site.ok("ctl cluster restore -y --keep-users s.db");
+    site.assert_strangers_are_denied();
+    assert_eq!(site.contents(), "k v");
+}
+
+#[test]
+fn auth_disable_counts_without_root_and_across_restores() {
+    let mut site = Site::started(1, WITHOUT_FILE);
+    site.ok(&format!("ctl put k v; ctl snapshot save open.db; {ADD_ROOT}; ctl auth enable"));
+    site.ok("ctl auth disable; ctl user delete root; ctl snapshot save s.db");
+    site.restart_with_file();
+    site.wait_for_voters(1);
+
+    site.restore_offline(1);
+    site.start(1, "");
+    site.wait_for_voters(1);
+
+    site.ok("ctl cluster restore -y open.db");
+    site.restart_with_file();
+    site.wait_for_voters(1);
+    assert!(site.ok("ctl auth status").contains("Status: false"));
+}
