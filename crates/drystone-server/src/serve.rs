@@ -362,9 +362,12 @@ impl Server {
 
     /// Returns when the member is published to the cluster and is serving clients. Never returns
     /// without a quorum.
-    pub async fn ready(&self) {
-        // The sender lives in what this server holds.
-        let _ = self.services.cluster.lifecycle.ready.subscribe().wait_for(|ready| *ready).await;
+    ///
+    /// # Errors
+    /// When the member will not serve clients, because authentication is off although it has an
+    /// `--initial-auth-file`. Stop the server then.
+    pub async fn ready(&self) -> anyhow::Result<()> {
+        self.services.cluster.lifecycle.wait_until_ready().await
     }
 
     /// Returns when this member has been removed from its cluster. It waits briefly first, so that

@@ -271,7 +271,7 @@ fn auto_join_keeps_a_store_if_the_others_have_founded_the_cluster_again() {
     [0, 1].into_iter().for_each(|n| site.start(n, ALL, &["--auto-join"]));
     assert_eq!(site.ask(0, "get old"), "");
     site.is_advised(2, ALL, &["--auto-join"], "drystone utl export");
-    assert_eq!(site.exported_keys("m2"), "1");
+    assert_eq!(site.exported_keys("m2", &["--allow-incomplete"]), "1");
 }
 
 #[test]
@@ -294,7 +294,10 @@ fn auto_join_keeps_a_store_unless_the_others_have_shown_its_history() {
     let (old, _) = site.entry(0, 2).unwrap();
     site.start(2, ALL, &["--auto-join"]);
     assert_eq!(site.ask(2, "get old"), "");
-    assert_eq!(site.exported_keys(&format!("m2/member/replaced-{old}")), "1");
+    assert_eq!(
+        site.exported_keys(&format!("m2/member/replaced-{old}"), &["--allow-incomplete"]),
+        "1"
+    );
 }
 
 #[test]
@@ -334,10 +337,34 @@ fn an_export_has_the_last_write_after_a_crash_and_the_store_after_the_loss_of_th
     site.remove("wal");
     site.is_advised(0, &[0], &[&wal_dir], "drystone utl export");
     let (status, errors) = export(&site.text("store.db"), &[]);
-    assert!(
-        status.contains("\"Keys\" : 2\n") && errors.contains("only the data in the store"),
-        "{status}{errors}"
-    );
+    assert!(status.is_empty() && errors.contains("add --allow-incomplete"), "{errors}");
+    let (status, errors) = export(&site.text("store.db"), &["--allow-incomplete"]);
+    assert!(status.contains("\"Keys\" : 2\n"), "{status}{errors}");
+}
+
+#[test]
+fn an_export_that_could_lack_an_acknowledged_write_fails_and_its_advice_keeps_the_write() {
+    let mut site = Site::started(&[0, 1], &[]);
+    site.ask(0, "put old v");
+    site.ask(1, "get old");
+    site.terminate_all(&[0, 1]);
+    assert_eq!(site.exported_keys("m0", &[]), "1");
+
+    // Both members have synced this write, and neither has had a reason to sync its commit index.
+    [0, 1].into_iter().for_each(|n| site.start(n, &[0, 1], &[]));
+    site.ask(0, "put last v");
+    site.signal(Signal::STOP, &[0, 1]);
+    [0, 1].into_iter().for_each(|n| site.kill(n));
+
+    let refusal =
+        run(&["utl", "export", "--data-dir", &site.text("m0"), &site.text("s.db")]).unwrap_err();
+    assert!(refusal.contains(FORCE) && refusal.contains("--allow-incomplete"), "{refusal}");
+    assert!(!site.path("s.db").exists());
+    assert_eq!(site.exported_keys("m0", &["--allow-incomplete"]), "1");
+
+    site.start(0, &[0, 1], &[FORCE]);
+    site.ask(0, "get last");
+    assert_eq!(site.stored_keys(0), "2");
 }
 
 #[test]
@@ -422,7 +449,7 @@ fn a_start_with_a_damaged_log_says_what_to_do_and_that_works() {
         assert!(log.contains(part), "{log}");
     }
     site.remove("m0/member/wal");
-    run(&["utl", "export", "--data-dir", &site.text("m0"), &site.text("s.db")]).unwrap();
+    site.shell("$DRYSTONE utl export --allow-incomplete --data-dir m0 s.db");
     site.remove("m0");
     let snapshot = site.text("s.db");
     restore(&mut site, &["snapshot", "restore", &snapshot]);
