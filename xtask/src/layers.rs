@@ -53,6 +53,7 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     ),
     (0, "common types", &["drystone-types", "drystone-api", "drystone-metrics", "drystone-probe"]),
     (0, "network", &["drystone-net"]),
+    (0, "YAML", &["drystone-yaml"]),
     // Outside `crates/`.
     (
         10,
@@ -98,6 +99,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("librocksdb-sys", &["drystone-rocks"]),
     ("raft", &["drystone-raft"]),
     ("protobuf", &[]),
+    ("libyaml-rs", &["drystone-yaml"]),
     ("rustls", &["drystone-tls"]),
     ("tokio-rustls", &["drystone-tls"]),
     ("rcgen", &["drystone-init", "drystone-tls"]),

@@ -195,7 +195,7 @@ mod tests {
             ("roles:\n  r:\n    read: /a/, /b/", "line 3: put a list in brackets"),
             ("tenants:\n  shop:", "line 2: this tenant needs a quota"),
             ("users:\n\u{a0} root:", "line 2: replace the invisible"),
-            ("[[[[[[[[[[[[]]]]]]]]]]]]", "line 1: values are nested"),
+            (&"[".repeat(200), "line 1: values are nested"),
         ] {
             let found = parse(text).unwrap_err();
             assert!(found.starts_with(error), "{found}");

@@ -1,16 +1,10 @@
-//! Reads a YAML file into values, with plain scalars interpreted as by etcd's YAML library.
-//!
-//! `saphyr-parser` parses the syntax. The values are built here from its events, with limits on
-//! nesting and on the number of values, because aliases can make a small file expand without bound.
+//! The values of a configuration file, with plain scalars interpreted as by etcd's YAML library.
 
-use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Tag};
+use drystone_yaml::{Error, Value};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
-/// Maximum nesting depth. etcd's file has four levels.
-const DEPTH_MAX: usize = 32;
-/// Maximum number of values in a file, including those repeated by aliases.
-const NODES_MAX: usize = 10_000;
+/// The prefix of the tags that are written as `!!str`.
+const CORE_TAGS: &str = "tag:yaml.org,2002:";
 
 /// A value of the file.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,16 +24,8 @@ pub(super) enum Node {
 pub(super) struct Key {
     pub(super) text: String,
     pub(super) line: usize,
-}
-
-impl Node {
-    fn count(&self) -> usize {
-        match self {
-            Self::List(items) => items.iter().map(Self::count).sum::<usize>() + 1,
-            Self::Map(items) => items.iter().map(|(_, node)| node.count()).sum::<usize>() + 1,
-            Self::Null | Self::Bool(_) | Self::Number(_) | Self::Text(_) => 1,
-        }
-    }
+    /// Whether the value has an anchor, and so is meant to be used elsewhere.
+    pub(super) is_template: bool,
 }
 
 /// The first character outside comments that looks like a space or like nothing, but is text for
@@ -56,142 +42,40 @@ pub(super) fn false_space(text: &str) -> Option<(usize, char)> {
     })
 }
 
-/// Reads the first document of a file; an empty file is null.
-///
-/// # Errors
-/// The line of the syntax error, and the reason.
-pub(super) fn read(text: &str) -> Result<Node, String> {
-    let mut reader =
-        Reader { events: Parser::new_from_str(text), line: 0, nodes: 0, anchors: BTreeMap::new() };
-    loop {
-        match reader.next()? {
-            Event::StreamStart | Event::DocumentStart(_) | Event::Nothing => {}
-            Event::StreamEnd | Event::DocumentEnd => return Ok(Node::Null),
-            event => return reader.node(event, 0),
+/// The documents of a file. An empty file has none.
+pub(super) fn documents(text: &str) -> impl Iterator<Item = Result<(usize, Node), Error>> {
+    drystone_yaml::documents(text).map(|root| root.and_then(|it| Ok((it.line, interpret(it)?))))
+}
+
+fn interpret(node: drystone_yaml::Node) -> Result<Node, Error> {
+    let tag = node.tag.as_deref().map(|tag| tag.strip_prefix(CORE_TAGS));
+    match (node.value, tag) {
+        (Value::List(items), _) => {
+            items.into_iter().map(interpret).collect::<Result<_, _>>().map(Node::List)
         }
+        (Value::Map(entries), _) => {
+            entries.into_iter().map(entry).collect::<Result<_, _>>().map(Node::Map)
+        }
+        (Value::Plain(text), None) => Ok(resolve(&text)),
+        (Value::Plain(text) | Value::Quoted(text), None | Some(Some("str"))) => {
+            Ok(Node::Text(text))
+        }
+        (
+            Value::Plain(text) | Value::Quoted(text),
+            Some(Some("int" | "float" | "bool" | "null")),
+        ) => Ok(resolve(&text)),
+        // The tag may be a password that lacks its quotes.
+        _ => Err(Error::new(
+            node.line,
+            "this tag is not supported; put a value that starts with ! in quotes",
+        )),
     }
 }
 
-/// The line of the first value or error after the first document.
-pub(super) fn later_document(text: &str) -> Option<usize> {
-    let events = Parser::new_from_str(text);
-    let mut rest = events.skip_while(|it| !matches!(it, Ok((Event::DocumentEnd, _)) | Err(_)));
-    rest.find_map(|event| match event {
-        Ok((Event::Scalar(text, ..), span)) if resolve(&text) != Node::Null => {
-            Some(span.start.line())
-        }
-        Ok(_) => None,
-        Err(error) => Some(error.marker().line()),
-    })
-}
-
-/// The line and the reason, without the character that one reason quotes: it may begin a password.
-pub(super) fn syntax_error(error: &ScanError) -> String {
-    let reason = if error.info().starts_with("unexpected character") {
-        "unexpected character; put the value in quotes"
-    } else {
-        error.info()
-    };
-    format!("line {}: {reason}", error.marker().line())
-}
-
-struct Reader<'a, P: Iterator<Item = Result<(Event<'a>, saphyr_parser::Span), ScanError>>> {
-    events: P,
-    line: usize,
-    nodes: usize,
-    anchors: BTreeMap<usize, Node>,
-}
-
-impl<'a, P: Iterator<Item = Result<(Event<'a>, saphyr_parser::Span), ScanError>>> Reader<'a, P> {
-    fn next(&mut self) -> Result<Event<'a>, String> {
-        match self.events.next() {
-            Some(Ok((event, span))) => {
-                self.line = span.start.line();
-                Ok(event)
-            }
-            Some(Err(error)) => Err(syntax_error(&error)),
-            None => Ok(Event::StreamEnd),
-        }
-    }
-
-    fn fail<T>(&self, reason: &str) -> Result<T, String> {
-        Err(format!("line {}: {reason}", self.line))
-    }
-
-    fn spend(&mut self, nodes: usize) -> Result<(), String> {
-        self.nodes = self.nodes.saturating_add(nodes);
-        if self.nodes > NODES_MAX {
-            return self.fail("the document contains too many values");
-        }
-        Ok(())
-    }
-
-    fn node(&mut self, event: Event<'a>, depth: usize) -> Result<Node, String> {
-        if depth > DEPTH_MAX {
-            return self.fail("values are nested too deeply");
-        }
-        self.spend(1)?;
-        let (node, anchor) = match event {
-            Event::Scalar(text, style, anchor, tag) => {
-                (self.scalar(&text, style, tag.as_deref())?, anchor)
-            }
-            Event::SequenceStart(anchor, _) => (self.list(depth)?, anchor),
-            Event::MappingStart(anchor, _) => (self.map(depth)?, anchor),
-            Event::Alias(anchor) => {
-                let Some(node) = self.anchors.get(&anchor).cloned() else {
-                    return self.fail("unknown anchor referenced");
-                };
-                self.spend(node.count())?;
-                (node, 0)
-            }
-            _ => return self.fail("a value is missing"),
-        };
-        if anchor > 0 {
-            self.spend(node.count())?;
-            self.anchors.insert(anchor, node.clone());
-        }
-        Ok(node)
-    }
-
-    fn list(&mut self, depth: usize) -> Result<Node, String> {
-        let mut items = Vec::new();
-        loop {
-            match self.next()? {
-                Event::SequenceEnd => return Ok(Node::List(items)),
-                event => items.push(self.node(event, depth + 1)?),
-            }
-        }
-    }
-
-    fn map(&mut self, depth: usize) -> Result<Node, String> {
-        let mut items = Vec::new();
-        loop {
-            let key = match self.next()? {
-                Event::MappingEnd => return Ok(Node::Map(items)),
-                Event::Scalar(text, _, _, _) if text == "<<" => {
-                    return self
-                        .fail("merge keys (<<) are not supported; list each key explicitly");
-                }
-                Event::Scalar(text, _, _, _) => Key { text: text.into_owned(), line: self.line },
-                _ => return self.fail("a key must be a scalar"),
-            };
-            let event = self.next()?;
-            items.push((key, self.node(event, depth + 1)?));
-        }
-    }
-
-    fn scalar(&self, text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Node, String> {
-        let tag = tag.map(|tag| (tag.is_yaml_core_schema(), tag.suffix.as_str()));
-        match tag {
-            None if style == ScalarStyle::Plain => Ok(resolve(text)),
-            None | Some((true, "str")) => Ok(Node::Text(text.to_owned())),
-            Some((true, "int" | "float" | "bool" | "null")) => Ok(resolve(text)),
-            // The tag may be a password that lacks its quotes.
-            Some(_) => {
-                self.fail("this tag is not supported; put a value that starts with ! in quotes")
-            }
-        }
-    }
+fn entry((key, value): (drystone_yaml::Node, drystone_yaml::Node)) -> Result<(Key, Node), Error> {
+    let text = key.text().ok_or_else(|| Error::new(key.line, "a key must be a scalar"))?;
+    let key = Key { text: text.to_owned(), line: key.line, is_template: value.is_anchored };
+    Ok((key, interpret(value)?))
 }
 
 /// Interprets a plain scalar. This is YAML 1.1, as in etcd: `yes` and `on` are true.
@@ -227,7 +111,10 @@ fn resolve(text: &str) -> Node {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proptest::prelude::*;
+
+    fn read(text: &str) -> Result<Node, String> {
+        documents(text).next().unwrap().map(|(_, node)| node).map_err(|error| error.to_string())
+    }
 
     fn map(text: &str) -> Vec<(String, Node)> {
         match read(text) {
@@ -256,7 +143,6 @@ mod tests {
         ] {
             assert_eq!(map(&format!("key: {text}")), [("key".to_owned(), node)], "{text}");
         }
-        assert_eq!(read("# nothing\n"), Ok(Node::Null));
         assert_eq!(map("a: &x [1]\nb: *x")[1].1, Node::List(vec![Node::Number("1".to_owned())]));
     }
 
@@ -265,30 +151,6 @@ mod tests {
         for text in ["a: 1\nb: [", "a: b: c", "a: \"x", "? [a]\n: b", "<<: 1", "a: !!binary x"] {
             let error = read(text).unwrap_err();
             assert!(error.starts_with("line "), "{text}: {error}");
-        }
-    }
-
-    #[test]
-    fn depth_and_aliases_are_bounded() {
-        assert!(read(&"[".repeat(5_000)).is_err());
-        assert!(read(&"{a: ".repeat(5_000)).is_err());
-        let mut bomb = String::from("a0: &a0 [x,x,x,x,x,x,x,x,x,x]\n");
-        for level in 1..30 {
-            let below = format!("*a{},", level - 1).repeat(10);
-            bomb.push_str(&format!("a{level}: &a{level} [{below}]\n"));
-        }
-        assert!(read(&bomb).unwrap_err().ends_with("too many values"));
-    }
-
-    proptest! {
-        #[test]
-        fn no_text_makes_it_panic(text in "[-a:\\[\\]{},&*!|>'\"#%?~ \t\n0-9.]{0,200}") {
-            let _ = read(&text);
-        }
-
-        #[test]
-        fn no_characters_make_it_panic(text in "\\PC{0,100}") {
-            let _ = read(&text);
         }
     }
 }

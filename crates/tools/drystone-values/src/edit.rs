@@ -122,6 +122,6 @@ fn check_json(value: &[u8]) -> Result<(), String> {
 }
 
 fn check_yaml(value: &[u8]) -> Result<(), String> {
-    let mut events = saphyr_parser::Parser::new_from_str(text(value)?);
-    events.try_for_each(|event| event.map(drop).map_err(|error| error.to_string()))
+    let mut documents = drystone_yaml::documents(text(value)?);
+    documents.try_for_each(|document| document.map(drop).map_err(|error| error.to_string()))
 }

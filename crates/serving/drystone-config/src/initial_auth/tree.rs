@@ -1,9 +1,7 @@
 //! YAML in which every value knows its line, and stays text: the password `0123` is not a number.
 
-use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
+use drystone_yaml::Value;
 use std::collections::BTreeSet;
-
-const DEPTH_MAX: usize = 8;
 
 /// A text in the file.
 #[derive(Clone, PartialEq, Eq)]
@@ -60,11 +58,12 @@ impl Node {
 }
 
 pub(super) fn parse(text: &str) -> Result<Node, String> {
-    let mut events = Parser::new_from_str(text);
-    let root = next_node(&mut events, 0)?.unwrap_or(Node::Null);
+    let mut documents =
+        drystone_yaml::documents(text).map(|root| convert(root.map_err(|it| it.to_string())?));
+    let root = documents.next().transpose()?.unwrap_or(Node::Null);
 
-    while let Some(more) = next_node(&mut events, 0)? {
-        if !matches!(more, Node::Null) {
+    for more in documents {
+        if !matches!(more?, Node::Null) {
             return Err("the file contains several YAML documents; remove the `---` between them"
                 .to_owned());
         }
@@ -72,54 +71,35 @@ pub(super) fn parse(text: &str) -> Result<Node, String> {
     Ok(root)
 }
 
-/// `None` at the end of a list, a map or the file.
-fn next_node<'a>(
-    events: &mut Parser<'a, StrInput<'a>>,
-    depth: usize,
-) -> Result<Option<Node>, String> {
-    while let Some(event) = events.next() {
-        let (event, span) = event.map_err(|error| crate::yaml::syntax_error(&error))?;
-        let line = span.start.line();
-        if depth > DEPTH_MAX {
-            return Err(format!("line {line}: values are nested too deeply"));
+fn convert(node: drystone_yaml::Node) -> Result<Node, String> {
+    let line = node.line;
+    match node.value {
+        Value::List(items) => {
+            items.into_iter().map(convert).collect::<Result<_, _>>().map(Node::List)
         }
-        let mut children = || {
-            std::iter::from_fn(|| next_node(events, depth + 1).transpose())
-                .collect::<Result<Vec<_>, _>>()
-        };
-
-        return Ok(Some(match event {
-            Event::Scalar(text, ScalarStyle::Plain, ..) if matches!(&*text, "" | "~" | "null") => {
-                Node::Null
-            }
-            Event::Scalar(text, _, 0, None) => Node::Text(Text { text: text.into_owned(), line }),
-            Event::Scalar(..) | Event::Alias(_) => {
-                return Err(format!(
-                    "line {line}: a value that starts with *, & or ! must be in quotes"
-                ));
-            }
-            Event::SequenceStart(..) => Node::List(children()?),
-            Event::MappingStart(..) => into_map(children()?, line)?,
-            Event::SequenceEnd | Event::MappingEnd | Event::StreamEnd => break,
-            _ => continue,
-        }));
+        Value::Map(entries) => into_map(entries),
+        Value::Plain(text) if matches!(&*text, "" | "~" | "null") => Ok(Node::Null),
+        // YAML would silently drop the first word of such a password.
+        _ if node.is_anchored || node.tag.is_some() => {
+            Err(format!("line {line}: a value that starts with *, & or ! must be in quotes"))
+        }
+        Value::Plain(text) | Value::Quoted(text) => Ok(Node::Text(Text { text, line })),
     }
-    Ok(None)
 }
 
-fn into_map(children: Vec<Node>, line: usize) -> Result<Node, String> {
+fn into_map(pairs: Vec<(drystone_yaml::Node, drystone_yaml::Node)>) -> Result<Node, String> {
     let mut entries = Vec::new();
     let mut seen = BTreeSet::new();
-    let mut children = children.into_iter();
 
-    while let Some((key, value)) = children.next().zip(children.next()) {
-        let Node::Text(key) = key else {
-            return Err(format!("line {line}: an entry in this block has no name"));
+    for (key, value) in pairs {
+        let line = key.line;
+        let Node::Text(key) = convert(key)? else {
+            return Err(format!("line {line}: this entry has no name"));
         };
         if !seen.insert(key.text.clone()) {
             return Err(key.error("this name is listed twice"));
         }
-        entries.push((key, value));
+        entries.push((key, convert(value)?));
     }
     Ok(Node::Map(entries))
 }

@@ -2,8 +2,8 @@
 
 use crate::support::{STORED, field, hidden, object, pair, path, stored};
 use drystone_values::{Secrets, decode};
+use drystone_yaml::Node;
 use proptest::prelude::*;
-use saphyr_parser::{Event, Parser};
 
 #[test]
 fn stored_objects_read_as_expected() {
@@ -43,6 +43,11 @@ fn strings_that_look_like_other_types_are_quoted() {
     }
 }
 
+fn scalars(node: &Node) -> Vec<&str> {
+    let below = node.entries().iter().flat_map(|(key, value)| [key, value]).flat_map(scalars);
+    node.text().into_iter().chain(below).collect()
+}
+
 proptest! {
     #[test]
     fn a_yaml_parser_reads_the_same_strings(
@@ -51,12 +56,7 @@ proptest! {
     ) {
         let stored = object("ConfigMap", field(2, pair(&key, &value)));
         let text = decode(b"", &stored, Secrets::Shown).text;
-        let scalars: Vec<_> = Parser::new_from_str(&text)
-            .filter_map(|event| match event.unwrap().0 {
-                Event::Scalar(text, ..) => Some(text),
-                _ => None,
-            })
-            .collect();
-        prop_assert_eq!(scalars, ["apiVersion", "v1", "data", &key, &value, "kind", "ConfigMap"]);
+        let root = drystone_yaml::documents(&text).next().unwrap().unwrap();
+        prop_assert_eq!(scalars(&root), ["apiVersion", "v1", "data", &key, &value, "kind", "ConfigMap"]);
     }
 }
