@@ -34,7 +34,7 @@ pub enum JwtError {
         /// The algorithm's name.
         algorithm: &'static str,
         /// What is wrong.
-        reason: &'static str,
+        reason: String,
     },
     /// The public key does not belong to the private key.
     #[error("pub-key does not match priv-key")]

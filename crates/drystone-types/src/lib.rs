@@ -35,6 +35,8 @@ pub mod kubernetes;
 #[doc(hidden)]
 pub mod lease_rule;
 mod log;
+#[cfg(feature = "pem")]
+pub mod pem;
 mod priority;
 mod quota;
 mod range;

@@ -1,4 +1,4 @@
-//! Text: the encodings of files, as editors and shells save them, and errors on one line.
+//! Text: the encodings of files, errors on one line, and names that are safe in a terminal or a shell.
 
 /// An error and its sources, on one line.
 #[must_use]
@@ -104,6 +104,38 @@ pub fn escape(bytes: &[u8]) -> String {
     out
 }
 
+/// A message that contains names, with `\xNN` for whatever would break the line or control a terminal.
+/// Unlike [`escape`], it leaves backslashes alone, so that escaped parts stay as they are.
+#[must_use]
+pub fn one_line(message: &str) -> String {
+    let shown = |letter: char| {
+        let text = letter.to_string();
+        if is_printable(letter) { text } else { hex(text.as_bytes()) }
+    };
+    message.chars().map(shown).collect()
+}
+
+/// A name, key or path as one word of a shell command. Use it in every command that a message
+/// suggests.
+#[must_use]
+pub fn shell_word(word: impl AsRef<[u8]>) -> String {
+    let bytes = word.as_ref();
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:,@+".contains(byte);
+    match escape(bytes) {
+        text if !bytes.is_empty() && bytes.iter().all(is_plain) => text,
+        text if text.replace(r"\\", r"\").as_bytes() == bytes => {
+            format!("'{}'", String::from_utf8_lossy(bytes).replace('\'', r"'\''"))
+        }
+        text => format!("$'{}'", text.replace('\'', r"\'")),
+    }
+}
+
+/// [`shell_word`] for a path.
+#[must_use]
+pub fn shell_path(path: impl AsRef<std::path::Path>) -> String {
+    shell_word(path.as_ref().as_os_str().as_encoded_bytes())
+}
+
 /// Whether a character is visible, or is the space. This is Go's `unicode.IsPrint`.
 #[doc(hidden)]
 #[must_use]
@@ -137,6 +169,15 @@ mod tests {
             for bytes in [text.as_bytes(), marked.as_bytes(), &little, &big] {
                 assert_eq!(decode(bytes).as_deref(), Ok(text), "{bytes:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_shell_reads_the_same_bytes() {
+        for word in [&b""[..], b"/a/*", b"it's $HOME `x`", b"a\\b", b"\xff'\n\\1", b"~", b"=a"] {
+            let script = format!("printf '<%s>' {}", shell_word(word));
+            let output = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
+            assert_eq!(output.stdout, [b"<", word, b">"].concat());
         }
     }
 

@@ -2,19 +2,23 @@
 
 use super::JwtError;
 use drystone_types::auth::Algorithm;
+use drystone_types::pem::{self, PrivateKeyDer};
 use p256::pkcs8::spki::SubjectPublicKeyInfoRef;
 use p256::pkcs8::{DecodePrivateKey, DecodePublicKey};
 use ring::signature::{
     self, Ed25519KeyPair, KeyPair, RsaEncoding, RsaKeyPair, RsaParameters, UnparsedPublicKey,
 };
 use ring::{hmac, rand::SystemRandom};
+use std::fmt::Display;
+use x509_parser::prelude::FromDer;
+use x509_parser::public_key::RSAPublicKey;
 
 pub(super) fn is_hmac(algorithm: Algorithm) -> bool {
     matches!(algorithm, Algorithm::Hs256 | Algorithm::Hs384 | Algorithm::Hs512)
 }
 
-fn bad_key(algorithm: Algorithm, place: &'static str, reason: &'static str) -> JwtError {
-    JwtError::Key { place, algorithm: algorithm.name(), reason }
+fn bad_key(algorithm: Algorithm, place: &'static str, reason: impl Display) -> JwtError {
+    JwtError::Key { place, algorithm: algorithm.name(), reason: reason.to_string() }
 }
 
 fn hmac_of(algorithm: Algorithm) -> hmac::Algorithm {
@@ -39,8 +43,6 @@ fn rsa_of(algorithm: Algorithm) -> (&'static dyn RsaEncoding, &'static RsaParame
 
 const PRIVATE: &str = "priv-key";
 const PUBLIC: &str = "pub-key";
-/// The PEM label of a certificate.
-const CERTIFICATE: &str = "CERTIFICATE";
 /// Object identifiers of keys (RFC 8017, RFC 8410).
 const RSA: &str = "1.2.840.113549.1.1.1";
 const ED25519: &str = "1.3.101.112";
@@ -67,22 +69,12 @@ pub(super) enum VerifyingKey {
     Ed(Vec<u8>),
 }
 
-/// The block of a PEM file that contains a key. `openssl ecparam` writes another block first.
-fn pem_block(bytes: &[u8], wanted: &[&str]) -> Option<(String, Vec<u8>)> {
-    // Text around the blocks may be in any encoding.
-    let text = drystone_types::text::decode(bytes);
-    let blocks = pem::parse_many(text.as_ref().map_or(bytes, |text| text.as_bytes())).ok()?;
-    let found = blocks.into_iter().find(|block| wanted.contains(&block.tag()))?;
-    Some((found.tag().to_owned(), found.into_contents()))
-}
-
 /// Parses an elliptic curve's private key, in either of the two formats.
 macro_rules! curve {
-    ($curve:ident, $tag:expr, $der:expr) => {{
-        let secret = if $tag == "EC PRIVATE KEY" {
-            $curve::SecretKey::from_sec1_der($der).ok()
-        } else {
-            $curve::SecretKey::from_pkcs8_der($der).ok()
+    ($curve:ident, $key:expr) => {{
+        let secret = match $key {
+            PrivateKeyDer::Sec1(_) => $curve::SecretKey::from_sec1_der($key.secret_der()).ok(),
+            _ => $curve::SecretKey::from_pkcs8_der($key.secret_der()).ok(),
         };
         secret.map(|secret| Box::new($curve::ecdsa::SigningKey::from(secret)))
     }};
@@ -96,24 +88,28 @@ impl SigningKey {
             let none = || bad_key(algorithm, PRIVATE, "the file is empty");
             return (!bytes.is_empty()).then(|| Self::Hmac(bytes.to_vec())).ok_or_else(none);
         }
-        let tags = ["RSA PRIVATE KEY", "EC PRIVATE KEY", "PRIVATE KEY"];
-        let (tag, der) = pem_block(bytes, &tags).ok_or_else(|| {
-            bad_key(algorithm, PRIVATE, "the file does not contain a PEM private key")
-        })?;
+
+        let private =
+            pem::private_key(bytes).map_err(|error| bad_key(algorithm, PRIVATE, error))?;
+        let der = private.secret_der();
         let key = match algorithm {
-            A::Es256 => curve!(p256, tag, &der).map(Self::P256),
-            A::Es384 => curve!(p384, tag, &der).map(Self::P384),
-            A::Es512 => curve!(p521, tag, &der).map(Self::P521),
-            A::EdDsa => Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der)
+            A::Es256 => curve!(p256, private).map(Self::P256),
+            A::Es384 => curve!(p384, private).map(Self::P384),
+            A::Es512 => curve!(p521, private).map(Self::P521),
+            A::EdDsa => Ed25519KeyPair::from_pkcs8_maybe_unchecked(der)
                 .ok()
                 .map(|pair| Self::Ed(Box::new(pair))),
-            _ if tag == "RSA PRIVATE KEY" => {
-                RsaKeyPair::from_der(&der).ok().map(|pair| Self::Rsa(Box::new(pair)))
+            _ => {
+                let is_pkcs1 = matches!(private, PrivateKeyDer::Pkcs1(_));
+                let pair =
+                    if is_pkcs1 { RsaKeyPair::from_der(der) } else { RsaKeyPair::from_pkcs8(der) };
+                let reason = "the key must be an intact RSA key with 2048, 3072 or 4096 bits and a \
+                              public exponent of at least 65537";
+                Some(Self::Rsa(Box::new(pair.map_err(|_| bad_key(algorithm, PRIVATE, reason))?)))
             }
-            _ => RsaKeyPair::from_pkcs8(&der).ok().map(|pair| Self::Rsa(Box::new(pair))),
         };
         key.ok_or_else(|| {
-            bad_key(algorithm, PRIVATE, "the key is of a different type, corrupted, or too short")
+            bad_key(algorithm, PRIVATE, "the key is of a different type, or corrupted")
         })
     }
 
@@ -167,20 +163,8 @@ impl SigningKey {
 impl VerifyingKey {
     pub(super) fn read(algorithm: Algorithm, bytes: &[u8]) -> Result<Self, JwtError> {
         use Algorithm as A;
-        let (tag, der) = pem_block(bytes, &["PUBLIC KEY", "RSA PUBLIC KEY", CERTIFICATE])
-            .ok_or_else(|| {
-                bad_key(
-                    algorithm,
-                    PUBLIC,
-                    "the file does not contain a PEM public key or certificate",
-                )
-            })?;
-        let der = if tag == CERTIFICATE {
-            key_in_certificate(&der)
-                .ok_or_else(|| bad_key(algorithm, PUBLIC, "the certificate cannot be read"))?
-        } else {
-            der
-        };
+        let der = pem::public_key(bytes).map_err(|error| bad_key(algorithm, PUBLIC, error))?;
+        let der = key_in_certificate(&der).unwrap_or(der);
         let key = match algorithm {
             A::Es256 => p256::ecdsa::VerifyingKey::from_public_key_der(&der)
                 .ok()
@@ -192,7 +176,7 @@ impl VerifyingKey {
                 .ok()
                 .map(|key| Self::P521(Box::new(key))),
             A::EdDsa => subject_key(&der, ED25519).filter(|key| key.len() == 32).map(Self::Ed),
-            _ if tag == "RSA PUBLIC KEY" => Some(Self::Rsa(der)),
+            _ if RSAPublicKey::from_der(&der).is_ok() => Some(Self::Rsa(der)),
             _ => subject_key(&der, RSA).map(Self::Rsa),
         };
         key.ok_or_else(|| {

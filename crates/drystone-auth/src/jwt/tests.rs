@@ -69,6 +69,27 @@ fn keys_in_pem_may_be_saved_on_windows_and_a_secret_is_its_bytes() {
 }
 
 #[test]
+fn the_label_of_a_key_does_not_matter() {
+    let relabeled = |file: &[u8], label: String| {
+        let key = pem::parse_many(file).unwrap().pop().unwrap();
+        let mut section = pem::Pem::new(label, key.into_contents());
+        section.headers_mut().add("Comment", "a").unwrap();
+        pem::encode(&section).into_bytes()
+    };
+    for algorithm in Algorithm::ALL.iter().copied().filter(|known| !key::is_hmac(*known)) {
+        let token = jwt(algorithm).sign("alice", 7, NOW).unwrap();
+        for (public, private) in [false, true].map(|newer| keys(algorithm, newer)) {
+            for prefix in ["", "RSA ", "EC ", "ECDSA "] {
+                let public = relabeled(public.unwrap(), format!("{prefix}PUBLIC KEY"));
+                let private = relabeled(private, format!("{prefix}PRIVATE KEY"));
+                let read = Jwt::new(algorithm, Some(&public), Some(&private), TTL).unwrap();
+                assert_eq!(read.verify(&token, NOW).unwrap().user, "alice", "{algorithm:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn every_algorithm_reads_what_it_signed_with_keys_in_either_form() {
     for algorithm in Algorithm::ALL.iter().copied() {
         for newer in [false, true] {

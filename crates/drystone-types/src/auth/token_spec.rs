@@ -35,7 +35,7 @@ pub struct JwtSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TokenSpecError {
-    /// An unknown token type, a duplicate option, an option without a value, or an invalid TTL.
+    /// An unknown token type, an unknown or duplicate option, an option without a value, or an invalid TTL.
     #[error("auth: invalid auth options")]
     Options,
     /// `sign-method` is missing or unknown.
@@ -45,7 +45,8 @@ pub enum TokenSpecError {
 
 impl TokenSpec {
     /// Parses etcd's `simple`, `jwt,pub-key=F,priv-key=F,sign-method=M,ttl=D`, or the empty string.
-    /// `duration` parses a duration in Go's format. Unknown options are ignored, as in etcd.
+    /// `duration` parses a duration in Go's format. etcd ignores unknown options. They are
+    /// errors here, because a misspelled `ttl` would make tokens valid for longer than intended.
     ///
     /// # Errors
     /// [`TokenSpecError`], with etcd's texts.
@@ -58,7 +59,9 @@ impl TokenSpec {
         let mut options: Vec<(&str, &str)> = Vec::new();
         for option in parts {
             let (name, value) = option.split_once('=').ok_or(TokenSpecError::Options)?;
-            if options.iter().any(|(known, _)| *known == name) {
+            let is_known =
+                kind == "jwt" && ["sign-method", "pub-key", "priv-key", "ttl"].contains(&name);
+            if !is_known || options.iter().any(|(before, _)| *before == name) {
                 return Err(TokenSpecError::Options);
             }
             options.push((name, value));
@@ -112,8 +115,8 @@ mod tests {
         };
         let text = "jwt,pub-key=a.pub,priv-key=a=b,sign-method=RS256,ttl=10m";
         assert_eq!(parse(text), Ok(TokenSpec::Jwt(spec)));
-        let Ok(TokenSpec::Jwt(spec)) = parse("jwt,sign-method=EdDSA,other=1") else {
-            panic!("an unknown option is no error");
+        let Ok(TokenSpec::Jwt(spec)) = parse("jwt,sign-method=EdDSA") else {
+            panic!("only the method is required");
         };
         assert_eq!(spec.ttl, JWT_TTL_DEFAULT);
         assert_eq!(spec.public_key, None);
@@ -121,8 +124,14 @@ mod tests {
 
     #[test]
     fn what_is_not_understood_is_refused_with_etcds_text() {
-        for text in ["words", "jwt,sign-method", "jwt,ttl=1m,ttl=2m", "jwt,sign-method=HS256,ttl=x"]
-        {
+        for text in [
+            "words",
+            "simple,ttl=1m",
+            "jwt,sign-method=HS256,tll=1m",
+            "jwt,sign-method",
+            "jwt,ttl=1m,ttl=2m",
+            "jwt,sign-method=HS256,ttl=x",
+        ] {
             let error = parse(text).unwrap_err();
             assert_eq!(error.to_string(), "auth: invalid auth options", "{text}");
         }

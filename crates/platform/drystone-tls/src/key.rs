@@ -13,6 +13,10 @@ use rustls::{SignatureAlgorithm, SignatureScheme};
 use std::fmt;
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
+use x509_parser::public_key::RSAPublicKey;
+
+/// ring verifies signatures with smaller exponents, but does not create them.
+const RSA_EXPONENT_MIN: u64 = 65_537;
 
 /// Loads a private key, and returns it with whether it belongs to `public`; `None` if its kind or
 /// size is not supported.
@@ -45,6 +49,20 @@ pub(crate) fn load(
         Kind::P256 => on_curve!(p256, ECDSA_NISTP256_SHA256),
         Kind::P384 => on_curve!(p384, ECDSA_NISTP384_SHA384),
         _ => on_curve!(p521, ECDSA_NISTP521_SHA512),
+    }
+}
+
+/// Why [`load`] failed for the key of a certificate.
+pub(crate) fn why_unusable(public: &PublicKey) -> String {
+    let rsa = RSAPublicKey::from_der(&public.bytes).ok();
+    match rsa.and_then(|(_, key)| key.try_exponent().ok()) {
+        Some(exponent) if exponent < RSA_EXPONENT_MIN => format!(
+            "the RSA public exponent is {exponent}, but must be at least {RSA_EXPONENT_MIN}; \
+             generate a new key and certificate"
+        ),
+        _ => "the key is corrupted or has an unsupported type; the supported types are RSA (2048, \
+              3072 or 4096 bits), P-256, P-384, P-521 and Ed25519"
+            .to_owned(),
     }
 }
 

@@ -56,7 +56,6 @@ mod key_exchange;
 mod materials;
 mod names;
 mod pair;
-mod pem_file;
 mod policies;
 mod protocol;
 mod refusal;

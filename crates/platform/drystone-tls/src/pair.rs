@@ -2,8 +2,9 @@
 
 use crate::certificate::Certificate;
 use crate::files::{Watched, WhileInvalid};
-use crate::{Error, Pair, key, pem_file};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use crate::{Error, Pair, key};
+use drystone_types::pem;
+use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use std::path::Path;
 use std::sync::Arc;
@@ -30,14 +31,12 @@ pub(crate) fn shown(pair: &Pair, cert: &[u8], key: &[u8]) -> Result<CertifiedPai
     let refused =
         |path: &Path, what, reason: String| Error::Content { path: path.to_owned(), what, reason };
     let chain = certificates(&pair.cert, cert)?;
-    let keys: Vec<PrivateKeyDer<'_>> =
-        pem_file::sections(&pair.key, key, "PRIVATE KEY", "no private key")?;
+    let key = pem::private_key(key)
+        .map_err(|error| refused(&pair.key, "no private key", error.to_string()))?;
     let leaf = Certificate::parse(&chain[0])
         .map_err(|reason| refused(&pair.cert, "no certificate", reason))?;
-    let (key, matches) = key::load(&keys[0], &leaf.key).ok_or_else(|| {
-        let reason = "the key is corrupted or has an unsupported type; the supported types are \
-                      RSA (2048, 3072 or 4096 bits), P-256, P-384, P-521 and Ed25519";
-        refused(&pair.key, "an unusable private key", reason.to_owned())
+    let (key, matches) = key::load(&key, &leaf.key).ok_or_else(|| {
+        refused(&pair.key, "an unusable private key", key::why_unusable(&leaf.key))
     })?;
     if !matches {
         return Err(Error::Mismatch { key: pair.key.clone(), cert: pair.cert.clone() });
@@ -46,6 +45,14 @@ pub(crate) fn shown(pair: &Pair, cert: &[u8], key: &[u8]) -> Result<CertifiedPai
 }
 
 /// The certificates of a PEM file; at least one.
-pub(crate) fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
-    pem_file::sections(path, pem, "CERTIFICATE", "no certificate")
+pub(crate) fn certificates(
+    path: &Path,
+    file: &[u8],
+) -> Result<Vec<CertificateDer<'static>>, Error> {
+    let found = pem::certificates(file).map_err(|error| Error::Content {
+        path: path.to_owned(),
+        what: "no certificate",
+        reason: error.to_string(),
+    })?;
+    Ok(found.into_iter().map(CertificateDer::from).collect())
 }

@@ -1,12 +1,12 @@
 //! Certificate revocation lists.
 
+use crate::Error;
 use crate::bundle::Bundle;
 use crate::certificate::{Certificate, serial, serial_text};
 use crate::files::{Watched, WhileInvalid};
 use crate::refusal::Refusal;
 use crate::signature::Signed;
-use crate::{Error, pem_file};
-use rustls::pki_types::CertificateRevocationListDer;
+use drystone_types::pem;
 use std::collections::BTreeSet;
 use std::path::Path;
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
@@ -44,8 +44,7 @@ impl Revoked {
         if matches!(bytes, [0x30, 0x81..=0x84, ..] | [0x30, _, 0x30, _, 2 | 0x30, ..=0x1f, ..]) {
             revoked.add(bytes).map_err(refused)?;
         } else {
-            let lists: Vec<CertificateRevocationListDer<'_>> =
-                pem_file::sections(path, bytes, "X509 CRL", MISSING)?;
+            let lists = pem::revocation_lists(bytes).map_err(|error| refused(error.to_string()))?;
             lists.iter().try_for_each(|der| revoked.add(der)).map_err(refused)?;
             // Among PEM a list in DER would pass as a comment. It names its algorithm in a sequence
             // that begins with an object identifier, whose tag is a control character.

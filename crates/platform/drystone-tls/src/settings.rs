@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 pub struct Pair {
     /// The certificate, followed by intermediate ones.
     pub cert: PathBuf,
-    /// The private key: PKCS#8, SEC1 or PKCS#1.
+    /// The private key: PKCS#8, SEC1 or PKCS#1, whatever its PEM label says.
     pub key: PathBuf,
 }
 

@@ -4,6 +4,7 @@ use crate::rig::{Rig, between, meet};
 use drystone_tls::testing::{Authority, Order, write};
 use drystone_tls::{Acceptor, Connector, Settings};
 use std::fs::{File, read_to_string};
+use std::process::Command;
 use std::sync::Arc;
 
 fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -101,18 +102,71 @@ async fn a_crl_that_cannot_be_read_is_not_skipped() {
 fn the_error_for_a_key_names_the_cause_and_quotes_nothing() {
     let rig = Rig::new();
     let key = read_to_string(rig.path("server.key")).unwrap();
+    let one_line =
+        "the file's line breaks were lost; put BEGIN, the data and END on separate lines";
+    let encrypted = pem::encode(&pem::Pem::new("ENCRYPTED PRIVATE KEY", *b"\x30\x02\x30\0"));
     for (text, why) in [
-        (key.replace('\n', " "), "a PEM section has no END line"),
-        (key.replace('\n', "\\n"), "a BEGIN line is malformed"),
-        (
-            key.replace("PRIVATE", "ENCRYPTED PRIVATE"),
-            "the file is encrypted; decrypt it with `openssl pkey`",
-        ),
+        (key.replace('\n', " "), one_line),
+        (key.replace('\n', "\\n"), one_line),
+        (encrypted, "the file is encrypted; decrypt it with `openssl pkey`"),
         (rig.authority.pem.clone(), "the file has no PRIVATE KEY PEM section"),
     ] {
         let path = write(&rig.path("server.key"), text.as_bytes());
         let error = Acceptor::new(&rig.listens()).unwrap_err().to_string();
         assert_eq!(error, format!("{} contains no private key: {why}", path.display()));
+    }
+}
+
+/// Replaces the server's pair with a self-signed one from OpenSSL. `None` without OpenSSL.
+fn openssl_pair(rig: &Rig, options: &str) -> Option<[String; 2]> {
+    let script = format!(
+        "openssl genpkey {options} -out server.key && openssl req -x509 -key server.key -subj /CN=a \
+         -addext subjectAltName=DNS:localhost -out server.crt && cp server.crt ca.crt && \
+         (openssl pkey -in server.key -traditional || cat server.key)"
+    );
+    if Command::new("openssl").arg("version").output().is_err() {
+        drystone_process::skip("openssl is not installed");
+        return None;
+    }
+
+    let output =
+        Command::new("sh").args(["-c", &script]).current_dir(rig.path("")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let traditional = String::from_utf8(output.stdout).unwrap();
+    Some([read_to_string(rig.path("server.key")).unwrap(), traditional])
+}
+
+#[tokio::test]
+async fn a_key_works_with_any_label_and_with_header_lines() {
+    for options in [
+        "-algorithm RSA",
+        "-algorithm EC -pkeyopt ec_paramgen_curve:P-256",
+        "-algorithm EC -pkeyopt ec_paramgen_curve:P-521",
+        "-algorithm ED25519",
+    ] {
+        let rig = Rig::new();
+        let Some(keys) = openssl_pair(&rig, options) else { return };
+        let dials = Settings { trusted_ca: Some(rig.path("ca.crt")), ..Settings::default() };
+
+        for key in keys.map(|key| pem::parse(key).unwrap().into_contents()) {
+            for prefix in ["", "RSA ", "EC ", "ECDSA "] {
+                let mut section = pem::Pem::new(format!("{prefix}PRIVATE KEY"), key.clone());
+                section.headers_mut().add("Comment", "a").unwrap();
+                write(&rig.path("server.key"), pem::encode(&section).as_bytes());
+
+                let (near, far) = between(&rig.listens(), &dials, "localhost").await;
+                assert!(near.is_ok() && far.is_ok(), "{options}, {prefix}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_small_rsa_exponent_is_named_as_the_cause() {
+    let rig = Rig::new();
+    if openssl_pair(&rig, "-algorithm RSA -pkeyopt rsa_keygen_pubexp:3").is_some() {
+        let error = Acceptor::new(&rig.listens()).unwrap_err().to_string();
+        assert!(error.contains("the RSA public exponent is 3, but must be"), "{error}");
     }
 }
 
