@@ -3,7 +3,7 @@
 use crate::file::{self, Origin};
 use crate::flags::{all, variable};
 use crate::note::Note;
-use crate::security::is_own_security;
+use crate::security::is_left_off;
 use crate::usage::UsageError;
 use crate::values::{Given, Source, Values};
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// Reads the file, and names the flags and variables that it displaces.
 ///
 /// # Errors
-/// The file is invalid, or it displaces a security setting that etcd does not have.
+/// The file is invalid, or it displaces a setting for a protection that it leaves off.
 pub(crate) fn read(
     path: &str,
     flags: &Values,
@@ -41,8 +41,7 @@ pub(crate) fn read(
         }
 
         for (spelled, text) in by_flag.into_iter().chain(by_variable) {
-            let is_lost = !is_in_file && text != flag.default;
-            let list = if is_lost && is_own_security(flag) { &mut refused } else { &mut ignored };
+            let list = if is_left_off(flag, text, &values) { &mut refused } else { &mut ignored };
             list.push(spelled.clone());
         }
     }
@@ -53,7 +52,7 @@ pub(crate) fn read(
     if !refused.is_empty() {
         return Err(UsageError::config(format!(
             "cannot use {} with --config-file, which ignores all flags and environment variables. \
-             Move these security settings into {path}, or do not use --config-file",
+             {path} leaves this protection off. Move the settings into that file, or remove them",
             refused.join(", ")
         )));
     }

@@ -132,6 +132,29 @@ fn take(name: &str, value: &str, flag: &Flag, values: &mut Values, notes: &mut V
     values.set(flag, given);
 }
 
+/// Refuses a variable that is one typing mistake away from a protection of Drystone's own, if `values`
+/// leave that protection off. Near etcd's names, scripts and images have variables of their own.
+pub(super) fn refuse_misspelled(
+    environment: &BTreeMap<String, String>,
+    values: &Values,
+) -> Result<(), UsageError> {
+    let is_set = |name| !values.text(name).is_empty();
+    let backup_key = is_set("backup-url").then_some("backup-key-file");
+    let protections = ["initial-auth-file", "audit-log-path"].into_iter().chain(backup_key);
+
+    for meant in protections.filter(|name| !is_set(name)).map(variable) {
+        let is_near = |(name, value): &(&String, &String)| {
+            !value.is_empty() && strsim::osa_distance(name, &meant) == 1
+        };
+        if let Some((name, _)) = environment.iter().find(is_near) {
+            return Err(UsageError::config(format!(
+                "unrecognized environment variable {name}; rename it to {meant}, or unset it"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Refuses an architecture that etcd does not support, unless `ETCD_UNSUPPORTED_ARCH` names it.
 pub(super) fn check_arch(
     arch: &str,

@@ -13,11 +13,12 @@ use super::note::Note;
 use super::secrets::contains_secret_key;
 use super::usage::UsageError;
 use super::values::{Given, Source, Values};
-use super::yaml::{self, Node};
+use super::yaml::{self, Key, Node};
 use drystone_types::text::io_error;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
+use unknown::Unknown;
 
 /// Maximum size of a configuration file. etcd's sample with every key and comment is 1 % of it.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -25,7 +26,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The flag that names a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// etcd may read the same file, so it means what it means to etcd.
+    /// The file may have been written for etcd, which ignores keys that it does not know.
     ConfigFile,
     /// Only Drystone reads the file, so no security setting in it is ignored.
     SettingsDir,
@@ -125,16 +126,11 @@ const NOT_IN_A_FILE: &[&str] = &[
     "config-file",
     "raft-read-timeout",
     "raft-write-timeout",
-    "client-crl-file",
-    "peer-crl-file",
     "discovery-fallback",
 ];
 
-/// Those of [`NOT_IN_A_FILE`] that a settings directory can set.
-const REVOCATION_LISTS: &[&str] = &["client-crl-file", "peer-crl-file"];
-
 /// The only key that has no flag, as in etcd.
-const CLIENT_ALLOWED_CN: &str = "client-transport-security.allowed-cn";
+pub(super) const CLIENT_ALLOWED_CN: &str = "client-transport-security.allowed-cn";
 
 /// Flags whose value in the file is a list of strings.
 const LISTS: &[&str] = &[
@@ -199,22 +195,35 @@ fn take_all(
     origin: Origin,
     notes: &mut Vec<Note>,
 ) -> Result<Values, UsageError> {
-    let root = yaml::read(text).map_err(|reason| {
+    let mut documents = yaml::documents(text);
+    let first = documents.next().transpose().map_err(|reason| {
         UsageError::config(format!("error converting YAML to JSON: yaml: {reason}"))
             .with_hint(format!("the configuration file is {path}"))
     })?;
-    if let Some(line) = yaml::later_document(text) {
+
+    let mut values = Values::default();
+    let mut unknown = Vec::new();
+    take_block("", first.map_or(Node::Null, |(_, root)| root), &mut values, &mut unknown, notes)?;
+
+    // Only now, because a later key may turn on the protection that an ignored key asks for.
+    for key in unknown {
+        key.ignore(origin, &values, notes)?;
+    }
+    for document in documents {
+        let (line, root) = match document {
+            Ok((_, Node::Null)) => continue,
+            Ok(document) => document,
+            Err(error) => (error.line, Node::Null),
+        };
+
         let place = format!("line {line} of {path} is after the end of the first YAML document");
-        if origin == Origin::SettingsDir {
+        if origin == Origin::SettingsDir || unknown::left_off_in("", &root, &values).is_some() {
             return Err(UsageError::config(format!(
                 "{place}, so it would be ignored; remove the `---` or `...` above it"
             )));
         }
         notes.push(Note::warn(format!("ignored the rest of the configuration file: {place}")));
     }
-
-    let mut values = Values::default();
-    take_block("", root, origin, &mut values, notes)?;
     Ok(values)
 }
 
@@ -244,8 +253,8 @@ pub(super) fn load_as(path: &Path, shown: &str) -> Result<String, String> {
 fn take_block(
     path: &str,
     node: Node,
-    origin: Origin,
     values: &mut Values,
+    unknown: &mut Vec<Unknown>,
     notes: &mut Vec<Note>,
 ) -> Result<(), UsageError> {
     let items = match node {
@@ -253,20 +262,20 @@ fn take_block(
         Node::Map(items) => items,
         other => return Err(mismatch(path, &other, type_of_block(path))),
     };
-    let items = items.into_iter().map(|(key, node)| (key.text.to_lowercase(), key.line, node));
+    let items = items.into_iter().map(|(key, node)| (key.text.to_lowercase(), key, node));
     // Old names after all others, so that the current name of a flag takes precedence.
     let (old, today): (Vec<_>, Vec<_>) = items.partition(|(key, ..)| is_old_key(key));
-    for (key, line, node) in today.into_iter().chain(old) {
+    for (key, Key { line, is_template, .. }, node) in today.into_iter().chain(old) {
         let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
         if BLOCKS.iter().any(|(block, _, _)| *block == path) {
-            take_block(&path, node, origin, values, notes)?;
+            take_block(&path, node, values, unknown, notes)?;
         } else if path == CLIENT_ALLOWED_CN {
             values.client_allowed_cns = match node {
                 Node::Null => Vec::new(),
                 Node::List(items) => texts(&path, items)?,
                 other => return Err(mismatch(&path, &other, "[]string")),
             };
-        } else if let Some(flag) = flag_at(&path).or_else(|| revocation_list(&path, origin)) {
+        } else if let Some(flag) = flag_at(&path) {
             check_for_secret_key(&path, line, flag, &node)?;
             if !is_old_key(&path) {
                 take_value(&path, flag, node, values, notes)?;
@@ -283,18 +292,10 @@ fn take_block(
                 notes.push(Note::warn(message).with("key", path));
             }
         } else {
-            unknown::ignore(&path, line, &node, origin, notes)?;
+            unknown.push(Unknown { path, line, node, is_template });
         }
     }
     Ok(())
-}
-
-fn revocation_list(path: &str, origin: Origin) -> Option<&'static Flag> {
-    if origin == Origin::SettingsDir && REVOCATION_LISTS.contains(&path) {
-        find(path)
-    } else {
-        None
-    }
 }
 
 /// A wrong indent or a missing comma makes a password part of the value before it, which errors and

@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// Default cost of the bcrypt hash, as in etcd.
 const BCRYPT_COST_DEFAULT: u32 = 10;
+const AUTH_TOKEN_HINT: &str = "--auth-token takes simple, without options, or \
+                               jwt,sign-method=METHOD,pub-key=FILE,priv-key=FILE,ttl=DURATION";
 /// Default quota: two GiB.
 const QUOTA_BYTES_DEFAULT: i64 = 2 * 1024 * 1024 * 1024;
 /// Threshold for slow unary requests if the flag is 0, as in etcd.
@@ -171,9 +173,11 @@ pub(super) fn gather(
     if path.is_empty() {
         environment::merge(&mut values, environment, notes)?;
         crate::settings_dir::merge(&mut values, notes)?;
-        return Ok(Request::Run(values));
+    } else {
+        values = config_file::read(path, &values, environment, notes)?;
     }
-    config_file::read(path, &values, environment, notes).map(Request::Run)
+    environment::refuse_misspelled(environment, &values)?;
+    Ok(Request::Run(values))
 }
 
 /// Builds the configuration from the settings.
@@ -290,10 +294,11 @@ fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> 
         auto_join: values.bool("auto-join"),
         strict_reconfig_check: values.bool("strict-reconfig-check"),
         tls: super::tls::tls(values)?,
-        auth_token: TokenSpec::parse(values.text("auth-token"), parse_duration)
-            .map_err(|error| UsageError::config(error.to_string()))?,
+        auth_token: TokenSpec::parse(values.text("auth-token"), parse_duration).map_err(
+            |error| UsageError::config(error.to_string()).with_hint(AUTH_TOKEN_HINT.to_owned()),
+        )?,
         auth_token_ttl: Duration::from_secs(values.uint("auth-token-ttl")),
-        bcrypt_cost: bcrypt_cost(values, notes),
+        bcrypt_cost: bcrypt_cost(values, notes)?,
         watch_progress_interval: interval,
         warning_apply_duration: values.duration("warning-apply-duration"),
         warning_unary_request_duration: match values.duration("warning-unary-request-duration") {
@@ -345,16 +350,17 @@ fn raft_timeout(values: &Values, name: &str, notes: &mut Vec<Note>) -> Duration 
     given.max(RAFT_TIMEOUT_MIN)
 }
 
-/// An invalid cost is replaced by the default, as in etcd.
-fn bcrypt_cost(values: &Values, notes: &mut Vec<Note>) -> u32 {
+/// As in etcd, a cost below the minimum is replaced by the default, which protects more.
+fn bcrypt_cost(values: &Values, notes: &mut Vec<Note>) -> Result<u32, UsageError> {
     let given = values.uint("bcrypt-cost");
+    let invalid = format!("--bcrypt-cost={given} is not between 4 and 31");
     match u32::try_from(given) {
-        Ok(cost) if (COST_MIN..=COST_MAX).contains(&cost) => cost,
-        _ => {
-            let message = format!("--bcrypt-cost={given} is not between 4 and 31; using 10");
-            notes.push(Note::warn(message));
-            BCRYPT_COST_DEFAULT
+        Ok(cost @ COST_MIN..=COST_MAX) => Ok(cost),
+        Ok(..COST_MIN) => {
+            notes.push(Note::warn(format!("{invalid}; using 10")));
+            Ok(BCRYPT_COST_DEFAULT)
         }
+        _ => Err(UsageError::config(format!("{invalid}; each step doubles the work, so try 12"))),
     }
 }
 

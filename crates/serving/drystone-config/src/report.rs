@@ -10,6 +10,7 @@ use super::secrets::{is_secret, masked, masked_message};
 use super::usage::UsageError;
 use super::values::{Source, Values};
 use super::{Config, check_members, variables, write_text};
+use drystone_types::text::one_line;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
@@ -41,7 +42,7 @@ fn report_with(
     };
     text.push_str(&format_notes(&notes));
     if let Ok(Err(fault)) = built.as_ref().map(check) {
-        let fault = masked_message(&fault);
+        let fault = one_line(&masked_message(&fault));
         return (text + &format!("\nThis configuration cannot be used:\n  {fault}\n"), 1);
     }
     match built.map(|config| check_members(&config)) {
@@ -50,7 +51,7 @@ fn report_with(
             (text, 0)
         }
         Ok(Err(fault)) => {
-            let fault = masked_message(&fault.to_string());
+            let fault = one_line(&masked_message(&fault.to_string()));
             text.push_str(&format!(
                 "\nThis configuration only works for a member that already has data:\n  {fault}\n"
             ));
@@ -83,6 +84,9 @@ pub fn check_config_with(
 }
 
 fn indented(error: &UsageError) -> String {
+    let mut error = error.clone();
+    error.message = one_line(&error.message);
+    error.hint = error.hint.map(|hint| one_line(&hint));
     error.to_string().replace('\n', "\n  ")
 }
 
@@ -94,7 +98,7 @@ fn format_notes(notes: &[Note]) -> String {
             text.push_str(&format!("\n{title}:\n"));
         }
         for note in of_level {
-            text.push_str(&format!("  {note}\n"));
+            text.push_str(&format!("  {}\n", one_line(&note.to_string())));
         }
     }
     text
@@ -123,7 +127,7 @@ fn line(values: &Values, flag: &Flag) -> String {
     let value = match values.text(flag.name) {
         "" => "''".to_owned(),
         _ if is_secret(flag.name) => "(not shown)".to_owned(),
-        text => masked(flag.name, text),
+        text => one_line(&masked(flag.name, text)),
     };
     let source = match values.given(flag.name) {
         None => "default".to_owned(),
@@ -184,6 +188,19 @@ mod tests {
         assert!(text.contains(only), "{text}");
         let (text, code) = check(&["--frob"], &[]);
         assert_eq!(code, 2, "{text}");
+    }
+
+    #[test]
+    fn a_name_cannot_break_a_line_or_control_the_terminal() {
+        let name = "a\nforged\u{1b}[2J";
+        for more in
+            ["--pre-vote", "--initial-cluster=b=http://a:1", "--cert-file=$", "--$", "--v=$"]
+        {
+            let (text, _) = check(&[&format!("--name={name}"), &more.replace('$', name)], &[]);
+            assert!(text.contains(r"a\x0aforged\x1b[2J"), "{text}");
+            assert!(!text.contains('\u{1b}'), "{text}");
+            assert!(!text.lines().any(|line| line.trim().starts_with("forged")), "{text}");
+        }
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! TLS settings.
 
-use super::UsageError;
+use super::file::CLIENT_ALLOWED_CN;
 use super::values::Values;
+use super::{UsageError, is_secure};
 use drystone_tls::{Error, Pair, Settings};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 /// TLS for clients and peers.
@@ -49,6 +51,7 @@ pub(super) fn tls(values: &Values) -> Result<TlsConfig, UsageError> {
     config.client.check().map_err(refused)?;
     config.peer.check().map_err(refused)?;
     check_listeners(values, &config)?;
+    check_restrictions(values, &config)?;
     Ok(config)
 }
 
@@ -79,7 +82,7 @@ fn settings(values: &Values, prefix: &str, side: &str) -> Result<Settings, Error
 fn check_listeners(values: &Values, config: &TlsConfig) -> Result<(), UsageError> {
     let secure = |list| {
         let mut urls = values.urls(list).into_iter();
-        urls.find(|url| url.starts_with("https://") || url.starts_with("unixs:"))
+        urls.find(|url| is_secure(url))
     };
     let no_client_pair = config.client.pair.is_none() && !config.client_auto;
     for list in ["listen-client-urls", "listen-client-http-urls"] {
@@ -104,6 +107,72 @@ fn check_listeners(values: &Values, config: &TlsConfig) -> Result<(), UsageError
         )));
     }
     Ok(())
+}
+
+/// Refuses a setting that restricts who may connect if no listener would enforce it. etcd only warns.
+/// A plaintext URL beside one with TLS is a deliberate choice, and so is allowed. So are listeners that only
+/// this machine can reach, such as a single member's default peer URL or a port for maintenance.
+fn check_restrictions(values: &Values, config: &TlsConfig) -> Result<(), UsageError> {
+    let client_lists = ["listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"];
+    let sides = [
+        (&config.client, &client_lists[..], "", "client-"),
+        (&config.peer, &["listen-peer-urls"], "peer-", "peer-"),
+    ];
+
+    for (settings, lists, prefix, side) in sides {
+        let demand = format!("--{prefix}client-cert-auth");
+        let filter = if settings.crl.is_some() {
+            Some(format!("--{side}crl-file"))
+        } else if !settings.allowed_hostnames.is_empty() {
+            Some(format!("--{side}cert-allowed-hostname"))
+        } else if !settings.allowed_cns.is_empty() {
+            // For clients, only a file can set this list.
+            let name = if prefix.is_empty() { CLIENT_ALLOWED_CN } else { "--peer-cert-allowed-cn" };
+            Some(name.to_owned())
+        } else {
+            None
+        };
+
+        let has_tls = lists.iter().any(|list| values.has_tls_url(list));
+        // A trusted CA also verifies the members that this member connects to.
+        let dials = !prefix.is_empty() || !values.text("join").is_empty();
+        let restriction = if settings.client_cert_auth {
+            Some(demand.clone())
+        } else if settings.trusted_ca.is_some() && !dials {
+            Some("--trusted-ca-file".to_owned())
+        } else {
+            filter.clone()
+        };
+        let serving = lists.iter().filter(|list| **list != "listen-metrics-urls");
+        let is_exposed = serving.flat_map(|list| values.urls(list)).any(|url| !is_local(&url));
+        if !has_tls
+            && is_exposed
+            && let Some(restriction) = restriction
+        {
+            return Err(UsageError::config(format!(
+                "{restriction} would have no effect, because no URL in --{} uses TLS. Listen on an \
+                 https URL, or remove the setting until you do",
+                lists[0]
+            )));
+        }
+        if has_tls
+            && !settings.wants_client_certs()
+            && let Some(filter) = filter
+        {
+            return Err(UsageError::config(format!(
+                "{filter} would have no effect, because connections need no certificate. Set \
+                 --{prefix}trusted-ca-file and {demand}, or remove the setting"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn is_local(url: &str) -> bool {
+    let address = url.split_once("://").map_or("", |(_, address)| address);
+    url.starts_with("unix")
+        || address.starts_with("localhost:")
+        || address.parse::<SocketAddr>().is_ok_and(|it| it.ip().is_loopback())
 }
 
 fn refused(error: Error) -> UsageError {

@@ -2,7 +2,7 @@
 
 use super::flags::{Flag, all, find, is_old};
 use super::numbers::{parse_bool, parse_duration, parse_int, parse_uint};
-use super::parse_urls;
+use super::{is_secure, parse_urls};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -110,6 +110,10 @@ impl Values {
 
     pub(super) fn urls(&self, name: &str) -> Vec<String> {
         parse_urls(self.text(name)).unwrap_or_default()
+    }
+
+    pub(super) fn has_tls_url(&self, name: &str) -> bool {
+        self.urls(name).iter().any(|url| is_secure(url))
     }
 
     /// The items of a comma-separated list, trimmed, without empty ones.

@@ -219,8 +219,8 @@ pub(crate) const ROWS: &[Row] = &[
     row("auto-tls", Kind::Bool, "true").at("client-transport-security.auto-tls", SECURITY),
     row("client-cert-allowed-hostname", Kind::List, "a.b")
         .at("client-transport-security.allowed-hostname", SECURITY),
-    row("client-crl-file", Kind::Text, "/tmp/none").no_key(),
-    row("peer-crl-file", Kind::Text, "/tmp/none").no_key(),
+    row("client-crl-file", Kind::Text, "/tmp/none"),
+    row("peer-crl-file", Kind::Text, "/tmp/none"),
     row("peer-cert-file", Kind::Text, "/tmp/none")
         .at("peer-transport-security.cert-file", SECURITY)
         .with(&[("peer-key-file", "/tmp/none")]),

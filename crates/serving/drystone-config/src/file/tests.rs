@@ -255,6 +255,6 @@ fn a_character_that_only_looks_like_a_space_is_named_with_its_line() {
         let (_, notes) = run(text, &[]).unwrap();
         notes.iter().filter(|note| note.message.contains("invisible")).count()
     };
-    assert_eq!(warnings("client-transport-security:\n\u{a0}\u{a0}client-cert-auth: true"), 1);
+    assert_eq!(warnings("client-transport-security:\n\u{a0}\u{a0}client-cert-auth: false"), 1);
     assert_eq!(warnings("name: a # b\u{a0}c"), 0);
 }

@@ -2,57 +2,107 @@
 //!
 //! A typing mistake can turn a password into a key, so messages show only names that Drystone knows.
 
-use super::{BLOCKS, Origin, REVOCATION_LISTS, key_of};
+use super::{BLOCKS, Origin, key_of};
 use crate::flags::{Flag, all, find};
 use crate::note::Note;
-use crate::security::{concerns_security, sounds_like_security};
+use crate::security::{concerns_security, is_left_off, sounds_like_security};
 use crate::usage::UsageError;
+use crate::values::Values;
 use crate::yaml::Node;
 
 /// A name may have one mistake for this many characters.
 const CHARS_PER_MISTAKE: usize = 6;
 const MISTAKES_MAX: usize = 2;
+/// What people write between a key and its value, instead of a colon and a space.
+const SEPARATORS: [char; 3] = [':', '=', ' '];
 
-/// Warns about the key at `path`.
-///
-/// # Errors
-/// Ignoring the key could weaken security.
-pub(super) fn ignore(
-    path: &str,
-    line: usize,
-    node: &Node,
-    origin: Origin,
-    notes: &mut Vec<Note>,
-) -> Result<(), UsageError> {
-    // In braces, `key:value` without a space is a key that has no value.
-    if *node == Node::Null && !path.contains([':', '=', ' ']) {
-        return Ok(());
-    }
+/// A key that sets nothing.
+pub(super) struct Unknown {
+    pub(super) path: String,
+    pub(super) line: usize,
+    pub(super) node: Node,
+    /// Whether the key only provides a value for aliases.
+    pub(super) is_template: bool,
+}
 
-    let is_known = is_known(path);
-    let note = Note::warn("ignored an unknown key in the configuration file");
-    let note = if is_known { note.with("key", path) } else { note.with("line", line.to_string()) };
-    if !is_security(path, node) {
-        notes.push(note);
+impl Unknown {
+    /// Warns about the key. `values` are the settings of the whole file.
+    ///
+    /// # Errors
+    /// Ignoring the key could weaken security.
+    pub(super) fn ignore(
+        &self,
+        origin: Origin,
+        values: &Values,
+        notes: &mut Vec<Note>,
+    ) -> Result<(), UsageError> {
+        let Self { path, line, node, is_template } = self;
+        // In braces, `key:value` without a space is a key that has no value.
+        if *node == Node::Null && !path.contains(SEPARATORS) {
+            return Ok(());
+        }
+
+        let is_known = is_known(path);
+        let key = if is_known { path } else { "the unknown key" };
+        let meant = intended(path);
+        // A template counts where an alias uses it, unless its name claims a side.
+        let is_setting = !is_template || meant.is_some() || !block_for(path).is_empty();
+        if is_setting && origin == Origin::SettingsDir && is_security(path, node) {
+            return Err(UsageError::config(format!(
+                "{key} in line {line} of drystone.yaml looks like a security setting, but would be \
+                 ignored; {}",
+                advice(meant)
+            )));
+        }
+        if is_setting && let Some(flag) = left_off(path, node, values) {
+            return Err(UsageError::config(format!(
+                "{key} in line {line} of the configuration file would be ignored, which leaves \
+                 this protection off; {}",
+                advice(Some(flag))
+            )));
+        }
+
+        let note = Note::warn("ignored an unknown key in the configuration file");
+        notes.push(if is_known {
+            note.with("key", path)
+        } else {
+            note.with("line", line.to_string())
+        });
         // The advice names only a key of ours, which cannot be a password.
-        if !is_known && intended(path).is_some() {
-            notes.push(Note::warn(format!("line {line} has no effect; {}", advice(path, origin))));
+        if meant.and_then(key_of).is_some() {
+            notes.push(Note::warn(format!("line {line} has no effect; {}", advice(meant))));
         }
-        return Ok(());
+        Ok(())
     }
+}
 
-    let key = if is_known { path } else { "the unknown key" };
-    let advice = advice(path, origin);
-    match origin {
-        Origin::SettingsDir => Err(UsageError::config(format!(
-            "{key} in line {line} of drystone.yaml looks like a security setting, but would be \
-             ignored; {advice}"
-        ))),
-        Origin::ConfigFile => {
-            let warning = format!("{key} in line {line} has no effect, as in etcd; {advice}");
-            notes.extend([note, Note::warn(warning)]);
-            Ok(())
-        }
+/// The flag that an ignored key, or a key below it, was meant for, if `values` leave its protection off.
+fn left_off(path: &str, node: &Node, values: &Values) -> Option<&'static Flag> {
+    let text = match node {
+        Node::Map(_) => return left_off_in(path, node, values),
+        Node::Null => path.split_once(SEPARATORS)?.1.trim().to_owned(),
+        Node::Bool(value) => value.to_string(),
+        Node::Number(text) | Node::Text(text) => text.clone(),
+        Node::List(items) => super::texts(path, items.clone()).ok()?.join(","),
+    };
+    intended(path).filter(|flag| is_left_off(flag, &text, values))
+}
+
+/// [`left_off`] for the keys of an ignored block or document.
+pub(super) fn left_off_in(path: &str, block: &Node, values: &Values) -> Option<&'static Flag> {
+    let Node::Map(items) = block else { return None };
+    let prefix = block_for(path);
+    items.iter().filter(|(key, _)| !key.is_template).find_map(|(key, node)| {
+        left_off(&format!("{prefix}{}", key.text.to_lowercase()), node, values)
+    })
+}
+
+/// The name of an unknown block may still tell the side, as `peer-tls` does.
+fn block_for(path: &str) -> &'static str {
+    match path.rsplit('.').next().unwrap_or_default() {
+        name if name.starts_with("peer") => "peer-transport-security.",
+        name if name.starts_with("client") => "client-transport-security.",
+        _ => "",
     }
 }
 
@@ -82,33 +132,29 @@ fn is_security(path: &str, node: &Node) -> bool {
         || children.iter().any(has_security_key)
 }
 
-fn advice(path: &str, origin: Origin) -> String {
-    let Some(flag) = intended(path) else { return "correct or remove the key".to_owned() };
-    let name = flag.name;
+fn advice(meant: Option<&Flag>) -> String {
+    let Some(flag) = meant else { return "correct or remove the key".to_owned() };
+    let Some(key) = key_of(flag) else { return format!("a file cannot set --{}", flag.name) };
 
-    match (key_of(flag), origin) {
-        (Some(key), _) => match key.rsplit_once('.') {
-            Some((block, key)) => format!("use the key {key} in the block {block}"),
-            None => format!("use the top-level key {key}"),
-        },
-        (None, Origin::SettingsDir) if REVOCATION_LISTS.contains(&name) => {
-            format!("use the top-level key {name}")
-        }
-        (None, Origin::ConfigFile) if REVOCATION_LISTS.contains(&name) => format!(
-            "revoked certificates are still accepted. To reject them, replace --config-file with \
-             --settings-dir or with flags, and set {name} there"
-        ),
-        (None, _) => format!("a file cannot set --{name}"),
+    match key.rsplit_once('.') {
+        Some((block, key)) => format!("use the key {key} in the block {block}"),
+        None => format!("use the top-level key {key}"),
     }
 }
 
 /// The flag that a misplaced or misspelled key was probably meant for.
 fn intended(path: &str) -> Option<&'static Flag> {
-    let path = path.split([':', '=', ' ']).next()?.replace('_', "-");
+    // Invisible characters take the place of the indentation in text that was copied from a web page.
+    let mut path = path.split(SEPARATORS).next()?.replace('_', "-");
+    path.retain(|c| c.is_ascii());
     let (block, key) = split(&path);
     let side = block.split('-').next()?;
-    // Its name in etcd 2.
-    let key = if key == "ca-file" { "trusted-ca-file" } else { key };
+    // Their names in etcd 2, and the like.
+    let key = match key {
+        "ca-file" | "client-ca-file" => "trusted-ca-file",
+        "peer-ca-file" => "peer-trusted-ca-file",
+        _ => key,
+    };
 
     // On a tie the first spelling wins, because it keeps the most of the context.
     let spellings = [path.clone(), format!("{side}-{key}"), key.to_owned()];

@@ -1,27 +1,168 @@
-//! A security setting is honored or refused, unless etcd ignores it in the same place.
+//! A security setting is honored or refused. `--config-file` ignores one only if the file turns its protection on.
 
 use crate::check;
 
-const LISTS: &str = "client-crl-file: a.crl\npeer-crl-file: /b.crl\n";
+const CLIENT_TLS: &str = "listen-client-urls: https://127.0.0.1:1\n\
+                          client-transport-security: {cert-file: a, key-file: a, trusted-ca-file: a}\n";
+const PEER_TLS: &str = "listen-peer-urls: https://127.0.0.1:2\n\
+                        peer-transport-security: {cert-file: a, key-file: a, trusted-ca-file: a}\n";
+
+/// A flag, a value that asks for a protection, and lines that turn it on in a file with TLS.
+const PROTECTIONS: [(&str, &str, &str); 22] = [
+    ("cert-file", "b", ""),
+    ("auto-tls", "true", ""),
+    ("listen-client-urls", "https://127.0.0.1:3", ""),
+    ("client-cert-auth", "true", ""),
+    ("trusted-ca-file", "b", ""),
+    ("peer-cert-file", "b", ""),
+    ("peer-auto-tls", "true", ""),
+    ("listen-peer-urls", "https://127.0.0.1:3", ""),
+    ("peer-client-cert-auth", "true", ""),
+    ("peer-trusted-ca-file", "b", ""),
+    ("client-cert-allowed-hostname", "b", "client-transport-security: {allowed-cn: [c]}"),
+    ("peer-cert-allowed-cn", "b", "peer-transport-security: {allowed-hostname: [c]}"),
+    ("peer-cert-allowed-hostname", "b", "peer-transport-security: {allowed-cn: [c]}"),
+    ("client-crl-file", "b", "client-crl-file: c"),
+    ("peer-crl-file", "b", "peer-crl-file: c"),
+    ("tls-min-version", "TLS1.3", "tls-min-version: TLS1.3"),
+    ("cipher-suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "tls-min-version: TLS1.3"),
+    ("cors", "http://b:1", "cors: http://c:1"),
+    ("host-whitelist", "b", "host-whitelist: c"),
+    ("auth-token", "jwt,sign-method=HS256", "auth-token: jwt,sign-method=HS512"),
+    ("bcrypt-cost", "12", "bcrypt-cost: 13"),
+    ("backup-url", "file:///b", "backup-url: file:///c"),
+];
 
 #[test]
-fn revocation_lists_in_a_settings_directory_are_honored() {
-    let (text, code) = check("--settings-dir", LISTS, &[], &[]);
-    assert_eq!(code, 0, "{text}");
-    assert!(text.contains("/a.crl  (file, key client-crl-file)"), "{text}");
-    assert!(text.contains("peer-crl-file = /b.crl  (file, key peer-crl-file)"), "{text}");
+fn a_dropped_setting_is_refused_only_if_the_file_leaves_its_protection_off() {
+    for (name, value, lines) in PROTECTIONS {
+        let flag = format!("--{name}={value}");
+        let variable = format!("ETCD_{}", name.to_uppercase().replace('-', "_"));
+        let protected = format!("{CLIENT_TLS}{PEER_TLS}{lines}\n");
+
+        for (file, expected) in [("name: a\n", 1), (&protected, 0)] {
+            for (text, code) in [
+                check("--config-file", file, &[&flag], &[]),
+                check("--config-file", file, &[], &[(&variable, value)]),
+                check("--config-file", &format!("etcd:\n  {name}: '{value}'\n{file}"), &[], &[]),
+                check("--config-file", &format!("{file}---\n{name}: '{value}'"), &[], &[]),
+            ] {
+                assert!(code == expected && text.contains("ignore"), "{flag}: {text}");
+            }
+        }
+    }
 }
 
 #[test]
-fn revocation_lists_in_a_configuration_file_are_ignored_with_a_clear_warning() {
-    let (text, code) = check("--config-file", LISTS, &[], &[]);
-    assert_eq!(code, 0, "{text}");
-    assert!(text.contains("client-crl-file = ''  (default)"), "{text}");
-    assert_eq!(text.matches("revoked certificates are still accepted").count(), 2, "{text}");
+fn a_dropped_setting_that_asks_for_no_protection_causes_only_a_warning() {
+    for flag in [
+        "--client-cert-auth=false",
+        "--peer-auto-tls=0",
+        "--cert-file=",
+        "--cors=*",
+        "--tls-min-version=TLS1.2",
+        "--auth-token=simple",
+        "--bcrypt-cost=4",
+        "--auth-token-ttl=3600",
+        "--listen-client-urls=http://127.0.0.1:1",
+        "--peer-skip-client-san-verification",
+        "--discovery-insecure-transport=false",
+    ] {
+        let (text, code) = check("--config-file", "name: a", &[flag], &[]);
+        assert!(code == 0 && text.contains("ignored because of"), "{flag}: {text}");
+    }
 }
 
 #[test]
-fn only_a_settings_directory_refuses_security_keys_that_would_be_ignored() {
+fn revocation_lists_in_a_file_are_honored() {
+    let yaml = format!("{CLIENT_TLS}{PEER_TLS}client-crl-file: a.crl\npeer-crl-file: /b.crl\n");
+    for flag in ["--settings-dir", "--config-file"] {
+        let (text, code) = check(flag, &yaml, &[], &[]);
+        assert_eq!(code, 0, "{text}");
+        assert!(text.contains("a.crl  (file, key client-crl-file)"), "{text}");
+        assert!(text.contains("peer-crl-file = /b.crl  (file, key peer-crl-file)"), "{text}");
+    }
+}
+
+#[test]
+fn a_restriction_that_no_listener_would_enforce_is_refused() {
+    let run = |args: String| drystone_config::report(args.split_whitespace().map(String::from), []);
+    for (prefix, side, filters) in [
+        ("", "client", "--client-crl-file=a --client-cert-allowed-hostname=a"),
+        (
+            "peer-",
+            "peer",
+            "--peer-crl-file=a --peer-cert-allowed-hostname=a --peer-cert-allowed-cn=a",
+        ),
+    ] {
+        let demand = format!("--{prefix}client-cert-auth");
+        let tls = format!(
+            "--{prefix}auto-tls --advertise-client-urls=http://a:1 \
+             --listen-{side}-urls=http://127.0.0.1:1,https://127.0.0.1:2"
+        );
+        let clear =
+            format!("--advertise-client-urls=http://a:1 --listen-{side}-urls=http://0.0.0.0:1");
+        assert!(run(format!("{demand} {clear}")).0.contains("uses TLS. Listen on an https URL"));
+        for local in ["http://127.0.0.1", "http://[::1]", "http://localhost", "unix://a"] {
+            let args = format!("{demand} {}", clear.replace("http://0.0.0.0", local));
+            assert_eq!(run(args).1, 0, "{local}");
+        }
+
+        for filter in filters.split(' ') {
+            for (args, reason) in [(&clear, "uses TLS"), (&tls, "connections need no certificate")]
+            {
+                let (text, code) = run(format!("{filter} {args}"));
+                assert!(code == 1 && text.contains(reason), "{filter}: {text}");
+            }
+            assert_eq!(run(format!("{filter} {demand} {tls}")).1, 0, "{filter}");
+        }
+    }
+
+    let clear = "--advertise-client-urls=http://a:1 --listen-client-urls=http://0.0.0.0:1 \
+                 --listen-peer-urls=http://0.0.0.0:2";
+    for (args, code) in [
+        ("--trusted-ca-file=a", 1),
+        ("--bcrypt-cost=32", 1),
+        // A member uses these to connect to others, for example while a cluster switches to TLS.
+        ("--trusted-ca-file=a --join=https://a:1", 0),
+        ("--peer-trusted-ca-file=a --peer-cert-file=a --peer-key-file=a", 0),
+    ] {
+        assert_eq!(run(format!("{args} {clear}")).1, code, "{args}");
+    }
+}
+
+#[test]
+fn a_misspelled_variable_for_one_of_drystones_own_protections_is_refused() {
+    let backup = "backup-url: file:///b\n";
+    for (variable, file, expected) in [
+        ("ETCD_BACKUP_KEYFILE", backup, 1),
+        ("ETCD_INITIAL_AUTH_FIL", "", 1),
+        ("ETCD_AUDIT_LOGS_PATH", "", 1),
+        ("ETCD_AUDIT_LOGS_PATH", "audit-log-path: a", 0),
+        // Scripts and images use such names.
+        ("ETCD_BACKUP_KEYFILE", "", 0),
+        ("ETCD_ROOT_PASSWORD", backup, 0),
+        ("ETCD_CA_CERT_FILE", backup, 0),
+    ] {
+        for flag in ["--settings-dir", "--config-file"] {
+            let (text, code) = check(flag, file, &[], &[(variable, "a")]);
+            assert_eq!(code, expected, "{variable}: {text}");
+        }
+    }
+}
+
+#[test]
+fn a_template_counts_only_where_it_is_used() {
+    let yaml = "x-tls: &tls {cert-file: a, key-file: b}\n\
+                peer-transport-security: {<<: *tls, key-file: c}";
+    for flag in ["--settings-dir", "--config-file"] {
+        let (text, code) = check(flag, yaml, &[], &[]);
+        assert!(code == 0 && text.contains("c  (file, key peer-transport-security.key-"), "{text}");
+    }
+}
+
+#[test]
+fn misplaced_and_misspelled_security_keys_are_refused() {
     for (yaml, advice) in [
         ("client-cert-auth: true", "key client-cert-auth in the block client-transport-security"),
         ("peer-trusted-ca-file: a", "key trusted-ca-file in the block peer-transport-security"),
@@ -30,16 +171,30 @@ fn only_a_settings_directory_refuses_security_keys_that_would_be_ignored() {
         ("peer-transport-security: {cert-fil: a}", "key cert-file in the block peer-transport"),
         ("peer-transport-security: {client-cert-auth:true}", "auth in the block peer-transport"),
         ("peer-transport-security: {tls-min-version: TLS1.3}", "top-level key tls-min-version"),
-        ("peer-transport-security: {frob: a}", "correct or remove"),
-        ("discovery-config: {client: {secure: {frob: a}}}", "correct or remove"),
+        ("peer-transport-securty: {cert-file: a}", "would be ignored"),
+        ("client-transport-security:\n\u{a0}\u{a0}client-cert-auth: true", "would be ignored"),
+        ("backup_url: file:///b", "top-level key backup-url"),
         ("client-clr-file: a", "top-level key client-crl-file"),
         ("initial_auth_file: a", "top-level key initial-auth-file"),
         ("clientCrlFile: a", "top-level key client-crl-file"),
         ("adit-log-path: a", "top-level key audit-log-path"),
-        ("require-tls: true", "correct or remove"),
-        ("etcd: {cipher-suites: [a]}", "correct or remove"),
-        ("config-file: a", "a file cannot set --config-file"),
+        ("etcd: {cipher-suites: [a]}", "would be ignored"),
         ("name: a\n---\nclient-crl-file: a", "remove the `---`"),
+    ] {
+        for flag in ["--settings-dir", "--config-file"] {
+            let (text, code) = check(flag, yaml, &[], &[]);
+            assert!(code == 1 && text.contains(advice), "{yaml}: {text}");
+        }
+    }
+}
+
+#[test]
+fn only_a_settings_directory_refuses_keys_that_merely_sound_like_security() {
+    for (yaml, advice) in [
+        ("peer-transport-security: {frob: a}", "correct or remove"),
+        ("discovery-config: {client: {secure: {frob: a}}}", "correct or remove"),
+        ("require-tls: true", "correct or remove"),
+        ("config-file: a", "a file cannot set --config-file"),
     ] {
         let (text, code) = check("--settings-dir", yaml, &[], &[]);
         assert!(code == 1 && text.contains(advice), "{yaml}: {text}");
@@ -54,8 +209,8 @@ fn harmless_unknown_keys_cause_only_a_warning() {
         let (text, code) = check("--settings-dir", yaml, &[], &[]);
         assert!(code == 0 && text.contains("ignored an unknown key"), "{yaml}: {text}");
     }
-    let (text, _) = check("--settings-dir", "backup_url: file:///b", &[], &[]);
-    assert!(text.contains("use the top-level key backup-url"), "{text}");
+    let (text, _) = check("--settings-dir", "max_txn_ops: 5", &[], &[]);
+    assert!(text.contains("use the top-level key max-txn-ops"), "{text}");
 
     for yaml in ["cert-file:", "---\nname: a\n---\n", include_str!("../../testdata/etcd.conf.yml")]
     {
@@ -74,7 +229,7 @@ fn the_old_key_for_the_trusted_authority_is_refused_with_its_new_name() {
 fn allowed_common_names_of_clients_are_honored_as_in_etcd() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("drystone.yaml");
-    std::fs::write(&file, "client-transport-security: {allowed-cn: [a, b]}").unwrap();
+    std::fs::write(&file, CLIENT_TLS.replace('}', ", allowed-cn: [a, b]}")).unwrap();
 
     for (flag, path) in [("--settings-dir", dir.path()), ("--config-file", &file)] {
         let parsed = drystone_config::parse([format!("{flag}={}", path.display())], []).unwrap();
@@ -109,7 +264,7 @@ fn a_configuration_file_does_not_displace_drystones_own_security_settings() {
         assert_eq!(check("--config-file", "", &[&flag, ""], &[(&variable, "")]).1, 0);
     }
 
-    let args = ["--audit-log-path=a", "--client-cert-auth"];
+    let args = ["--audit-log-path=a", "--client-cert-auth=false"];
     let (text, code) = check("--config-file", "audit-log-path: b", &args, &[("ETCD_NAME", "a")]);
     let names = "ignored because of --config-file: ETCD_NAME, --client-cert-auth, --audit-log-path";
     assert!(code == 0 && text.contains(names), "{text}");
