@@ -1,7 +1,8 @@
 //! A certificate authority in two files.
 
-use crate::files::{read, write};
+use crate::files::{read, read_bytes, write};
 use anyhow::{Context as _, ensure};
+use drystone_types::pem;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertificateRevocationListParams,
     DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair,
@@ -49,8 +50,14 @@ fn params(
 
 pub(crate) fn read_key(dir: &Path, name: &str) -> anyhow::Result<KeyPair> {
     let path = dir.join(format!("{name}.key"));
-    KeyPair::from_pem(&read(&path)?).with_context(|| {
-        format!("{} is not a PKCS #8 key; restore the file from a backup", path.display())
+    let shown = path.display();
+    let key = pem::private_key(&read_bytes(&path)?)
+        .with_context(|| format!("{shown} contains no private key"))?;
+    KeyPair::try_from(&key).with_context(|| {
+        format!(
+            "{shown} is not a supported PKCS #8 key; convert it with `openssl pkey`, or restore \
+             the file from a backup"
+        )
     })
 }
 
@@ -73,9 +80,9 @@ impl Authority {
         let key = read_key(dir, name)?;
 
         let invalid = || format!("{shown} is not a certificate; restore the file from a backup");
-        let (_, block) =
-            x509_parser::pem::parse_x509_pem(pem.as_bytes()).ok().with_context(invalid)?;
-        let certificate = block.parse_x509().ok().with_context(invalid)?;
+        let der = pem::certificates(pem.as_bytes()).with_context(invalid)?.swap_remove(0);
+        let (_, certificate) =
+            x509_parser::parse_x509_certificate(&der).ok().with_context(invalid)?;
         ensure!(
             *certificate.public_key().subject_public_key.data == *key.public_key_raw(),
             "{shown} does not match {name}.key; restore both files from a backup"
@@ -88,7 +95,7 @@ impl Authority {
         );
 
         Ok(Self {
-            issuer: Issuer::from_ca_cert_pem(&pem, key).with_context(invalid)?,
+            issuer: Issuer::from_ca_cert_der(&der.as_slice().into(), key).with_context(invalid)?,
             subject: certificate.subject().as_raw().to_vec(),
             pem,
             expires,

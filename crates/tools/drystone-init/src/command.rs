@@ -2,9 +2,9 @@
 
 use crate::args::Init;
 use crate::directory::{Directory, Key, Login};
-use crate::settings::quote;
 use anyhow::ensure;
 use clap::Parser as _;
+use drystone_types::text::{shell_path, shell_word};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -102,7 +102,7 @@ fn revoke(init: &Init, directory: &mut Directory, text: &mut String) -> anyhow::
              certificate back then, that certificate is unknown and stays valid until it expires.\n\
              If you have a copy, save it as {} and revoke {name} again. Otherwise, do not reuse \
              the name, or replace the CAs.\n",
-            quote(&dir.join("old.crt"))
+            shell_path(dir.join("old.crt"))
         );
     }
     Ok(())
@@ -123,7 +123,7 @@ fn write_members(init: &Init, directory: &mut Directory, text: &mut String) -> a
         }
         commands += &format!(
             "  drystone --settings-dir {} --data-dir {}.data\n",
-            quote(&init.dir.join(&member.name)),
+            shell_path(init.dir.join(&member.name)),
             member.name
         );
     }
@@ -134,15 +134,28 @@ fn write_members(init: &Init, directory: &mut Directory, text: &mut String) -> a
         init.dir.display()
     );
 
+    if init.join
+        && let Some(name) = directory.update_lone_founder()?
+    {
+        *text += &format!(
+            "\nThe settings of {name} now list all members, so that {name} cannot bootstrap a second \
+             cluster if it loses its data.\n\
+             Copy {} to its machine. {name} does not need a restart.\n\
+             If {name} has never started, there is no cluster to join: run `drystone init \
+             --start-over` with all members instead.\n",
+            init.dir.join(name).join("drystone.yaml").display()
+        );
+    }
     if !init.client.iter().any(|name| name == "root") {
         write_root(directory, text)?;
     }
     for member in moved {
         *text += &format!(
             "\n{} has new keys. Its old certificates stay valid until you run `drystone init \
-             --revoke {} --join {member}`.\n",
+             --revoke {} --join {}`.\n",
             member.name,
-            member.holder()
+            member.holder(),
+            shell_word(member.to_string())
         );
     }
     Ok(())
@@ -158,7 +171,7 @@ fn write_root(directory: &mut Directory, text: &mut String) -> anyhow::Result<()
     let env = directory.write_client("root", Login::Certificate, Key::Kept)?;
     *text += &format!(
         "\nThen use the cluster as root:\n  . {}\n  drystone ctl cluster status\n",
-        quote(&env)
+        shell_path(env)
     );
     Ok(())
 }
@@ -209,7 +222,7 @@ fn write_client(
     text: &mut String,
 ) -> anyhow::Result<()> {
     let had_certificate = directory.has_valid_certificate(name);
-    let env = quote(&directory.write_client(name, login, Key::New)?);
+    let env = shell_path(directory.write_client(name, login, Key::New)?);
 
     *text += &format!("Wrote a certificate for {name}. To use it, run `. {env}`.\n");
     *text += &match login {

@@ -14,9 +14,13 @@ pub(crate) fn create_dir(dir: &Path) -> anyhow::Result<()> {
         .with_context(|| format!("cannot create {}", dir.display()))
 }
 
+pub(crate) fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
+    fs::read(path).with_context(|| format!("cannot read {}", path.display()))
+}
+
 pub(crate) fn read(path: &Path) -> anyhow::Result<String> {
-    let read = || anyhow::Ok(drystone_types::text::decode(&fs::read(path)?)?);
-    read().with_context(|| format!("cannot read {}", path.display()))
+    drystone_types::text::decode(&read_bytes(path)?)
+        .with_context(|| format!("cannot read {}", path.display()))
 }
 
 /// Replaces a file atomically and durably. Only certificates and revocation lists are readable for other users.

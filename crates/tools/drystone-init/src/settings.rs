@@ -1,14 +1,20 @@
 //! The texts of the settings files.
 
 use crate::address::{Member, Port, is_loopback};
+use crate::files::read;
 use crate::record::Side;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
+use drystone_types::text::{shell_path, shell_word};
+use drystone_yaml::Node;
 use std::path::Path;
 
 /// A member that joins later gets everything below this line from another member. Existing files
 /// are searched for this text, so it must never change.
 const SHARED_HEADING: &str =
     "# Settings that all members share. Add your own below, such as backup-url.";
+
+const CLUSTER: &str = "initial-cluster";
+const STATE: &str = "initial-cluster-state";
 
 const SHARED_DEFAULTS: &str = "\nauto-compaction-retention: 1h\n";
 
@@ -28,8 +34,8 @@ pub(crate) struct Inherited {
 
 impl Inherited {
     /// `models` are existing settings files, with the best one first.
-    pub(crate) fn new(member: &Member, models: &[String]) -> Self {
-        let shared = models.iter().find_map(|model| model.split_once(SHARED_HEADING));
+    pub(crate) fn new(member: &Member, models: &[Existing]) -> Self {
+        let shared = models.iter().find_map(|model| model.text.split_once(SHARED_HEADING));
         let metrics_urls = match models.first() {
             Some(model) => metrics_urls_like(model, member),
             None => format!("http://{}", member.local_address(Port::Metrics)),
@@ -38,28 +44,82 @@ impl Inherited {
     }
 }
 
-/// The value of a top-level key. As for the server, the last one counts.
-fn value_of<'a>(settings: &'a str, key: &str) -> Option<&'a str> {
-    let unquoted = |text: &'a str| text.trim().trim_matches(['"', '\'']);
-    settings.lines().rev().find_map(|line| {
-        let (name, rest) = line.split_once(':')?;
-        let is_match = !name.starts_with([' ', '\t']) && unquoted(name).eq_ignore_ascii_case(key);
-        is_match.then(|| unquoted(rest.split(" #").next().unwrap_or(rest)))
-    })
+/// An existing settings file, which the operator may have edited.
+pub(crate) struct Existing {
+    text: String,
+    root: Option<Node>,
 }
 
-/// The scheme and the host of each URL in a key's value.
-fn urls_of<'a>(settings: &'a str, key: &str) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
-    value_of(settings, key).unwrap_or_default().split(',').filter_map(|url| {
-        let (scheme, address) = url.trim().split_once("://")?;
-        Some((scheme, address.rsplit_once(':')?.0))
-    })
+impl Existing {
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+        Self::parse(read(path)?).with_context(|| format!("{} is not valid YAML", path.display()))
+    }
+
+    fn parse(text: String) -> Result<Self, drystone_yaml::Error> {
+        let root = drystone_yaml::documents(&text).next().transpose()?;
+        Ok(Self { text, root })
+    }
+
+    fn entries(&self, key: &str) -> impl Iterator<Item = &(Node, Node)> {
+        let all = self.root.iter().flat_map(Node::entries);
+        all.filter(move |(name, _)| name.text().is_some_and(|it| it.eq_ignore_ascii_case(key)))
+    }
+
+    /// The value of a top-level key. As for the server, the last one counts.
+    fn value_of(&self, key: &str) -> Option<&str> {
+        self.entries(key).last().map(|(_, value)| value.text().unwrap_or_default())
+    }
+
+    /// The scheme and the host of each URL in a key's value.
+    fn urls_of(&self, key: &str) -> impl Iterator<Item = (&str, &str)> {
+        self.value_of(key).unwrap_or_default().split(',').filter_map(|url| {
+            let (scheme, address) = url.trim().split_once("://")?;
+            Some((scheme, address.rsplit_once(':')?.0))
+        })
+    }
+
+    /// Whether a member with these settings and no data bootstraps a cluster without any other member.
+    pub(crate) fn bootstraps_alone(&self, member: &Member) -> bool {
+        let mut listed = self.value_of(CLUSTER).unwrap_or_default().split(',');
+        let is_other = |(name, _): (&str, &str)| name.trim() != member.name;
+        !listed.any(|it| it.split_once('=').is_some_and(is_other))
+            && self.value_of(STATE) != Some("existing")
+    }
+
+    /// The same settings for a member of the running cluster of `all`.
+    pub(crate) fn with_members(&self, all: &[Member]) -> anyhow::Result<String> {
+        let cluster = initial_cluster(all);
+        let mut added = format!("{CLUSTER}: {cluster}\n{STATE}: existing\n");
+        let replaced = self.entries(CLUSTER).chain(self.entries(STATE));
+        let replaced = Vec::from_iter(replaced.map(|(key, _)| key.line));
+
+        let mut text = String::new();
+        for (number, line) in (1..).zip(self.text.split_inclusive('\n')) {
+            if replaced.contains(&number) {
+                text += &std::mem::take(&mut added);
+            } else {
+                text += line;
+            }
+        }
+        if !added.is_empty() {
+            text = with_own_lines(&text, &added);
+        }
+
+        // A value that spans several lines cannot be replaced in this way.
+        let is_right = |edited: &Self| {
+            edited.value_of(CLUSTER) == Some(&cluster) && edited.value_of(STATE) == Some("existing")
+        };
+        let edited = Self::parse(text).ok().filter(is_right);
+        edited.map(|it| it.text).with_context(|| {
+            format!("set {CLUSTER} to {cluster} and {STATE} to existing, and try again")
+        })
+    }
 }
 
 /// Opens the metrics port as widely as `model` does, and never more widely.
-fn metrics_urls_like(model: &str, member: &Member) -> String {
-    let mut urls = Vec::from_iter(urls_of(model, "listen-metrics-urls").map(|(scheme, host)| {
-        let is_for_clients = urls_of(model, "listen-client-urls").any(|(_, it)| it == host);
+fn metrics_urls_like(model: &Existing, member: &Member) -> String {
+    let mut urls = Vec::from_iter(model.urls_of("listen-metrics-urls").map(|(scheme, host)| {
+        let is_for_clients = model.urls_of("listen-client-urls").any(|(_, it)| it == host);
         let address = if is_for_clients && !is_loopback(host) {
             member.listen_address(Port::Metrics)
         } else if ["0.0.0.0", "[::]"].contains(&host) {
@@ -78,13 +138,13 @@ pub(crate) fn list_file(side: Side) -> String {
     format!("{}.crl", side.name())
 }
 
-/// Makes settings from Drystone 0.3.0 name the revocation lists.
-pub(crate) fn with_lists(settings: &str) -> anyhow::Result<String> {
+/// Makes settings from Drystone 0.3.0 name the revocation lists. `None` if they already do.
+pub(crate) fn with_lists(settings: &Existing) -> anyhow::Result<Option<String>> {
     let mut added = String::new();
     for side in Side::BOTH {
         let key = format!("{}-crl-file", side.name());
         let file = list_file(side);
-        match value_of(settings, &key) {
+        match settings.value_of(&key) {
             None => added += &format!("{key}: {file}\n"),
             Some(named) if named.trim_start_matches("./") == file => {}
             Some(_) => bail!(
@@ -94,11 +154,19 @@ pub(crate) fn with_lists(settings: &str) -> anyhow::Result<String> {
         }
     }
 
-    Ok(match settings.split_once(SHARED_HEADING) {
-        _ if added.is_empty() => settings.to_owned(),
+    Ok((!added.is_empty()).then(|| with_own_lines(&settings.text, &added)))
+}
+
+/// Adds lines that members which join later do not inherit.
+fn with_own_lines(settings: &str, added: &str) -> String {
+    match settings.split_once(SHARED_HEADING) {
         Some((own, shared)) => format!("{own}{added}\n{SHARED_HEADING}{shared}"),
         None => format!("{}\n{added}", settings.trim_end()),
-    })
+    }
+}
+
+fn initial_cluster(all: &[Member]) -> String {
+    Vec::from_iter(all.iter().map(|it| format!("{}={}", it.name, it.url(Port::Peer)))).join(",")
 }
 
 fn client_urls<'a>(members: impl Iterator<Item = &'a Member>) -> String {
@@ -123,9 +191,7 @@ pub(crate) fn of_member(
     inherited: &Inherited,
 ) -> String {
     let Inherited { metrics_urls, shared } = inherited;
-    let cluster =
-        Vec::from_iter(all.iter().map(|it| format!("{}={}", it.name, it.url(Port::Peer))))
-            .join(",");
+    let cluster = initial_cluster(all);
     format!(
         "\
 # For `drystone --settings-dir`. File names are relative to this directory.
@@ -167,17 +233,9 @@ initial-cluster: {cluster}
 /// A shell script that sets the variables of `drystone ctl` and etcdctl.
 pub(crate) fn of_client(dir: &Path, all: &[Member]) -> String {
     let [ca, cert, key] =
-        ["client-ca.crt", "client.crt", "client.key"].map(|name| quote(&dir.join(name)));
-    let urls = client_urls(all.iter());
+        ["client-ca.crt", "client.crt", "client.key"].map(|name| shell_path(dir.join(name)));
+    let urls = shell_word(client_urls(all.iter()));
     format!(
-        "export ETCDCTL_ENDPOINTS='{urls}'\nexport ETCDCTL_CACERT={ca}\nexport ETCDCTL_CERT={cert}\nexport ETCDCTL_KEY={key}\n"
+        "export ETCDCTL_ENDPOINTS={urls}\nexport ETCDCTL_CACERT={ca}\nexport ETCDCTL_CERT={cert}\nexport ETCDCTL_KEY={key}\n"
     )
-}
-
-/// A path as one word for a shell.
-pub(crate) fn quote(path: &Path) -> String {
-    let text = path.display().to_string();
-    let is_plain =
-        text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/-_.@".contains(&byte));
-    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

@@ -132,3 +132,21 @@ fn a_privilege_allows_its_own_calls_and_no_others() {
     site.ok("ctl role grant-privilege r monitor; ctl tenant add shop --quota 1MiB; ctl user grant-role shop r");
     site.fails("drystone init --client shop; as shop; ctl cluster status", "permission denied");
 }
+
+#[test]
+fn a_first_member_that_lost_its_data_does_not_bootstrap_again_after_a_join() {
+    let mut site = Site::started(1, "");
+    site.ok(&format!("drystone init --join m2={}", site.address(2)));
+    site.start(2, "");
+    site.wait_for_voters(2);
+
+    // With its data, the member starts with the new settings as before.
+    site.kill(1);
+    site.start(1, "");
+    site.wait_for_voters(2);
+
+    site.kill(2);
+    site.kill(1);
+    let start = "rm -r d1; timeout 90 drystone --settings-dir drystone-cluster/m1 --data-dir d1";
+    site.fails(start, "cannot fetch cluster info from peer urls");
+}

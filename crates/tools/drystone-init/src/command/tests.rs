@@ -301,3 +301,49 @@ fn the_metrics_port_is_local_unless_the_other_members_have_opened_it() {
     let fresh = Cluster(tempfile::tempdir().unwrap());
     assert_eq!(urls(&fresh, "m3=127.0.0.7"), "http://127.0.0.7:2381");
 }
+
+#[test]
+fn a_lone_founder_cannot_bootstrap_again_after_a_join() {
+    let alone = "initial-cluster: m1=https://10.0.0.1:2380\n";
+    let both = "initial-cluster: m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380\n\
+                initial-cluster-state: existing\n";
+    for edited in
+        [alone, "", "'initial-cluster': 'm1=https://a:1' # old\ninitial-cluster-state: new\n"]
+    {
+        let cluster = Cluster(tempfile::tempdir().unwrap());
+        cluster.ok("m1=10.0.0.1");
+        let before = cluster.read("m1/drystone.yaml") + "cors: 'http://a:1'\n";
+        cluster.write("m1/drystone.yaml", &before.replace(alone, edited));
+
+        assert!(cluster.ok("--join m2=10.0.0.2").contains("settings of m1 now list all members"));
+        let after = cluster.read("m1/drystone.yaml");
+        assert!(after.contains(both), "{after}");
+        let rest = |text: String| text.replace('\n', "");
+        assert_eq!(rest(after.replace(both, "")), rest(before.replace(alone, "")));
+
+        assert!(!cluster.ok("--join m3=10.0.0.3").contains("now list"));
+    }
+}
+
+#[test]
+fn a_join_leaves_the_settings_of_several_founders_alone() {
+    let cluster = Cluster::new("");
+    let before = cluster.read("m1/drystone.yaml");
+    cluster.ok("--join m3=10.0.0.3");
+    assert_eq!(cluster.read("m1/drystone.yaml"), before);
+}
+
+#[test]
+fn keys_and_certificates_may_have_other_labels_and_text_around_them() {
+    let cluster = Cluster::new("");
+    for name in ["ca/client-ca", "m1/server"] {
+        let key = cluster.read(&format!("{name}.key")).replace("PRIVATE", "EC PRIVATE");
+        let certificate = cluster.read(&format!("{name}.crt"));
+        for extension in ["key", "crt"] {
+            cluster.write(&format!("{name}.{extension}"), &format!("a note\n{key}{certificate}"));
+        }
+    }
+    let key = cluster.read("m1/server.key");
+    cluster.ok("--renew");
+    assert_eq!(cluster.read("m1/server.key"), key);
+}

@@ -5,20 +5,20 @@ use crate::address::{MEMBER_PREFIX, parse_name};
 use crate::files::list;
 use crate::record::{Entry, Side};
 use crate::settings::list_file;
+use drystone_types::pem;
 use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
-use x509_parser::pem::{Pem, parse_x509_pem};
 
 /// `None` if the file is missing or is not a certificate.
 pub(super) fn with_certificate<T>(
     path: &Path,
     inspect: impl FnOnce(&X509Certificate<'_>) -> T,
 ) -> Option<T> {
-    let (_, block) = parse_x509_pem(&fs::read(path).ok()?).ok()?;
-    Some(inspect(&block.parse_x509().ok()?))
+    let der = pem::certificates(&fs::read(path).ok()?).ok()?.swap_remove(0);
+    Some(inspect(&x509_parser::parse_x509_certificate(&der).ok()?.1))
 }
 
 pub(super) fn has_host(certificate: &X509Certificate<'_>, host: &str) -> bool {
@@ -34,9 +34,8 @@ pub(super) fn has_host(certificate: &X509Certificate<'_>, host: &str) -> bool {
 /// The serial numbers in a file of lists, in PEM or DER.
 fn revoked_serials(path: &Path) -> Vec<Vec<u8>> {
     let bytes = fs::read(path).unwrap_or_default();
-    let blocks = Pem::iter_from_buffer(&bytes).map_while(Result::ok);
-    let decoded = Vec::from_iter(blocks.flat_map(|block| block.contents));
-    let mut der = if decoded.is_empty() { &bytes[..] } else { &decoded[..] };
+    let decoded = pem::revocation_lists(&bytes).map_or(bytes, |lists| lists.concat());
+    let mut der = &decoded[..];
 
     let mut serials = Vec::new();
     while let Ok((rest, list)) = x509_parser::parse_x509_crl(der) {

@@ -8,8 +8,8 @@ use crate::address::{Member, check_distinct};
 use crate::authority::Request;
 use crate::files::{read, remove, write, write_if_missing};
 use crate::record::Side;
-use crate::settings::{self, Inherited};
-use anyhow::ensure;
+use crate::settings::{self, Existing, Inherited};
+use anyhow::{Context as _, ensure};
 use rcgen::DnType;
 
 const AUTH: &str = "auth.yaml";
@@ -71,6 +71,26 @@ impl Directory {
         self.path.join(&member.name).join(SETTINGS).exists()
     }
 
+    fn settings_of(&self, member: &Member) -> anyhow::Result<Existing> {
+        Existing::read(&self.path.join(&member.name).join(SETTINGS))
+    }
+
+    /// Makes a member that bootstrapped the cluster alone list all members, and returns its name.
+    /// After losing its data, it would otherwise bootstrap again and acknowledge writes on its own.
+    pub(crate) fn update_lone_founder(&self) -> anyhow::Result<Option<&str>> {
+        for member in self.members.iter().filter(|it| self.has_settings(it)) {
+            let settings = self.settings_of(member)?;
+            if settings.bootstraps_alone(member) {
+                let text = settings.with_members(&self.members).with_context(|| {
+                    format!("cannot add the new members to the settings of {}", member.name)
+                })?;
+                write(&self.path.join(&member.name), SETTINGS, &text)?;
+                return Ok(Some(&member.name));
+            }
+        }
+        Ok(None)
+    }
+
     pub(crate) fn write_member(&mut self, member: &Member, joins: bool) -> anyhow::Result<()> {
         let dir = self.path.join(&member.name);
         self.certify(member)?;
@@ -87,8 +107,8 @@ impl Directory {
         };
 
         let models = std::iter::once(member).chain(&self.earlier_members).chain(&self.members);
-        let models = models.filter_map(|it| read(&self.path.join(&it.name).join(SETTINGS)).ok());
-        let inherited = Inherited::new(member, &Vec::from_iter(models));
+        let models = models.filter(|it| self.has_settings(it)).map(|it| self.settings_of(it));
+        let inherited = Inherited::new(member, &models.collect::<anyhow::Result<Vec<_>>>()?);
         let text = settings::of_member(member, &self.members, &first_start, &inherited);
         if let Some(before) = read(&dir.join(SETTINGS)).ok().filter(|before| *before != text) {
             write(&dir, &format!("{SETTINGS}.old"), &before)?;

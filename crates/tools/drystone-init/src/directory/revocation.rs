@@ -7,9 +7,9 @@
 use super::members::PAIRS;
 use super::{Directory, SETTINGS};
 use crate::address::{MEMBER_PREFIX, Member};
-use crate::files::{read, remove, write};
+use crate::files::{remove, write};
 use crate::record::{Entry, Side};
-use crate::settings::{self, list_file};
+use crate::settings::{self, Existing, list_file};
 use anyhow::{Context as _, bail};
 use std::path::PathBuf;
 
@@ -71,7 +71,7 @@ impl Directory {
         let mut edits = Vec::new();
         for member in &self.members {
             let path = self.path.join(&member.name).join(SETTINGS);
-            let before = read(&path).with_context(|| {
+            let before = Existing::read(&path).with_context(|| {
                 format!(
                     "cannot revoke without the settings of {}. Copy them back from the member's \
                      machine. If the member no longer exists, delete its line from ca/members",
@@ -82,9 +82,7 @@ impl Directory {
             let after = settings::with_lists(&before).with_context(|| {
                 format!("cannot add the revocation lists to {}", path.display())
             })?;
-            if after != before {
-                edits.push((member.name.clone(), after));
-            }
+            edits.extend(after.map(|text| (member.name.clone(), text)));
         }
         Ok(edits)
     }
