@@ -49,6 +49,7 @@ tls:
 
 auth:
   # Name of a Secret whose `password` key holds the root password. Setting it enables authentication.
+  # It requires TLS or `networkPolicy`, because the peer port has no passwords.
   rootSecret: ""
 
 backup:
@@ -87,6 +88,8 @@ podDisruptionBudget:
 # for the client port and the metrics port. An empty list admits only the release's own pods.
 networkPolicy:
   enabled: false
+  # Set this instead if your own policy or service mesh restricts the peer port.
+  external: false
   clients:
     - podSelector: {}
   metrics:

@@ -104,6 +104,9 @@ one_member() {
     [ "$(property Result)" = success ]
     [ "$(property ActiveState)" = inactive ]
 
+    # The settings may hold credentials.
+    [ "$(stat -c %a /etc/default/drystone)" = 600 ]
+
     # Settings are read from the file. The service may write a backup, and reads root's request for an image.
     install -d -o drystone /var/backups/drystone
     cat >> /etc/default/drystone <<END

@@ -48,7 +48,8 @@ reports_no_data() { answers_ok "$1" $no_data_port /livez; }
 
 # Takes an endpoint and the arguments of `drystone ctl`. The timeout includes the login.
 # An HTTPS_PROXY in `extraEnv` is meant for backups.
-ctl_at() { NO_PROXY='*' ETCDCTL_ENDPOINTS=$1 ETCDCTL_COMMAND_TIMEOUT=15s drystone ctl "${@:2}" </dev/null; }
+ctl_reading() { NO_PROXY='*' ETCDCTL_ENDPOINTS=$1 ETCDCTL_COMMAND_TIMEOUT=15s drystone ctl "${@:2}"; }
+ctl_at() { ctl_reading "$@" </dev/null; }
 ctl() { ctl_at "$service" "$@"; }
 
 # Succeeds if the endpoint has a quorum. The call is linearizable and needs no user, so a wrong
@@ -84,10 +85,15 @@ enable_auth() {
     has_quorum "$1" || return
     [[ $answer != *'"enabled":true'* ]] || return 0
     [[ -n $ETCDCTL_PASSWORD ]] || fail "the password in auth.rootSecret is empty"
+    # ctl trims the line that it reads, but not the variable with which it logs in.
+    [[ ! $ETCDCTL_PASSWORD =~ ^[[:space:]]|[[:space:]]$|$'\n' ]] ||
+        fail "the password in auth.rootSecret has a line break, or begins or ends with whitespace." \
+            "Remove it from the Secret, then restart the pods"
     # Restored data may have a root with another password, or none. The server refuses to delete
     # root once authentication is on.
     ctl_at "$1" user delete root &>/dev/null
-    ctl_at "$1" user add root "--new-user-password=$ETCDCTL_PASSWORD" &&
+    # Every user of the node can read a process's arguments.
+    printf '%s\n' "$ETCDCTL_PASSWORD" | ctl_reading "$1" user add root --interactive=false &&
         ctl_at "$1" user grant-role root root && ctl_at "$1" auth enable
 }
 

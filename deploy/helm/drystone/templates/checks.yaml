@@ -18,6 +18,9 @@
     {{- fail "tls.issuerRef cannot be combined with tls.serverSecret or tls.peerSecret. Set either the issuer or the two Secrets" }}
   {{- else if ne (empty .tls.serverSecret) (empty .tls.peerSecret) }}
     {{- fail "TLS requires both a server and a peer certificate: set both tls.serverSecret and tls.peerSecret" }}
+  {{- else if and .auth.rootSecret (not (or .tls.issuerRef .tls.peerSecret .networkPolicy.enabled .networkPolicy.external)) }}
+    {{- /* The chart adds no policy by itself: policies only add permissions, so it would widen a stricter one. */}}
+    {{- fail "auth.rootSecret does not protect the peer port, through which any pod could read and change all data. Set networkPolicy.enabled=true, and list the clients from other namespaces in networkPolicy.clients. If your own policy already restricts port 2380 to the members, set networkPolicy.external=true" }}
   {{- else if and .restore.url .restore.snapshot }}
     {{- fail "restore.url and restore.snapshot are mutually exclusive. Set only one of them" }}
   {{- else if and .restore.args (not (or .restore.url .restore.snapshot)) }}

@@ -45,7 +45,7 @@ func checkSecureRelease() {
 	createClaim("shared", defaultClass)
 
 	const archive = "file:///shared/a:$(POD)"
-	const common = "service.ipFamilies={IPv6},auth.rootSecret=root," + sharedVolume
+	const common = "service.ipFamilies={IPv6},auth.rootSecret=root,networkPolicy.external=true," + sharedVolume
 	sh(`kubectl create secret generic root --from-literal 'password=-a b:"$(c)'
 		kubectl create secret generic key --from-literal key=$(openssl rand -hex 32)`)
 	go issueCertificate("b-drystone-server")

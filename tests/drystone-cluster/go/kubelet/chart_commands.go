@@ -15,7 +15,7 @@ func checkOperatorCommands() {
 	createClaim("shared", defaultClass)
 	sh(`kubectl create secret generic root --from-literal password=secret
 		kubectl create secret generic key --from-literal key=$(openssl rand -hex 32)`)
-	must.Do(deploy("o", sharedVolume+"auth.rootSecret=root,backup.keySecret=key,backup.url=file:///shared/o"))
+	must.Do(deploy("o", sharedVolume+"auth.rootSecret=root,networkPolicy.external=true,backup.keySecret=key,backup.url=file:///shared/o"))
 	pod.await("drystone ctl cluster status")
 	revision := sh(`jq .header.revision <<<"$1"`, pod.do("etcdctl put kept 1 --write-out json"))
 	pod.do("etcdctl del kept; etcdctl put later 1")

@@ -17,7 +17,7 @@ func checkRecovery() {
 	const dataDir = " --data-dir /var/lib/drystone/data"
 	const recoverCluster = "drystone utl recover" + dataDir
 	sh(`kubectl create secret generic root --from-literal password=secret`)
-	must.Do(deploy("r", "replicas=5,auth.rootSecret=root"))
+	must.Do(deploy("r", "replicas=5,auth.rootSecret=root,networkPolicy.external=true"))
 	must.Get(execIn("r-drystone-1", "etcdctl put kept 1"))
 	awaitMembers("r", 5, "kept")
 	_, err := execIn("r-drystone-1", recoverCluster+" --yes")

@@ -16,7 +16,7 @@ import (
 func checkInstallWithoutPostHooks() {
 	sh(`kubectl create secret generic f --from-literal password=secret`)
 	resume := suspend("f-drystone-2")
-	expectError(deploy("f", "auth.rootSecret=f", "--wait", "--timeout=5s"), "not ready")
+	expectError(deploy("f", "auth.rootSecret=f,networkPolicy.external=true", "--wait", "--timeout=5s"), "not ready")
 	awaitLog("f-drystone-0", "will not bootstrap a cluster until f-drystone-2")
 	resume()
 	awaitReady("f-drystone-0")
@@ -58,7 +58,7 @@ func checkTooFewNodes() {
 	sh(`kubectl create secret generic g --from-literal password=secret`)
 	resumeFirst := suspend("g-drystone-0")
 	await("that no pod is ready", func() bool { return readyPods("g") == "" })
-	expectError(deploy("g", "auth.rootSecret=g", "--wait", "--timeout=40s"), "not ready")
+	expectError(deploy("g", "auth.rootSecret=g,networkPolicy.external=true", "--wait", "--timeout=40s"), "not ready")
 	resumeFirst()
 	awaitReady("g-drystone-0")
 	expectAuth("g-drystone-0")
@@ -110,7 +110,7 @@ func checkLostPassword() {
 	must.Get(execIn("i-drystone-0", "etcdctl put kept 1"))
 	sh(`kubectl create secret generic i --from-literal password=secret
 		kubectl create secret generic wrong --from-literal password=wrong`)
-	must.Do(deploy("i", "auth.rootSecret=i", "--wait"))
+	must.Do(deploy("i", "auth.rootSecret=i,networkPolicy.external=true", "--wait"))
 	sh("helm rollback i 1 --wait")
 	expectAuth("i-drystone-0")
 	wipe("i-drystone-1")
@@ -120,9 +120,9 @@ func checkLostPassword() {
 	expectError(deploy("i", "replicas=1"), "pre-upgrade")
 	expectError(deploy("i", "replicas=5"), "pre-upgrade")
 	must.Hold(strings.Contains(hookLogs("i", "pre"), "no root password is configured"), "pre names no cause")
-	expectError(deploy("i", "auth.rootSecret=wrong", "--wait"), "post-upgrade")
+	expectError(deploy("i", "auth.rootSecret=wrong,networkPolicy.external=true", "--wait"), "post-upgrade")
 	must.Hold(strings.Contains(hookLogs("i", "post"), "auth.rootSecret is wrong"), "post names no cause")
-	must.Do(deploy("i", "auth.rootSecret=i", "--wait"))
+	must.Do(deploy("i", "auth.rootSecret=i,networkPolicy.external=true", "--wait"))
 	awaitMembers("i", 3, "kept")
 	uninstall("i")
 }
@@ -151,7 +151,7 @@ func checkUpgradeFromPrevious() {
 	const released = "ebe9da66411208a6cad91efa85d8c32681b26483"
 	sh(`git -C "$1" archive $2 deploy | tar -x`, repository, released)
 	sh(`kubectl create secret generic l --from-literal password=secret`)
-	must.Do(deployChart("deploy/helm/drystone", "l", "auth.rootSecret=l,global.imageRegistry=mirror.example,"+
+	must.Do(deployChart("deploy/helm/drystone", "l", "auth.rootSecret=l,networkPolicy.external=true,global.imageRegistry=mirror.example,"+
 		"extraEnv[0].name=ETCD_STRICT_RECONFIG_CHECK,extraEnv[0].value=t"))
 	must.Get(execIn("l-drystone-0", "etcdctl put kept 1"))
 	resume := suspend("l-drystone-0")

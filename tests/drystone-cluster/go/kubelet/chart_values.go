@@ -31,6 +31,7 @@ func checkBadValues() {
 		"restore.url=file:///a":           "not on a mounted volume",
 		"restore.snapshot=/a":             "not on a mounted volume",
 		"tls.peerSecret=a":                "set both",
+		"auth.rootSecret=a":               "does not protect the peer port",
 		"backup.retention=7d":             "retention",
 		"backup.url=file:///a":            "all members share",
 		"autoCompaction.mode=revision":    "must be a number",
@@ -101,7 +102,7 @@ func checkCommonValues() {
 		{"", "minReadySeconds: 35\n", 1},
 		{"minReadySeconds=0", "minReadySeconds: 0\n", 1},
 		{"fullnameOverride=etcd", "a-drystone", 0},
-		{"console.publicUrl=https://a,auth.rootSecret=r", `name: "a-drystone-console"`, 2},
+		{"console.publicUrl=https://a,auth.rootSecret=r,networkPolicy.external=true", `name: "a-drystone-console"`, 2},
 		{"console.publicUrl=https://a,console.userHeader=U,console.proxySecret=s", "--secret-file=", 1},
 		{"fullnameOverride=etcd", "serviceName: etcd-peers", 1},
 		{"service.type=NodePort", "type: NodePort", 1},
@@ -121,7 +122,7 @@ func checkCommonValues() {
 	}
 
 	// Before the first install, `pre` has only what the hooks before it have made.
-	hooks := strings.Split(render("auth.rootSecret=root", "--show-only=templates/hooks.yaml"), "\n---\n")
+	hooks := strings.Split(render("auth.rootSecret=root,networkPolicy.external=true", "--show-only=templates/hooks.yaml"), "\n---\n")
 	var pre string
 	for _, hook := range hooks {
 		if strings.Contains(hook, `name: "a-drystone-pre"`) {
