@@ -12,6 +12,7 @@ use drystone_config::{ClusterState, Config, JoinConfig, is_secure};
 use drystone_datadir::Layout;
 use drystone_peer::{ClusterInfo, Fetch};
 use drystone_types::MemberId;
+use drystone_types::text::shell_word;
 use drystone_types::text::with_sources;
 use futures::future::join_all;
 use std::time::Duration;
@@ -162,9 +163,10 @@ async fn rejoin(
     super::rejoin::rejoin(config, layout, None).await?.with_context(|| {
         format!(
             "{0} is already a member, but {1} has no data. Check --data-dir. If the data is lost, run \
-             `drystone ctl member replace {0}`, and start this member again",
+             `drystone ctl member replace {2}`, and start this member again",
             config.name,
-            config.data_dir.display()
+            config.data_dir.display(),
+            shell_word(&config.name)
         )
     })
 }

@@ -18,6 +18,7 @@ use drystone_machine::member_id;
 use drystone_member::Founding;
 use drystone_peer::{ClusterInfo, Fetch, Listen, MemberInfo, PeerUrl, serve_as_new_with};
 use drystone_types::ClusterId;
+use drystone_types::text::shell_word;
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -154,7 +155,7 @@ async fn refuse_if_bootstrapped(config: &Config, callers: &[Caller]) -> anyhow::
                  To join as a new member, use only --join, or run {}. To replace the running \
                  cluster, stop it first",
                 cluster.cluster,
-                config.name,
+                shell_word(&config.name),
                 how_to_add(config)
             ),
             None => {}

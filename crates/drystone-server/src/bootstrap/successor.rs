@@ -16,6 +16,7 @@ use drystone_datadir::Layout;
 use drystone_member::TermLimit;
 use drystone_member::rejoin::{Note, Stage};
 use drystone_peer::{ClusterInfo, Fetch, Transport};
+use drystone_types::text::shell_word;
 use drystone_types::{ClusterId, MemberId};
 use drystone_wal::Identity;
 use futures::future::join_all;
@@ -139,7 +140,7 @@ pub(super) fn refuse_if_joining(config: &Config, layout: &Layout) -> anyhow::Res
          members, or run `drystone ctl member replace {}`. To start a different cluster, use an \
          empty --data-dir",
         note.cluster,
-        config.name
+        shell_word(&config.name)
     )
 }
 

@@ -4,6 +4,7 @@ use crate::replace::{is_awaited, will_vote};
 use crate::survey::{has_started, has_urls, label};
 use drystone_api::adminpb::Member;
 use drystone_probe::mutant;
+use drystone_types::text::shell_word;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -22,11 +23,13 @@ pub fn next_step(members: &[Member], name: &str, peer_urls: &[String]) -> Result
     let is_namesake = |member: &&Member| member.name == name && Some(*member) != at_address;
     if let Some(namesake) = members.iter().find(is_namesake) {
         return Err(format!(
-            "the cluster already has a member named {name} at {}. Choose a different --name, or \
-             move the existing member to this address with `drystone ctl member replace {name} \
+            "the cluster already has a member named {} at {}. Choose a different --name, or \
+             move the existing member to this address with `drystone ctl member replace {} \
              --peer-urls {}`",
+            label(namesake),
             namesake.peer_urls.join(","),
-            peer_urls.join(",")
+            shell_word(name),
+            shell_word(peer_urls.join(","))
         ));
     }
 

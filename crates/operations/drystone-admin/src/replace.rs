@@ -10,6 +10,7 @@ use crate::survey::{
 };
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use drystone_probe::mutant;
+use drystone_types::text::shell_word;
 
 /// Adding it again and again visits all even numbers before it repeats one.
 const ID_STEP: u64 = 0x9e37_79b9_7f4a_7c16;
@@ -192,7 +193,7 @@ pub fn join_flags(survey: &ClusterSurvey, name: &str) -> String {
     let best = others.min_by_key(|voter| (problem(voter).is_some(), &voter.name));
     format!(
         "--join {} (if authentication is enabled, also --join-user or --join-cert-file)",
-        best.map_or("URL".to_owned(), |voter| voter.client_urls.join(","))
+        best.map_or("URL".to_owned(), |voter| shell_word(voter.client_urls.join(",")))
     )
 }
 

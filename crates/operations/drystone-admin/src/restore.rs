@@ -7,7 +7,8 @@
 
 use crate::source::Source;
 use crate::survey::{
-    WAITING_FOR_DISK, copy_bytes_max, details, label, problem, require_space, with_compactions,
+    WAITING_FOR_DISK, argument, copy_bytes_max, details, label, problem, require_space,
+    with_compactions,
 };
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{
@@ -148,12 +149,13 @@ impl Restore<'_> {
         }
 
         let is_staged = |state: &Restores| state.staged.as_ref().is_some_and(|it| it.id == id);
-        let is_verified = |name: &str, details: &Details| match details.verify_error.as_str() {
+        let is_verified = |member: &Member, details: &Details| match details.verify_error.as_str() {
             _ if details.verified_restore != id => Ok(false),
             "" => Ok(true),
             error => Err(format!(
-                "the staged copy on {name} is invalid: {error}. Check the source and that member's disk, run \
-                 `drystone ctl cluster drop staged`, and restore again"
+                "the staged copy on {} is invalid: {error}. Check the source and that member's disk, run \
+                 `drystone ctl cluster drop staged`, and restore again",
+                label(member)
             )),
         };
         let waiting = "waiting for the members to verify their copies";
@@ -220,12 +222,14 @@ pub async fn prepare_rollback(
     step(target, id, Action::Prepare(kept_revision)).await?;
 
     let is_announced = |state: &Restores| state.prepared.is_some_and(|it| it.id == id);
-    let is_loaded = |name: &str, details: &Details| match details.prepare_error.as_str() {
+    let is_loaded = |member: &Member, details: &Details| match details.prepare_error.as_str() {
         _ if details.prepared_rollback != id => Ok(false),
         "" => Ok(true),
         error => Err(format!(
-            "{name} cannot read the previous state: {error}. Nothing was changed. Run \
-             `drystone ctl member replace {name}`, and roll back again"
+            "{} cannot read the previous state: {error}. Nothing was changed. Run \
+             `drystone ctl member replace {}`, and roll back again",
+            label(member),
+            argument(member)
         )),
     };
     let waiting = "waiting for the members to load the previous state";
@@ -248,7 +252,7 @@ async fn await_members(
     target: &impl Target,
     progress: &'static str,
     is_pending: impl Fn(&Restores) -> bool,
-    is_ready: impl Fn(&str, &Details) -> Result<bool, String>,
+    is_ready: impl Fn(&Member, &Details) -> Result<bool, String>,
 ) -> Result<ClusterSurvey, String> {
     loop {
         let survey = target.survey().await?;
@@ -259,7 +263,7 @@ async fn await_members(
             if member.id == survey.surveyor && !survey.restores.as_ref().is_some_and(&is_pending) {
                 return Err(Refusal::Overtaken.to_string());
             }
-            verdicts.push(details(member).map_or(Ok(false), |it| is_ready(&label(member), it))?);
+            verdicts.push(details(member).map_or(Ok(false), |it| is_ready(member, it))?);
         }
         if !verdicts.is_empty() && !verdicts.contains(&false) {
             return Ok(survey);

@@ -17,6 +17,15 @@ pub fn label(member: &Member) -> String {
     }
 }
 
+/// [`label`] for a command line.
+pub fn argument(member: &Member) -> String {
+    if member.name.is_empty() {
+        label(member)
+    } else {
+        drystone_types::text::shell_word(&member.name)
+    }
+}
+
 pub fn labels<'a>(members: impl IntoIterator<Item = &'a Member>) -> String {
     let mut labels = Vec::from_iter(members.into_iter().map(label));
     labels.sort();

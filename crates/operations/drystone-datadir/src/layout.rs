@@ -47,6 +47,7 @@ use crate::storage::{Storage, open_offline};
 use anyhow::{Context, bail};
 use drystone_backend::Backend;
 use drystone_types::LogIndex;
+use drystone_types::text::shell_path;
 use drystone_wal::{Disk, FsDisk, Wal};
 use std::fs::{self, File, TryLockError};
 use std::io::Write;
@@ -264,10 +265,13 @@ impl Layout {
             return self.refuse_etcd_log();
         }
         let dir = self.data_dir().display();
-        let import = format!("drystone utl import --from-data-dir {dir} --data-dir NEW");
+        let import = format!(
+            "drystone utl import --from-data-dir {} --data-dir NEW",
+            shell_path(self.data_dir())
+        );
         // The segments of both logs have names of one form.
         if Wal::exists(&*self.log_disk(), &self.wal)? {
-            let wal = self.separate_wal().map(|wal| format!(" --from-wal-dir {}", wal.display()));
+            let wal = self.separate_wal().map(|wal| format!(" --from-wal-dir {}", shell_path(wal)));
             let wal = wal.unwrap_or_default();
             bail!("{dir} is a data directory of etcd; convert it with `{import}{wal}`");
         }
@@ -285,7 +289,7 @@ impl Layout {
              `drystone utl snapshot restore {} --data-dir NEW`, adding --skip-hash-check if \
              the database was copied from a data directory. If etcd used a --wal-dir, start \
              the server with that flag instead, or run `{import} --from-wal-dir DIR`",
-            database.display()
+            shell_path(&database)
         )
     }
 

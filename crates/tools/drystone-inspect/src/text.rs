@@ -1,4 +1,4 @@
-//! Any bytes as text that is safe on a terminal, in a page and in a shell.
+//! Any bytes as text that is safe on a terminal and in a page.
 
 use crate::error::{Error, Result};
 use bytes::Bytes;
@@ -50,19 +50,6 @@ pub fn folder(key: &Bytes) -> Bytes {
     key.slice(..key.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1))
 }
 
-/// One word of a shell's command line.
-#[must_use]
-pub fn shell_word(bytes: &[u8]) -> String {
-    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:,@+".contains(byte);
-    match escape(bytes) {
-        text if !bytes.is_empty() && bytes.iter().all(is_plain) => text,
-        text if text.replace(r"\\", r"\").as_bytes() == bytes => {
-            format!("'{}'", String::from_utf8_lossy(bytes).replace('\'', r"'\''"))
-        }
-        text => format!("$'{}'", text.replace('\'', r"\'")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -74,15 +61,6 @@ mod tests {
             escape("größe/हिंदी \"\\\n\u{202e}".as_bytes()),
             r#"größe/हिंदी "\\\x0a\xe2\x80\xae"#
         );
-    }
-
-    #[test]
-    fn a_shell_reads_the_same_bytes() {
-        for word in [&b""[..], b"/a/*", b"it's $HOME `x`", b"a\\b", b"\xff'\n\\1", b"~", b"=a"] {
-            let script = format!("printf '<%s>' {}", shell_word(word));
-            let output = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
-            assert_eq!(output.stdout, [b"<", word, b">"].concat());
-        }
     }
 
     proptest! {

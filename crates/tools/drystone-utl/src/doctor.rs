@@ -13,6 +13,7 @@ use drystone_admin::local;
 use drystone_config::{Config, Invocation, NoteLevel, parse_process};
 use drystone_datadir::DataDir;
 use drystone_types::LogIndex;
+use drystone_types::text::one_line;
 use serde_json::json;
 use std::time::{Duration, SystemTime};
 
@@ -94,7 +95,7 @@ impl Finding {
         let Self { about, text, .. } = self;
         match format {
             Format::Json => format!("{}\n", json!({"state": state, "check": about, "text": text})),
-            _ => format!("{state:<8} {about}: {text}\n"),
+            _ => format!("{state:<8} {about}: {}\n", one_line(text)),
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::print::Format;
 use clap::{Args, Subcommand};
 use drystone_backend::{Table, try_for_each_record};
 use drystone_types::LogIndex;
+use drystone_types::text::one_line;
 use std::io::{self, BufWriter, Write};
 
 /// Bytes of entries that are read at once.
@@ -86,7 +87,7 @@ impl<W: Write> Output<W> {
     fn print(&mut self, line: &Line) -> io::Result<()> {
         match self.format {
             Format::Json => writeln!(self.out, "{}", line.json),
-            _ => writeln!(self.out, "{}", line.text),
+            _ => writeln!(self.out, "{}", one_line(&line.text)),
         }
     }
 }

@@ -4,6 +4,7 @@ use crate::workspace::Workspace;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use drystone_datadir::{DataDir, Layout};
+use drystone_types::text::shell_path;
 use drystone_wal::{Disk as _, ReadOnlyDisk};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
@@ -78,11 +79,11 @@ pub(crate) fn workspace(data_dir: &Path, fallback: &Path) -> anyhow::Result<Work
 /// `--wal-dir`: with that flag unchanged, the server would look for its log in the old place.
 pub(crate) fn flags_for(data_dir: &Path, wal_dir: Option<&Path>, had_wal_dir: bool) -> String {
     let log = match wal_dir {
-        Some(wal_dir) => format!(" --wal-dir={}", wal_dir.display()),
+        Some(wal_dir) => format!(" --wal-dir={}", shell_path(wal_dir)),
         None if had_wal_dir => {
             " and without --wal-dir, because the WAL is now inside the data directory".to_owned()
         }
         None => String::new(),
     };
-    format!("--data-dir={}{log}", data_dir.display())
+    format!("--data-dir={}{log}", shell_path(data_dir))
 }

@@ -7,9 +7,10 @@ use drystone_admin::quorum::has_quorum;
 use drystone_admin::recover::{best_survivor, skips_revisions};
 use drystone_admin::replace::how_to_add;
 use drystone_admin::restore::has_safe_switch;
-use drystone_admin::survey::{details, has_urls, label, labels};
+use drystone_admin::survey::{argument, details, has_urls, label, labels};
 use drystone_api::adminpb::{Archived, ClusterSurvey, Member};
 use drystone_machine::FeatureLevel;
+use drystone_types::text::shell_word;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -117,7 +118,7 @@ fn how_to_regrow(before: &ClusterSurvey, after: &ClusterSurvey) -> String {
     let commands = String::from_iter(missing.into_iter().map(|member| {
         format!(
             "  drystone ctl member replace {0}    # then start {0} with --join\n",
-            label(member)
+            argument(member)
         )
     }));
     format!("{upgrade}Replace and start the other members, one at a time:\n{commands}")
@@ -146,10 +147,9 @@ fn compare_with_backup(survey: &ClusterSurvey, best: &Member) -> Option<String> 
     // Revisions would miss changes to users and leases.
     let own = details(best).filter(|own| own.applied_index < *index)?;
     let cluster = best.report.as_ref()?.cluster_id;
-    let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
-    let mut source = quote(url);
+    let mut source = shell_word(url);
     if !key_file.is_empty() {
-        source += &format!(" --backup-key-file {}", quote(key_file));
+        source += &format!(" --backup-key-file {}", shell_word(key_file));
     }
     // An entry in the log that is not known to be committed may differ from the archived one.
     let advice = if own.last_index >= *index {

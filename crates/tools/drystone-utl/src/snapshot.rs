@@ -9,6 +9,7 @@ use drystone_datadir::etcd::is_unused_database;
 use drystone_datadir::is_placeholder;
 use drystone_rocks::RocksBackend;
 use drystone_snapshot::{SnapshotFile, Trailer, checkpoint};
+use drystone_types::text::shell_path;
 use std::fs::{self, File};
 use std::io::{BufReader, Read as _};
 use std::path::Path;
@@ -128,7 +129,7 @@ fn refuse_data_dir(path: &Path) -> anyhow::Result<()> {
              Stop the member, then create a snapshot with `drystone utl export --data-dir {} \
              FILE`",
             path.display(),
-            dir.display()
+            shell_path(dir)
         );
     }
     if is_placeholder(path) {

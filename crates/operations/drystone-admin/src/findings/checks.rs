@@ -1,6 +1,6 @@
 //! The fixed list of health checks: each one's name, severity and message.
 
-use crate::survey::label;
+use crate::survey::{argument, label};
 use drystone_api::adminpb::Member;
 
 /// The number is the exit code, as for monitoring plugins.
@@ -35,7 +35,8 @@ macro_rules! checks {
     };
 }
 
-// A message gives the cause, and then the next step. `{member}` stands for a name, and `{}` for what was observed.
+// A message gives the cause, and then the next step. `{member}` stands for a name, `{argument}` for that
+// name in a command, and `{}` for what was observed.
 checks! {
     StatusUnknown: Critical, Survey, "{}";
     EndpointUnreachable: Warning, Survey, "{}";
@@ -76,7 +77,7 @@ checks! {
     CertificateExpiring: Warning, Own, "{}: renew it";
 
     Quarantined: Warning, Own, "{member} is quarantined, because its data is corrupted or differs \
-        from the majority's. If its log shows no repair within a few minutes, run `drystone ctl member replace {member}`";
+        from the majority's. If its log shows no repair within a few minutes, run `drystone ctl member replace {argument}`";
     WalCorrupted: Warning, Own, "{member} has a corrupted WAL, and would fail to restart. Check its log to see \
         why it is not repairing itself";
     Repaired: Notice, Own, "{member} repaired corrupted data {} ago. Check its disk and memory";
@@ -117,7 +118,12 @@ impl Check {
         let (_, severity, _, text) = TABLE[self as usize];
         let name = member.map(label).unwrap_or_default();
         let observed = observed.to_string().trim_end_matches('.').replace(char::is_control, " ");
-        let parts = Vec::from_iter(text.split("{}").map(|part| part.replace("{member}", &name)));
+        let word = member.map(argument).unwrap_or_default();
+        let fill = |part: &str| {
+            let pieces = part.split("{argument}").map(|piece| piece.replace("{member}", &name));
+            Vec::from_iter(pieces).join(&word)
+        };
+        let parts = Vec::from_iter(text.split("{}").map(fill));
         Finding {
             check: self,
             severity,

@@ -4,6 +4,7 @@ mod load;
 mod memory;
 mod verdict;
 
+use drystone_types::text::shell_word;
 use std::future::Future;
 use std::time::Duration;
 
@@ -163,7 +164,8 @@ impl Check {
             return Ok(check);
         }
         Err(Failure::input(format!(
-            "prefix {prefix:?} has keys. Delete with 'etcdctl del --prefix {prefix}' first"
+            "prefix {prefix:?} has keys. Delete with 'etcdctl del --prefix {}' first",
+            shell_word(&prefix)
         )))
     }
 

@@ -16,6 +16,7 @@ use drystone_mvcc::{live_cost, put_cost};
 use drystone_transfer::{Keys, Page, Snapshot};
 use drystone_types::KeyRange;
 use drystone_types::text::escape;
+use drystone_types::text::shell_word;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -113,7 +114,8 @@ impl Contents {
                 let (folder, name) = (escape(folder.as_bytes()), &file.name);
                 return Err(Error::Invalid(format!(
                     "{name} has no keys in {folder}. List its folders with `drystone ctl du \
-                     --snapshot {name}`"
+                     --snapshot {}`",
+                    shell_word(name)
                 )));
             }
         }
@@ -192,8 +194,9 @@ fn refuse_tenants(file: &StoreFile, folder: &str) -> Result<()> {
     {
         return Err(Error::Invalid(format!(
             "{0} is a snapshot of a whole cluster with tenants. Extract one tenant with \
-             `drystone ctl tenant export NAME FILE --snapshot {0}`",
-            file.name
+             `drystone ctl tenant export NAME FILE --snapshot {1}`",
+            file.name,
+            shell_word(&file.name)
         )));
     }
     Ok(())

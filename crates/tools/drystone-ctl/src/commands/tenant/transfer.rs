@@ -5,8 +5,8 @@ use std::path::Path;
 use drystone_admin::revisions::{is_bounded_by_clock, limited_bump};
 use drystone_api::drystonepb::Tenant;
 use drystone_inspect::tenancy::{self, Contents, Exported, Purpose, TenantSite, TenantState};
-use drystone_inspect::text::shell_word;
 use drystone_inspect::{Inspector, KeySelection, Point, View, now_ms};
+use drystone_types::text::{shell_path, shell_word};
 
 use super::replacement::{Replacement, import_command, require_current};
 use super::{BEHIND_CLOCK, USUAL_BUMP, given_bump, name};
@@ -185,7 +185,7 @@ async fn interrupted_restore(
     let contents = Contents::read(path, Some(""), "", inspector.progress()).await.ok();
     let origin = contents.as_ref().and_then(|it| it.origin.as_ref());
     let origin = origin.filter(|it| it.is_of(tenant.id.cast_signed()));
-    let quoted = shell_word(path.as_os_str().as_encoded_bytes());
+    let quoted = shell_path(path);
     let text = match (origin.and_then(|it| it.restore_point.as_deref()), tenant.importing) {
         (Some(earlier), true) if earlier == point => {
             return Ok(contents.as_ref().map(Contents::revision));
