@@ -136,7 +136,7 @@ fn warn_about_missing_files(config: &drystone_config::Config) {
     for file in files.filter(|file| !file.exists()) {
         eprintln!(
             "warning: {} does not exist, so the TLS settings were not fully checked",
-            file.display()
+            drystone_types::text::one_line(&file.display().to_string())
         );
     }
 }

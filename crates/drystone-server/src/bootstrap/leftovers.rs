@@ -16,6 +16,7 @@ use drystone_machine::HistoryId;
 use drystone_member::Work;
 use drystone_member::health::{Committed, CommittedTerms, Obstacle, check_same_history};
 use drystone_peer::{CommitProof, Fetch};
+use drystone_types::text::shell_path;
 use drystone_types::{Applied, ClusterId, Entry, EntryKind};
 use drystone_wal::Identity;
 use futures::future::join_all;
@@ -85,7 +86,7 @@ fn refuse(obstacle: Obstacle, config: &Config, owner: Identity) -> anyhow::Resul
         "part of this member's data is missing, and --auto-join will not discard the rest because \
          it may be the only copy: {reason}. If the WAL is missing, you can save the store with \
          `drystone utl export --data-dir {} FILE`. If you do not need this data, {}",
-        config.data_dir.display(),
+        shell_path(&config.data_dir),
         commands(owner.member, config)
     )
 }

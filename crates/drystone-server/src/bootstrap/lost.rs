@@ -5,6 +5,7 @@ use drystone_config::Config;
 use drystone_datadir::{Layout, StoredIdentity};
 use drystone_member::health::{Findings, Health, Situation, Step};
 use drystone_member::start::Loss;
+use drystone_types::text::{shell_path, shell_word};
 use drystone_types::{ClusterId, LogIndex, MemberId};
 use drystone_wal::{Identity, Wal};
 
@@ -51,7 +52,7 @@ impl Lost {
         let stores = layout.stores();
         let log = layout.wal().display();
         let stores = stores.display();
-        let data_dir = config.data_dir.display();
+        let data_dir = shell_path(&config.data_dir);
         let writer =
             self.owner.map_or("an unknown member".to_owned(), |it| format!("member {}", it.member));
         let what = match self.loss {
@@ -117,11 +118,11 @@ pub(super) fn advise_on_damage(error: StartError, config: &Config, layout: &Layo
         _ => log_owner(layout).ok().flatten(),
     };
     let Some(owner) = owner else { return StartError::Damaged(damage) };
-    let wal_flag = config.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", dir.display()));
+    let wal_flag = config.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", shell_path(dir)));
     let export = format!(
         ", or save the store and the intact WAL entries with \
          `drystone utl export --data-dir {}{} FILE` and restore from that file",
-        config.data_dir.display(),
+        shell_path(&config.data_dir),
         wal_flag.unwrap_or_default()
     );
     let advice = format!(
@@ -159,7 +160,7 @@ pub(super) fn commands(own: MemberId, config: &Config) -> String {
          empty data directory{wal} and --join set to a running member's client URL. In mixed \
          mode, or with etcd's tools, run `etcdctl member remove {own}`, then {add}. \
          {WITHOUT_QUORUM}",
-        config.name
+        shell_word(&config.name)
     )
 }
 
@@ -169,8 +170,8 @@ pub(super) fn how_to_add(config: &Config) -> String {
         "`etcdctl member add {} --peer-urls={}`, and start the member with an empty data \
          directory{}, --initial-cluster-state=existing and the --initial-cluster value that the \
          command prints",
-        config.name,
-        config.initial_advertise_peer_urls.join(","),
+        shell_word(&config.name),
+        shell_word(config.initial_advertise_peer_urls.join(",")),
         if config.wal_dir.is_some() { ", an empty --wal-dir" } else { "" },
     )
 }

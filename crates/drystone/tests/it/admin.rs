@@ -4,6 +4,7 @@ mod clients;
 mod diagnosis;
 mod erase;
 mod members;
+mod names;
 mod recover;
 mod restore;
 mod revocation;

@@ -7,9 +7,10 @@ use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use drystone_admin::replace::{Step, join_flags, next_step, resolve, will_vote};
-use drystone_admin::survey::{find, has_urls, label, not_found, problem};
+use drystone_admin::survey::{argument, find, has_urls, label, not_found, problem};
 use drystone_admin::{local, quorum};
 use drystone_api::adminpb::{ClusterSurvey, Member, ReplaceRequest};
+use drystone_types::text::shell_word;
 use futures::TryFutureExt as _;
 use serde_json::json;
 use std::path::Path;
@@ -168,7 +169,7 @@ pub(crate) async fn replace(context: &mut Context<'_>) -> Result<Exit, Failure> 
         repeat(&mut task, true, || has_arrived(&admin, id)).await?;
         format!("Replaced {name}. Its new ID is {id:x}.")
     } else {
-        how_to_start(&survey, &name, &peer_urls)
+        how_to_start(&survey, old, &peer_urls)
     };
     task.finish(&text, &json!({"member": name, "old_id": format!("{:x}", old.id), "id": format!("{id:x}"), "complete": is_complete}))
 }
@@ -198,16 +199,19 @@ fn plan(old: &Member, step: &Step, peer_urls: &[String]) -> Vec<String> {
     }
 }
 
-fn how_to_start(survey: &ClusterSurvey, name: &str, peer_urls: &[String]) -> String {
-    let join = join_flags(survey, name);
+fn how_to_start(survey: &ClusterSurvey, old: &Member, peer_urls: &[String]) -> String {
+    let name = label(old);
+    let word = argument(old);
+    let join = join_flags(survey, &old.name);
     let how = match peer_urls.join(",").as_str() {
         "" => format!(
             "its usual settings and {join}; it will move any old data aside, unless all other \
              members have changed their peer URLs since it stopped"
         ),
         urls => format!(
-            "--name {name} --initial-advertise-peer-urls {urls} {join}, or with the settings from \
-             `drystone init --join {name}=HOST`"
+            "--name {word} --initial-advertise-peer-urls {} {join}, or with the settings from \
+             `drystone init --join {word}=HOST`",
+            shell_word(urls)
         ),
     };
     format!("The cluster is waiting for the new {name}. Start the member with {how}.")

@@ -3,8 +3,9 @@
 use drystone_inspect::revert::{
     Action, Options, Outcome, Plan, RecordWriter, Recorded, Report, Step,
 };
-use drystone_inspect::text::{escape, shell_word};
+use drystone_inspect::text::escape;
 use drystone_inspect::{Error, Inspector, KeySelection, Point, format_age, format_time};
+use drystone_types::text::shell_word;
 
 use super::records::{Field, Records};
 use super::waiter::Waiter;

@@ -9,10 +9,11 @@ use drystone_admin::revisions::limited_bump;
 use drystone_api::drystonepb::Tenant;
 use drystone_api::transferpb::Phase;
 use drystone_inspect::tenancy::{self, Contents, Import, Method, Purpose, TenantSite};
-use drystone_inspect::text::{escape, shell_word};
+use drystone_inspect::text::escape;
 use drystone_inspect::{Inspector, View, now_ms};
 use drystone_transfer::{Replaced, Site as _};
 use drystone_types::KeyRange;
+use drystone_types::text::shell_path;
 
 use super::resume::{exported_warning, reclaim, reclaim_bump};
 use super::{RAISED, USUAL_BUMP};
@@ -26,7 +27,7 @@ const USUAL_RAISE_MAX: i64 = 1_000_000_000_000;
 pub(super) const UNASKED_RAISE_MAX: i64 = 90 * USUAL_RAISE_MAX;
 
 pub(super) fn import_command(name: &str, file: &Path) -> String {
-    let file = shell_word(file.as_os_str().as_encoded_bytes());
+    let file = shell_path(file);
     format!("drystone ctl tenant import {name} {file} --bump-revision=0")
 }
 
