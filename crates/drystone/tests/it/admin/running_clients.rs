@@ -88,7 +88,7 @@ fn after_a_recovery_a_resume_still_passes_a_copy_with_the_bump_that_the_export_n
     let mut site = Site::started(2, "");
     let export =
         "first; ctl tenant freeze shop; rm -f shop.db; ctl tenant export shop shop.db 2>&1";
-    let resume = "first; ctl tenant resume shop 2>&1";
+    let resume = "first; ctl tenant resume shop -y 2>&1";
     site.ok("ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k v");
     assert!(!site.ok(export).contains("--bump-revision"));
     assert!(!site.ok(resume).contains("the default bump is only"));

@@ -37,6 +37,8 @@ pub struct Import {
     pub phase: Phase,
     /// Whether the file is an export of this tenant, and not a handover from another cluster.
     pub is_own: bool,
+    /// The cluster that receives the import.
+    pub cluster_id: u64,
     pub has_leases: bool,
     /// By how much it raises the revision of the cluster.
     pub raises_by: i64,
@@ -91,6 +93,7 @@ impl Import {
             method,
             phase: found.phase(),
             is_own,
+            cluster_id: header.cluster_id,
             raises_by: (min_revision - header.revision).max(0),
             min_revision,
             was_active: state(tenant) == TenantState::Active,

@@ -169,8 +169,12 @@ async fn a_freeze_stops_lease_clocks_and_an_export_then_stops_renewals() {
     run(&site, "ctl tenant export ada out.db; ada get a");
     assert!(renew(&site, &lease).contains("no longer renews"));
 
+    for command in ["resume ada", "import ada out.db"] {
+        fails(&site, &format!("ctl tenant {command} < /dev/null"), "nothing was changed");
+        assert!(renew(&site, &lease).contains("no longer renews"));
+    }
     assert!(
-        run(&site, "ctl tenant resume ada 2>&1")
+        run(&site, "ctl tenant resume ada -y 2>&1")
             .contains("Warning: tenant ada was frozen and exported")
     );
     assert!(renew(&site, &lease).contains(r#""TTL":"600""#));
@@ -190,6 +194,36 @@ async fn a_dead_command_strands_no_tenant() {
 }
 
 #[tokio::test]
+async fn a_script_needs_yes_for_a_risky_import_into_an_empty_tenant() {
+    let site = with_tenant(&[]).await;
+    run(
+        &site,
+        "ctl tenant add bank --quota 1MiB; ctl put /tenants/bank/a 1; ada put a 2
+         ctl tenant export ada running.db
+         for name in ada bank; do ctl tenant freeze $name; ctl tenant export $name $name.db; done
+         ctl tenant remove ada -y; ctl tenant purge ada -y; ctl tenant add ada --quota 1MiB",
+    );
+    let other = with_tenant(&[]).await;
+    let import = |file| format!("ctl tenant import ada {}/{file}", site.dir.path().display());
+
+    for (target, file, risk) in [
+        (&site, "bank.db", "contains the data of tenant bank"),
+        (&site, "ada.db", "an earlier tenant named ada"),
+        (&other, "running.db", "was not stopped for this export"),
+    ] {
+        fails(target, &format!("{} < /dev/null", import(file)), risk);
+        assert_eq!(run(target, "ctl get /tenants/ada/ --prefix"), "", "{file}");
+    }
+
+    // A frozen tenant that moves to another cluster has none of these risks.
+    run(&other, &format!("{} < /dev/null", import("ada.db")));
+    run(&site, &format!("{} --yes", import("ada.db")));
+    for target in [&other, &site] {
+        assert_eq!(run(target, "ctl get /tenants/ada/a --print-value-only"), "2\n");
+    }
+}
+
+#[tokio::test]
 async fn an_import_checks_whose_data_the_file_has_and_how_far_it_raises_the_revision() {
     let site = with_tenant(&[]).await;
     run(
@@ -201,7 +235,7 @@ async fn an_import_checks_whose_data_the_file_has_and_how_far_it_raises_the_revi
         "ctl tenant import ada bank.db --bump-revision 9000000000000 < /dev/null",
         "permanently",
     );
-    let said = run(&site, "ctl tenant import ada bank.db 2>&1 < /dev/null");
+    let said = run(&site, "ctl tenant import ada bank.db -y 2>&1");
     assert!(said.contains("data of tenant bank") && said.contains("was not stopped"), "{said}");
 
     run(

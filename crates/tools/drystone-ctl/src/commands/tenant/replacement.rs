@@ -14,7 +14,7 @@ use drystone_inspect::{Inspector, View, now_ms};
 use drystone_transfer::{Replaced, Site as _};
 use drystone_types::KeyRange;
 
-use super::resume::{exported_warning, reclaim, reclaim_bump};
+use super::resume::{accept_risks, exported_warning, reclaim, reclaim_bump};
 use super::{RAISED, USUAL_BUMP};
 use crate::commands::inspect::{Field, Records, Waiter, keys};
 use crate::context::Context;
@@ -234,7 +234,7 @@ pub(super) fn require_current(view: &View) -> Result<(), String> {
     if view.may_be_stale { Err(STALE.to_owned()) } else { Ok(()) }
 }
 
-/// Warns about a file that may be the wrong one, and about anything that could give a lock two holders.
+/// Asks about a file that may be the wrong one, and about anything that could give a lock two holders.
 async fn check_risks(
     context: &mut Context<'_>,
     name: &str,
@@ -259,39 +259,39 @@ async fn check_risks(
         context.confirm(&format!("{raise}. Continue?")).await?;
     }
 
+    let mut risks = Vec::new();
     if let (false, Some(origin)) = (import.is_own, &import.contents.origin) {
         let exported = escape(origin.tenant.as_bytes());
         if origin.tenant != name {
-            context
-                .warn_and_ask(&format!(
-                    "{source} contains the data of tenant {exported}, and tenant {name} will be \
-                     able to read it."
-                ))
-                .await?;
+            risks.push(format!(
+                "{source} contains the data of tenant {exported}, and tenant {name} will be able \
+                 to read it."
+            ));
+        } else if origin.cluster_id == import.cluster_id {
+            risks.push(format!(
+                "{source} contains the data of an earlier tenant named {name}, which was purged \
+                 from this cluster. The current tenant {name} will be able to read it."
+            ));
         }
         if !origin.is_fenced {
-            context.warn_and_ask(&format!(
+            risks.push(format!(
                 "tenant {exported} was not stopped for this export. If it is still running, its \
                  later writes are missing from the export, and each of its locks can have two \
                  holders: one in the original tenant and one in the imported copy. To move a \
                  tenant, use `drystone ctl tenant move`."
-            )).await?;
+            ));
         }
     }
 
     match import.method {
-        Method::Restore if import.phase == Phase::Exported => {
-            context.warn_and_ask(&exported_warning(name)).await
-        }
-        Method::Rewrite if import.has_leases => {
-            context
-                .warn_and_ask(
-                    "some members of this cluster run version 0.2, so all keys will be rewritten \
-                     and a lock could end up with two holders. Finish the upgrade first, or \
-                     stop the tenant's clients.",
-                )
-                .await
-        }
-        _ => Ok(()),
+        Method::Restore if import.phase == Phase::Exported => risks.push(exported_warning(name)),
+        Method::Rewrite if import.has_leases => risks.push(
+            "some members of this cluster run version 0.2, so all keys will be rewritten and a \
+             lock could end up with two holders. Finish the upgrade first, or stop the tenant's \
+             clients."
+                .to_owned(),
+        ),
+        _ => {}
     }
+    accept_risks(context, &risks).await
 }

@@ -82,7 +82,7 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
 
     let bump = given.unwrap_or_else(|| reclaim_bump(context, &found));
     if found.phase() == Phase::Exported {
-        context.warn_and_ask(&exported_warning(name)).await?;
+        accept_risks(context, &[exported_warning(name)]).await?;
     } else {
         let question = format!(
             "Any writes that {name} made on the other cluster after this copy was taken will be \
@@ -94,6 +94,21 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
     reclaim(site, version, found.revision.saturating_add(bump)).await?;
     context.err(RAISED);
     Ok(())
+}
+
+/// Prints the risks, if there are any, and fails unless the operator accepts them.
+pub(super) async fn accept_risks(
+    context: &mut Context<'_>,
+    risks: &[String],
+) -> Result<(), Failure> {
+    if risks.is_empty() {
+        return Ok(());
+    }
+
+    for risk in risks {
+        context.err(format!("Warning: {risk}"));
+    }
+    context.confirm("Continue?").await
 }
 
 pub(super) fn exported_warning(name: &str) -> String {
