@@ -10,7 +10,7 @@ use crate::{log, process};
 use drystone_go::flags::{Flag, Kind, Values};
 use std::process::ExitCode;
 
-const PROGRAM: Program = Program {
+pub(crate) const PROGRAM: Program = Program {
     name: "gateway",
     group_about: "Run a TCP gateway that forwards connections to the cluster members",
     about: "Start the gateway",
@@ -32,7 +32,7 @@ const FLAGS: &[Flag] = &[
     Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "comma-separated cluster endpoints"),
     Flag::bool(
         "insecure-discovery",
-        "accept endpoints from SRV records without checking their certificates",
+        "use all servers in SRV records, including those without TLS or a valid certificate",
     ),
     Flag::text("listen-addr", "127.0.0.1:23790", "listen address"),
     Flag::duration("retry-delay", "1m0s", "how long to wait before retrying a failed endpoint"),

@@ -29,6 +29,7 @@
 //! * In a namespace, a request either reads and writes only that namespace's keys, or is rejected.
 //! * The amount of data buffered for a slow client is bounded.
 
+mod discovery;
 mod gateway;
 mod grpc;
 mod listen;

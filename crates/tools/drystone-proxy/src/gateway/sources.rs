@@ -1,8 +1,9 @@
 //! The endpoints of the gateway: from its flag or from DNS.
 
+use crate::discovery::{Servers, discover};
 use crate::usage::items;
 use anyhow::bail;
-use drystone_client::{Endpoint, Resolver, Target, lookup_srv};
+use drystone_client::{Endpoint, Resolver, SrvTarget, Target};
 use drystone_go::flags::Values;
 use drystone_net::{connect_any, timeout};
 use drystone_tls::{Connector, Settings};
@@ -25,11 +26,9 @@ pub(crate) struct Source {
 
 /// The endpoints that the flags name.
 pub(crate) async fn find(values: &Values) -> anyhow::Result<Vec<Source>> {
-    let domain = values.text("discovery-srv");
-    let found = if domain.is_empty() {
-        given(&items(values, "endpoints"))?
-    } else {
-        discover(domain, values).await?
+    let found = match discover(values, Resolver::System).await? {
+        Some(servers) => verified(servers, values).await?,
+        None => given(&items(values, "endpoints"))?,
     };
     if found.is_empty() {
         bail!("no endpoints found");
@@ -52,28 +51,19 @@ fn given(endpoints: &[String]) -> anyhow::Result<Vec<Source>> {
     endpoints.iter().map(parse).collect()
 }
 
-async fn discover(domain: &str, values: &Values) -> anyhow::Result<Vec<Source>> {
-    let named = |service: &str| match values.text("discovery-srv-name") {
-        "" => service.to_owned(),
-        suffix => format!("{service}-{suffix}"),
-    };
-    let secure = lookup_srv(&named("etcd-client-ssl"), domain, Resolver::System).await;
-    let clear = lookup_srv(&named("etcd-client"), domain, Resolver::System).await;
-    if let (Err(secure), Err(clear)) = (&secure, &clear) {
-        bail!("dns lookup errors: {secure} and {clear}");
-    }
-    let source = |target: drystone_client::SrvTarget| Source {
-        priority: target.priority,
-        address: target.authority(),
-    };
-    let secure: Vec<Source> = secure.unwrap_or_default().into_iter().map(source).collect();
-    let clear = clear.unwrap_or_default().into_iter().map(source);
+/// The gateway only copies bytes, so this is its one chance to check a server's certificate.
+async fn verified(servers: Servers, values: &Values) -> anyhow::Result<Vec<Source>> {
+    let source =
+        |target: SrvTarget| Source { priority: target.priority, address: target.authority() };
+    let sources = Vec::from_iter(servers.tls.into_iter().chain(servers.plaintext).map(source));
+
+    // Most clusters have a private CA, so the system's CAs would reject them. Clients still verify each connection.
     let ca = values.text("trusted-ca-file");
     if values.bool("insecure-discovery") || ca.is_empty() {
-        return Ok(secure.into_iter().chain(clear).collect());
+        return Ok(sources);
     }
-    // Whoever can forge DNS answers could name any server. Only those with a valid certificate
-    // are used, so none without TLS.
+
+    let domain = values.text("discovery-srv");
     let settings = Settings {
         trusted_ca: Some(ca.into()),
         server_name: Some(domain.to_owned()),
@@ -81,7 +71,7 @@ async fn discover(domain: &str, values: &Values) -> anyhow::Result<Vec<Source>> 
     };
     let connector = Connector::new(&settings, &["h2"])?;
     let mut valid = Vec::new();
-    for source in secure {
+    for source in sources {
         match check(&connector, &source.address, domain).await {
             Ok(()) => valid.push(source),
             Err(error) => tracing::warn!(

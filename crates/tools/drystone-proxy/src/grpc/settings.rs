@@ -2,9 +2,10 @@
 
 use super::listener::Http2;
 use super::members::Advertised;
+use crate::discovery::{Servers, discover};
 use crate::usage::items;
-use anyhow::bail;
-use drystone_client::{Config, Resolver, discover_endpoints};
+use anyhow::{bail, ensure};
+use drystone_client::{Config, Resolver, SrvTarget};
 use drystone_go::flags::Values;
 use drystone_tls::{Connector, Pair, Settings, Version, self_signed};
 use drystone_types::address::Address;
@@ -63,8 +64,29 @@ pub(crate) fn serving(values: &Values) -> anyhow::Result<Option<Settings>> {
         ..Settings::default()
     };
     settings.check()?;
+    ensure!(
+        settings.crl.is_none() || settings.trusted_ca.is_some(),
+        "--client-crl-file requires --trusted-ca-file, because the proxy otherwise accepts clients \
+         without a certificate"
+    );
+
     // With a CA but no certificate, opening the listener fails and says so.
-    Ok((settings.pair.is_some() || settings.trusted_ca.is_some()).then_some(settings))
+    if settings.pair.is_some() || settings.trusted_ca.is_some() {
+        return Ok(Some(settings));
+    }
+
+    for (flag, is_set) in [
+        ("tls-min-version", settings.version_min != Version::Tls12),
+        ("tls-max-version", settings.version_max.is_some()),
+        ("listen-cipher-suites", !settings.suites.is_empty()),
+    ] {
+        ensure!(
+            !is_set,
+            "--{flag} is set, but the proxy has no certificate and would listen without TLS. Set \
+             --cert-file and --key-file, or remove --{flag}"
+        );
+    }
+    Ok(None)
 }
 
 /// HTTP/2 for clients. Zero is no limit for the streams.
@@ -83,12 +105,14 @@ fn keepalive_timeout(values: &Values, name: &str) -> Duration {
 
 /// The connections to the servers. A limit of zero is the client's default.
 pub(crate) async fn connecting(values: &Values) -> anyhow::Result<Config> {
-    let domain = values.text("discovery-srv");
-    let endpoints = match domain {
-        "" => items(values, "endpoints"),
-        _ => {
-            discover_endpoints(domain, values.text("discovery-srv-name"), Resolver::System).await?
+    let urls = |scheme: &str, targets: &[SrvTarget]| {
+        Vec::from_iter(targets.iter().map(|target| format!("{scheme}://{}", target.authority())))
+    };
+    let endpoints = match discover(values, Resolver::System).await? {
+        Some(Servers { tls, plaintext }) => {
+            [urls("https", &tls), urls("http", &plaintext)].concat()
         }
+        None => items(values, "endpoints"),
     };
     let mut config = Config::parse(endpoints)?;
     let bytes = |name: &str| usize::try_from(values.int(name)).ok().filter(|&bytes| bytes > 0);
@@ -145,6 +169,30 @@ mod tests {
         let values = values("--endpoints a:1, --debug --namespace start start --endpoints=b:1");
         assert_eq!(items(&values, "endpoints"), ["a:1", "b:1"]);
         assert_eq!((values.bool("debug"), values.text("namespace")), (true, "start"));
+    }
+
+    #[test]
+    fn a_tls_setting_that_would_have_no_effect_is_refused() {
+        let certificate = "--cert-file=a.crt --key-file=a.key";
+        let serves_tls =
+            |flags: &str| serving(&values(&format!("start {flags}"))).map(|it| it.is_some());
+
+        for flag in [
+            "--tls-min-version=TLS1.3",
+            "--tls-max-version=TLS1.2",
+            "--listen-cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+            "--client-crl-file=a.crl",
+        ] {
+            let error = serves_tls(flag).unwrap_err().to_string();
+            assert!(error.starts_with(flag.split_once('=').unwrap().0), "{error}");
+            assert!(serves_tls(&format!("{flag} {certificate} --trusted-ca-file=ca.crt")).unwrap());
+        }
+        serves_tls(&format!("{certificate} --client-crl-file=a.crl")).unwrap_err();
+
+        // Templates spell out the defaults.
+        assert!(
+            !serves_tls("--tls-min-version=TLS1.2 --tls-max-version= --client-crl-file=").unwrap()
+        );
     }
 
     #[tokio::test]

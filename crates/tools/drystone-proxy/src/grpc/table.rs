@@ -60,10 +60,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         "20s",
         "how long to wait for a client to respond to a keepalive ping",
     ),
-    Flag::bool(
-        "insecure-discovery",
-        "ignored: the SRV service name determines whether TLS is used",
-    ),
+    Flag::bool("insecure-discovery", "also use servers in SRV records that have no TLS"),
     Flag::bool(
         "insecure-skip-tls-verify",
         "skip server certificate verification (for testing only)",
