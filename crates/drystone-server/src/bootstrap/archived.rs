@@ -1,26 +1,28 @@
 //! Keeps members that lost their disks from bootstrapping an empty cluster next to their own backup.
 
-use crate::backup::{CHECK_TIMEOUT, archived_ends};
-use anyhow::bail;
+use crate::backup::archived_ends;
+use anyhow::{Context as _, bail};
 use drystone_archive::Listing;
 use drystone_config::Config;
 use drystone_types::ClusterId;
+use std::time::Duration;
+use tokio::time::Instant;
 
-/// Fails if `--backup-url` has writes of the cluster that this member is about to bootstrap.
+/// Long enough for a name server that is down, or for a bucket that is created together with the cluster.
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// Fails unless `--backup-url` is known to have no writes of the cluster that this member is about to bootstrap.
 pub(super) async fn refuse_if_archived(config: &Config, cluster: ClusterId) -> anyhow::Result<()> {
-    let ends = match archived_ends(config, cluster, CHECK_TIMEOUT).await {
-        Ok(ends) => ends,
-        Err(error) => {
-            // An outage of the backup store must not block a new cluster, which overwrites no timeline.
-            tracing::warn!(
-                error = format!("{error:#}"),
-                "cannot check whether --backup-url already contains a backup of this cluster, so \
-                 this member is bootstrapping an empty cluster. If this member lost its data, \
-                 stop it and run `drystone utl backup restore`"
-            );
-            return Ok(());
-        }
-    };
+    let ends = list(config, cluster).await.with_context(|| {
+        format!(
+            "refusing to bootstrap an empty cluster: {} has no data, and this member cannot check \
+             whether --backup-url has a backup of cluster {cluster}. Make the backup reachable, \
+             and start the member again. If this is a new cluster, you can also start it without \
+             --backup-url and add the flag later. Listing the backup failed",
+            config.data_dir.display()
+        )
+    })?;
 
     let Some(last) = ends.iter().map(Listing::last).rfind(|last| last.revision > 1) else {
         return Ok(());
@@ -36,4 +38,19 @@ pub(super) async fn refuse_if_archived(config: &Config, cluster: ClusterId) -> a
         config.data_dir.display(),
         last.revision
     )
+}
+
+async fn list(config: &Config, cluster: ClusterId) -> anyhow::Result<Vec<Listing>> {
+    let deadline = Instant::now() + LIST_TIMEOUT;
+    loop {
+        // The last attempt gets enough time to fail with its cause.
+        let timeout = deadline.saturating_duration_since(Instant::now()).max(RETRY_PAUSE);
+        match archived_ends(config, cluster, timeout).await {
+            Err(error) if Instant::now() < deadline => {
+                tracing::warn!(error = format!("{error:#}"), "cannot list the backup; retrying");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            listed => return listed,
+        }
+    }
 }

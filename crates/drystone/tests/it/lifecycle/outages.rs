@@ -2,7 +2,7 @@
 //! collector and DNS.
 
 use super::site::Site;
-use super::{EXISTING, founded};
+use super::{ALL, EXISTING, founded, has_old_key};
 use crate::process::{after, has_namespaces, with_private_mounts};
 use crate::{DRYSTONE, free_port, run, stdout_of};
 use drystone_process::Signal;
@@ -92,12 +92,59 @@ fn a_member_restarts_while_the_backup_directory_hangs() {
 }
 
 #[test]
-fn a_new_member_stops_waiting_for_a_backup_directory_that_hangs() {
+fn no_cluster_is_bootstrapped_while_the_backup_directory_hangs() {
     let mut site = Site::new();
     let Some(server) = with_hung_share(&site) else { return };
-    site.start_command(server, 0, &[0], &[&share_flag(&site)]);
+    let url = share_flag(&site);
+    refuses_to_bootstrap(&mut site, server, &url);
+}
+
+#[test]
+fn no_cluster_is_bootstrapped_while_the_bucket_refuses_connections() {
+    let server = after(&bucket_at(&format!("http://127.0.0.1:{}", free_port())));
+    refuses_to_bootstrap(&mut Site::new(), server, BUCKET);
+}
+
+#[test]
+fn a_cluster_is_bootstrapped_once_its_backup_can_be_listed() {
+    let mut site = Site::new();
+    let url = share_flag(&site);
+    site.start(0, &[0], &[&url, OFTEN]);
+    let folder = site.awaited(|| {
+        let found = fs::read_dir(site.path("share/archive")).ok().and_then(|mut it| it.next());
+        Ok(found.ok_or("the archive is empty")?.unwrap().path())
+    });
+    site.lose_disk(0);
+
+    // A link to itself cannot be listed.
+    fs::remove_dir_all(&folder).unwrap();
+    std::os::unix::fs::symlink(&folder, &folder).unwrap();
+    site.start(0, &[0], &[&url]);
+    site.wait_for_log(0, "cannot list the backup; retrying");
+    fs::remove_file(&folder).unwrap();
     site.ask(0, "put new v");
-    site.wait_for_log(0, "cannot check whether --backup-url");
+}
+
+fn refuses_to_bootstrap(site: &mut Site, server: Command, url_flag: &str) {
+    site.start_command(server, 0, &[0], &[url_flag]);
+    let log = site.refusal(0);
+    assert!(log.contains("cannot check whether --backup-url has a backup"), "{log}");
+    assert!(!site.path("m0/member/wal").exists());
+}
+
+#[test]
+fn members_enter_a_running_cluster_while_its_bucket_refuses_connections() {
+    let server = || after(&bucket_at(&format!("http://127.0.0.1:{}", free_port())));
+    let mut site = Site::new();
+    (0..2).for_each(|n| site.start(n, ALL, &[]));
+    site.ask(0, "put old v");
+
+    // A founding member that starts late, and a new one.
+    site.start_command(server(), 2, ALL, &[BUCKET]);
+    has_old_key(&site, 2);
+    site.add_learner(3);
+    site.start_command(server(), 3, &[0, 1, 2, 3], &[BUCKET, EXISTING]);
+    has_old_key(&site, 3);
 }
 
 #[test]
