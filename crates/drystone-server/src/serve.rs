@@ -130,19 +130,16 @@ impl Server {
         ServerBuilder { storage, ..Self::builder(config.into()) }.wrap(wrap).start().await
     }
 
-    /// [`ServerBuilder::start_over`] with only the settings in a [`Config`]. A URL with TLS causes only a warning.
+    /// [`ServerBuilder::start_over`] with only the settings in a [`Config`].
     ///
     /// # Errors
-    /// When something cannot be opened.
+    /// Those of [`ServerBuilder::start_over`].
     pub async fn start_over<A: Accept<C>, C: Connection>(
         config: Config,
         peers: Vec<Box<dyn Listen>>,
         clients: Vec<A>,
     ) -> anyhow::Result<Self> {
-        if let Some(url) = builder::secure_url(&config) {
-            tracing::warn!(url, "this server adds no TLS to the connections that it is given");
-        }
-        Self::builder(config.into()).accept_from(peers, clients).await
+        Self::builder(config.into()).start_over(peers, clients).await
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(

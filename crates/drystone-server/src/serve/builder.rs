@@ -68,14 +68,7 @@ impl ServerBuilder {
                  given. Add TLS in their sources, and use an http URL to listen on"
             );
         }
-        self.accept_from(peers, clients).await
-    }
 
-    pub(super) async fn accept_from<A: Accept<C>, C: Connection>(
-        self,
-        peers: Vec<Box<dyn Listen>>,
-        clients: Vec<A>,
-    ) -> anyhow::Result<Server> {
         let config = self.settings.config();
         let metrics = Metrics::in_registry(self.prepare()?, config.metrics_extensive);
         let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
@@ -150,7 +143,7 @@ impl fmt::Debug for ServerBuilder {
     }
 }
 
-pub(super) fn secure_url(config: &Config) -> Option<&String> {
+fn secure_url(config: &Config) -> Option<&String> {
     let urls =
         [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_peer_urls];
     urls.into_iter().flatten().find(|url| drystone_config::is_secure(url))

@@ -252,10 +252,15 @@ async fn tls_is_refused_where_the_program_supplies_the_connections() {
         "--advertise-client-urls=https://127.0.0.1:0",
         "--auto-tls",
     ];
-    let builder = Server::builder(drystone_server::Settings::parse(flags, []).unwrap());
+    let settings = drystone_server::Settings::parse(flags, []).unwrap();
+    let config = settings.config().clone();
 
-    let started = builder.start_over(Vec::new(), Vec::<Incoming>::new()).await;
-    let refused = started.map(drop).unwrap_err().to_string();
-    assert!(refused.contains("cannot serve https://127.0.0.1:0"), "{refused}");
+    for started in [
+        Server::builder(settings).start_over(Vec::new(), Vec::<Incoming>::new()).await,
+        Server::start_over(config, Vec::new(), Vec::<Incoming>::new()).await,
+    ] {
+        let refused = started.map(drop).unwrap_err().to_string();
+        assert!(refused.contains("cannot serve https://127.0.0.1:0"), "{refused}");
+    }
     assert!(!folder.path().join("a").exists());
 }
