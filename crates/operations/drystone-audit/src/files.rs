@@ -4,7 +4,7 @@
 //! other is the oldest rotated file, after a rotation has succeeded, and only if its name is one of ours.
 
 use crate::line::BEGINNING;
-use drystone_go::rotation::{backup_path, backups, folder_of, inherit_owner};
+use drystone_go::rotation::{GROUP_BITS, backup_path, backups, folder_of, inherit_owner};
 use rustix::fs::{XattrFlags, fgetxattr, fsetxattr, getxattr};
 use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
 use std::io;
@@ -191,9 +191,25 @@ fn inherit(new: &File, path: &Path, previous: Option<&File>) -> io::Result<()> {
     };
 
     let mut acl = [0_u8; 4096];
-    let acl = fgetxattr(&old, ACCESS_ACL, &mut acl[..]).ok().map(|length| &acl[..length]);
+    let acl_bytes = fgetxattr(&old, ACCESS_ACL, &mut acl[..]).ok();
+    let mut acl = acl_bytes.map(|length| &mut acl[..length]);
     let old = old.metadata()?;
     let mut mode = old.mode();
+
+    if !inherit_owner(new, &old) {
+        tracing::warn!(
+            gid = old.gid(),
+            "cannot give the new audit log file the previous file's group. \
+             Add the member's user to that group, or grant access with an ACL"
+        );
+        // With an ACL, the group bits are its mask, which the other entries need.
+        if let Some(permissions) = acl.as_deref_mut().and_then(owning_group) {
+            *permissions = 0;
+        } else {
+            mode &= !GROUP_BITS;
+        }
+    }
+
     if let Some(acl) = acl
         && let Err(error) = fsetxattr(new, ACCESS_ACL, acl, XattrFlags::empty())
     {
@@ -207,28 +223,23 @@ fn inherit(new: &File, path: &Path, previous: Option<&File>) -> io::Result<()> {
             mode = mode_without_acl(mode, acl);
         }
     }
+    new.set_permissions(Permissions::from_mode(mode))
+}
 
-    inherit_owner(new, &old);
-    let inherited = new.set_permissions(Permissions::from_mode(mode));
-    if new.metadata()?.gid() != old.gid() {
-        tracing::warn!(
-            gid = old.gid(),
-            "cannot give the new audit log file the previous file's group. \
-             Add the member's user to that group, or grant access with an ACL"
-        );
-    }
-    inherited
+/// The permissions of the owning group in an ACL.
+fn owning_group(acl: &mut [u8]) -> Option<&mut u8> {
+    const OWNING_GROUP: [u8; 2] = [4, 0];
+
+    // After a version of four bytes, each entry has a tag, permissions and an ID, in little-endian order.
+    let mut entries = acl.get_mut(4..)?.as_chunks_mut::<8>().0.iter_mut();
+    entries.find(|entry| entry[..2] == OWNING_GROUP).map(|entry| &mut entry[2])
 }
 
 /// With an ACL, the group bits of a mode are the ACL's mask. On a file without it, they would give the owning
 /// group all that any entry had.
-fn mode_without_acl(mode: u32, acl: &[u8]) -> u32 {
-    const OWNING_GROUP: [u8; 2] = [4, 0];
-
-    // After a version of four bytes, each entry has a tag, permissions and an ID, in little-endian order.
-    let mut entries = acl.get(4..).unwrap_or_default().as_chunks::<8>().0.iter();
-    let group = entries.find(|entry| entry[..2] == OWNING_GROUP).map_or(0, |entry| entry[2] & 0o7);
-    mode & (!0o070 | u32::from(group) << 3)
+fn mode_without_acl(mode: u32, acl: &mut [u8]) -> u32 {
+    let group = owning_group(acl).map_or(0, |permissions| *permissions & 0o7);
+    mode & (!GROUP_BITS | u32::from(group) << 3)
 }
 
 fn read(file: &File, start: u64, end: u64) -> io::Result<Vec<u8>> {
@@ -282,9 +293,9 @@ mod tests {
 
     #[test]
     fn a_lost_acl_gives_the_owning_group_only_what_it_had() {
-        assert_eq!(mode_without_acl(0o640, &acl(0)), 0o600);
-        assert_eq!(mode_without_acl(0o640, &acl(4)), 0o640);
-        assert_eq!(mode_without_acl(0o640, &acl(6)), 0o640);
-        assert_eq!(mode_without_acl(0o640, &[]), 0o600);
+        assert_eq!(mode_without_acl(0o640, &mut acl(0)), 0o600);
+        assert_eq!(mode_without_acl(0o640, &mut acl(4)), 0o640);
+        assert_eq!(mode_without_acl(0o640, &mut acl(6)), 0o640);
+        assert_eq!(mode_without_acl(0o640, &mut []), 0o600);
     }
 }

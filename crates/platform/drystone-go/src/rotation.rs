@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 const STAMP: &str = "%Y-%m-%dT%H-%M-%S.%3f";
+/// The group's permissions in a file mode.
+pub const GROUP_BITS: u32 = 0o070;
 
 /// The directory that contains a file, also if its path is only a name.
 #[must_use]
@@ -55,18 +57,25 @@ pub fn backups(path: &Path, suffix: &str) -> io::Result<Vec<(SystemTime, PathBuf
 #[cfg(unix)]
 #[doc(hidden)]
 pub fn inherit_access(new: &std::fs::File, old: &std::fs::Metadata) -> io::Result<()> {
-    inherit_owner(new, old);
-    new.set_permissions(old.permissions())
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let mut mode = old.permissions().mode();
+    if !inherit_owner(new, old) {
+        mode &= !GROUP_BITS;
+    }
+    new.set_permissions(std::fs::Permissions::from_mode(mode))
 }
 
-/// Gives a new file the owner and group of the one that it replaces, as far as that is allowed.
+/// Gives a new file the owner and group of the one that it replaces, as far as that is allowed. Returns whether it has
+/// that group. If not, the old group's permissions must not be copied, because they would go to a different group.
 #[cfg(unix)]
-#[doc(hidden)]
-pub fn inherit_owner(new: &std::fs::File, old: &std::fs::Metadata) {
+#[must_use]
+pub fn inherit_owner(new: &std::fs::File, old: &std::fs::Metadata) -> bool {
     use std::os::unix::fs::{MetadataExt as _, fchown};
 
     let _ = fchown(new, Some(old.uid()), Some(old.gid()))
         .or_else(|_| fchown(new, None, Some(old.gid())));
+    new.metadata().is_ok_and(|new| new.gid() == old.gid())
 }
 
 /// The text before and after the time in a backup's name.
