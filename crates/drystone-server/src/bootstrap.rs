@@ -12,4 +12,5 @@ pub(crate) mod memory_lock;
 pub(crate) mod open;
 pub(crate) mod recover;
 pub(crate) mod rejoin;
+mod separate;
 pub(crate) mod successor;

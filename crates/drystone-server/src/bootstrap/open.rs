@@ -62,7 +62,7 @@ pub(crate) async fn open(
 
     crate::migration::convert::in_place(config, layout, metrics).await?;
     layout.refuse_etcd()?;
-    crate::migration::convert::warn_of_etcd_database(layout);
+    crate::migration::convert::refuse_copied_database(layout)?;
     let initialized = Wal::exists(&*layout.log_disk(), layout.wal())?;
     if initialized {
         milestones::starting(config, true);
@@ -73,18 +73,13 @@ pub(crate) async fn open(
     let flags = config.clone();
     let dirs = layout.clone();
     let counters = metrics.clone();
-    let found = spawn_blocking(move || recover(&flags, &dirs, &counters, seed)).await;
+    let more_flags = extra.clone();
+    let found = spawn_blocking(move || recover(&flags, &more_flags, &dirs, &counters, seed)).await;
     let found = found.context("startup was interrupted")?;
     let mode = match found.map_err(|error| advise_on_damage(error, config, layout))? {
         Found::Member(parts) => {
             if extra.join.is_none() {
                 warn_of_flags(config, &parts);
-            } else if parts.expected.members().count() == 1 && layout.rejoining()?.is_none() {
-                tracing::warn!(
-                    "ignoring --join: this member already has data, and is the only member of its \
-                     cluster. To join another cluster, stop this member and move {} away first",
-                    config.data_dir.display()
-                );
             }
             return Ok(Opened { parts: *parts, initialized, others: Vec::new() });
         }

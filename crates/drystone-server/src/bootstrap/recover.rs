@@ -14,11 +14,12 @@ pub(crate) use store::{open_store, read_applied};
 
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::lost::Lost;
+use crate::bootstrap::separate::refuse_if_separate;
 use crate::member::inputs::ReadToken;
 use anyhow::{Context, anyhow};
 use deferred::DeferredStore;
 use drystone_backend::Backend as _;
-use drystone_config::{Config, scaled};
+use drystone_config::{Config, Extra, scaled};
 use drystone_datadir::Layout;
 use drystone_datadir::{OpenLog, wal_config};
 use drystone_machine::{EntrySettings, FeatureLevel, MachineConfig, Membership};
@@ -129,12 +130,13 @@ pub(super) fn log_settings(
 /// Restores the member in the data directory, if there is one.
 pub(crate) fn recover(
     config: &Config,
+    extra: &Extra,
     layout: &Layout,
     metrics: &Metrics,
     seed: u64,
 ) -> Result<Found, StartError> {
     let pinned = layout.pin()?;
-    recover_pinned(config, &pinned, metrics, seed).map_err(|error| {
+    recover_pinned(config, extra, &pinned, metrics, seed).map_err(|error| {
         // Corruption in data that was moved away must not cause a repair of its replacement.
         pinned.refuse_moved().map_or_else(StartError::from, |()| error).with_real_paths()
     })
@@ -142,6 +144,7 @@ pub(crate) fn recover(
 
 fn recover_pinned(
     config: &Config,
+    extra: &Extra,
     layout: &Layout,
     metrics: &Metrics,
     seed: u64,
@@ -198,6 +201,9 @@ fn recover_pinned(
 
     let (log, identity) = log.zip(identity).context("internal error: the WAL was not loaded")?;
     let loaded = load(config, layout, metrics, identity.owner, log.recovered(), store)?;
+    let expected = expected_membership(&loaded.applier, log.recovered());
+    refuse_if_separate(config, extra, &identity, &expected)?;
+
     // RocksDB may still find damage, so the log is changed after the store.
     loaded.store.open()?;
     let (wal, recovered) = log.open()?;
@@ -373,10 +379,7 @@ fn assemble(
         "opened the data directory"
     );
 
-    // Not all entries may be committed, so this is only used to connect to other members.
-    let unapplied = recovered.entries.iter().filter(|entry| entry.index > applied.index);
-    let expected = membership.after(unapplied, applier.machine().fallback_settings().learners_max);
-    let expected = expected.unwrap_or_else(|_| membership.clone());
+    let expected = expected_membership(&applier, &recovered);
 
     let recovered = for_raft(recovered, &membership, applied);
     let terms = layout.committed_terms(membership.history()).resume(&recovered);
@@ -420,6 +423,14 @@ fn assemble(
         terms,
         layout: layout.clone(),
     })
+}
+
+/// The membership after the whole log. Not all entries may be committed, so consensus must not use it.
+fn expected_membership(applier: &Applier<ReadToken>, log: &drystone_wal::Recovered) -> Membership {
+    let machine = applier.machine();
+    let unapplied = log.entries.iter().filter(|entry| entry.index > machine.applied().index);
+    let expected = machine.membership().after(unapplied, machine.fallback_settings().learners_max);
+    expected.unwrap_or_else(|_| machine.membership().clone())
 }
 
 fn for_raft(log: drystone_wal::Recovered, membership: &Membership, applied: Applied) -> Recovered {

@@ -97,8 +97,9 @@ fn refuse_data_elsewhere(data_dir: &Path, other: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Logs what to do with a database of etcd beside this member's own data, if there is one.
-pub(crate) fn warn_of_etcd_database(layout: &Layout) {
+/// Fails if a database was copied next to this member's own data. That is a way to restore etcd, so whoever did it
+/// expects the member to serve the database.
+pub(crate) fn refuse_copied_database(layout: &Layout) -> anyhow::Result<()> {
     let file = layout.etcd_database();
     if is_unused_database(&file) {
         tracing::warn!(
@@ -107,13 +108,18 @@ pub(crate) fn warn_of_etcd_database(layout: &Layout) {
              directory; delete the file. To roll back to etcd, use \
              `drystone utl export --to-data-dir`"
         );
-    } else if layout.has_etcd_database() {
-        tracing::warn!(
-            file = %file.display(),
-            "ignoring an etcd database next to this member's own data; to use that database, \
-             restore it into a new data directory with `drystone utl snapshot restore`"
-        );
+        return Ok(());
     }
+
+    ensure!(
+        !layout.has_more_than_placeholder(),
+        "{0} was copied into a data directory that already has Drystone's own data, which the \
+         member would serve instead. To restore that file, run `drystone utl snapshot restore {0} \
+         --data-dir NEW` with this member's --name and --initial-* flags. To keep the current \
+         data, move the file out of the data directory",
+        file.display()
+    );
+    Ok(())
 }
 
 fn import(

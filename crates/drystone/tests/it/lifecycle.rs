@@ -2,6 +2,7 @@
 //! each way in which a member comes or goes.
 
 mod backup;
+mod copied_database;
 mod directories;
 mod etcdutl;
 mod file_advice;
@@ -13,6 +14,8 @@ mod migrating;
 mod obstacles;
 mod outages;
 mod restarts;
+mod rotation;
+mod separate;
 mod site;
 mod stale_addresses;
 
@@ -240,14 +243,6 @@ fn a_replaced_first_member_that_was_cut_off_at_its_start_joins_later() {
     site.wait_for_log(0, "joining as a replacement");
     has_old_key(&site, 0);
     assert!(site.path(&format!("m0/member/replaced-{old}")).exists());
-}
-
-#[test]
-fn a_member_that_already_runs_alone_says_that_it_ignores_join() {
-    let mut site = founded(&[]);
-    site.terminate(0);
-    site.start(0, &[0], &[&format!("--join={}", site.peer(1))]);
-    site.wait_for_log(0, "ignoring --join");
 }
 
 #[test]

@@ -35,6 +35,8 @@ pub struct Extra {
     pub join: Option<JoinConfig>,
     /// The value of `--initial-auth-file`.
     pub initial_auth_file: Option<String>,
+    /// Whether `--settings-dir` is set.
+    pub has_settings_dir: bool,
 }
 
 impl Extra {
@@ -59,6 +61,7 @@ impl Extra {
             unsafe_no_fsync: values.bool("unsafe-no-fsync"),
             join: join(values)?,
             initial_auth_file: path("initial-auth-file"),
+            has_settings_dir: path("settings-dir").is_some(),
         })
     }
 }

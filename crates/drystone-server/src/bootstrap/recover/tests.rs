@@ -21,7 +21,7 @@ fn start_with(folder: &Path, is_forced: bool) -> Result<Parts, StartError> {
     let Parsed::Run { config, .. } = parse(flags, []).unwrap() else { panic!("it runs") };
     let layout = Layout::new(&config.data_dir, None);
     let metrics = Metrics::new(false);
-    match recover(&config, &layout, &metrics, 1)? {
+    match recover(&config, &Extra::default(), &layout, &metrics, 1)? {
         Found::Member(parts) => Ok(*parts),
         Found::Nothing => Ok(create(&config, &layout, &metrics, 1, &StartMode::Founder)?),
         Found::Lost(lost) => Err(lost.into_error(&config, &layout)),

@@ -33,6 +33,13 @@ impl Layout {
         path.exists() && !is_placeholder(&path)
     }
 
+    /// Whether `member/snap/db` is too large to be the placeholder, even a corrupted one.
+    pub fn has_more_than_placeholder(&self) -> bool {
+        let placeholder_bytes = (HEADING.len() + EXPLANATION.len()) as u64;
+        self.has_etcd_database()
+            && self.etcd_database().metadata().is_ok_and(|file| file.len() > placeholder_bytes)
+    }
+
     /// Creates the placeholder, unless a file is in its place. The member can run without it.
     #[doc(hidden)]
     pub fn write_placeholder(&self) {
