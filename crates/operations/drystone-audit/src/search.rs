@@ -30,12 +30,19 @@ const CLOCK_SLACK_MS: u64 = 3_600_000;
 pub struct Search {
     filter: Filter,
     /// In the order in which they are read.
-    segments: VecDeque<Segment>,
+    parts: VecDeque<Part>,
     window: Option<Lines>,
     /// Set in a search for the newest lines.
     newest: Option<Newest>,
-    /// What the first page says about the files.
-    first_page: Option<AuditPage>,
+    /// What the next page says about the files.
+    pending_page: Option<AuditPage>,
+}
+
+#[derive(Debug)]
+enum Part {
+    File(Segment),
+    /// Why files were left out here. A search for the newest lines that ends earlier is still complete.
+    Skipped(String),
 }
 
 #[derive(Debug, Default)]
@@ -54,7 +61,7 @@ struct Newest {
 impl Search {
     pub(crate) fn open(path: &Path, request: &AuditRequest, is_behind: bool) -> io::Result<Self> {
         let mut first_page = AuditPage::default();
-        let mut segments = open_segments(path, request, &mut first_page)?;
+        let mut parts = open_parts(path, request, &mut first_page)?;
         if is_behind {
             first_page.warnings.push(
                 "this member cannot write its audit log, so the newest changes are missing. \
@@ -69,16 +76,15 @@ impl Search {
             ..Newest::default()
         });
         if newest.is_none() {
-            segments.reverse();
+            parts.reverse();
         }
 
-        let segments = segments.into();
         Ok(Self {
             filter: Filter::new(request),
-            segments,
+            parts: parts.into(),
             window: None,
             newest,
-            first_page: Some(first_page),
+            pending_page: Some(first_page),
         })
     }
 
@@ -90,8 +96,8 @@ impl Search {
         if self.window.is_none() {
             self.window = self.next_window()?;
         }
-        let Some(window) = &mut self.window else { return Ok(self.first_page.take()) };
-        let mut page = self.first_page.take().unwrap_or_default();
+        let Some(window) = &mut self.window else { return Ok(self.pending_page.take()) };
+        let mut page = self.pending_page.take().unwrap_or_default();
 
         let mut page_bytes = 0;
         let mut read_bytes = 0;
@@ -123,14 +129,26 @@ impl Search {
         if is_window_done {
             self.window = None;
             if self.newest.as_mut().is_some_and(|newest| newest.finish_window(&mut page)) {
-                self.segments.clear();
+                self.parts.clear();
             }
         }
         Ok(Some(page))
     }
 
     fn next_window(&mut self) -> io::Result<Option<Lines>> {
-        let Some(mut segment) = self.segments.pop_front() else { return Ok(None) };
+        let mut segment = loop {
+            match self.parts.pop_front() {
+                Some(Part::File(segment)) => break segment,
+                // The search has all the lines that were asked for.
+                Some(Part::Skipped(_)) if self.newest.as_ref().is_some_and(|it| it.wanted == 0) => {
+                    self.pending_page.get_or_insert_default().has_older = true;
+                }
+                Some(Part::Skipped(reason)) => {
+                    self.pending_page.get_or_insert_default().warnings.push(reason);
+                }
+                None => return Ok(None),
+            }
+        };
         let Some(end) = segment.end.filter(|_| self.newest.is_some()) else {
             return segment.all_lines().map(Some);
         };
@@ -141,7 +159,7 @@ impl Search {
         let window = segment.lines(start..end)?;
         if start > 0 {
             segment.end = Some(start);
-            self.segments.push_front(segment);
+            self.parts.push_front(Part::File(segment));
         }
         Ok(Some(window))
     }
@@ -176,12 +194,9 @@ impl Newest {
 }
 
 /// The files that may have lines of the requested period, the newest first.
-fn open_segments(
-    path: &Path,
-    request: &AuditRequest,
-    page: &mut AuditPage,
-) -> io::Result<Vec<Segment>> {
-    let mut segments = Vec::from_iter(Segment::open(path)?);
+fn open_parts(path: &Path, request: &AuditRequest, page: &mut AuditPage) -> io::Result<Vec<Part>> {
+    let mut parts = Vec::from_iter(Segment::open(path)?.map(Part::File));
+    let mut has_unreadable = false;
     let rotated = rotated(path)?;
     let modified_ms = |at: usize| {
         let since_epoch = rotated.get(at)?.modified.duration_since(UNIX_EPOCH).ok()?;
@@ -198,26 +213,30 @@ fn open_segments(
             continue;
         }
 
-        if segments.len() == FILES_MAX {
-            page.warnings.push(format!(
+        if parts.len() == FILES_MAX {
+            parts.push(Part::Skipped(format!(
                 "only the newest {FILES_MAX} files were searched. Choose a shorter period"
-            ));
+            )));
             break;
         }
         if file.is_readable {
-            segments.extend(Segment::open(&file.path)?);
-        } else if page.warnings.is_empty() {
-            page.warnings.push(format!(
+            parts.extend(Segment::open(&file.path)?.map(Part::File));
+        } else if !has_unreadable {
+            has_unreadable = true;
+            parts.push(Part::Skipped(format!(
                 "{} and similar files were not searched, because gzip is the only supported \
                  compression format",
                 file.path.display()
-            ));
+            )));
         }
     }
 
     // A rotation during the listing can give a file twice.
     let mut seen = BTreeSet::new();
-    segments.retain(|segment| segment.file.metadata().map_or(true, |it| seen.insert(it.ino())));
+    parts.retain(|part| match part {
+        Part::File(segment) => segment.file.metadata().map_or(true, |it| seen.insert(it.ino())),
+        Part::Skipped(_) => true,
+    });
 
     let oldest_first =
         rotated.iter().rev().filter(|it| it.is_readable).map(|it| &*it.path).chain([path]);
@@ -228,5 +247,5 @@ fn open_segments(
             break;
         }
     }
-    Ok(segments)
+    Ok(parts)
 }

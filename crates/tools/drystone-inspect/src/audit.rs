@@ -17,6 +17,8 @@ pub struct AuditSearch {
     /// The member whose trail is read.
     pub member: String,
     from_ms: u64,
+    /// The time of the first line of the trail; 0 if it is not known.
+    begins_ms: u64,
     pages: Streaming<AuditPage>,
 }
 
@@ -56,6 +58,7 @@ impl Cluster {
                     return Ok(AuditSearch {
                         member: member.name,
                         from_ms: request.from_ms,
+                        begins_ms: 0,
                         pages,
                     });
                 }
@@ -95,7 +98,7 @@ async fn open(
 }
 
 impl AuditSearch {
-    /// `None` at the end. The warnings of the first page also say if the trail begins too late.
+    /// `None` at the end. The warnings of a page name what could not be searched.
     ///
     /// # Errors
     /// If the member fails.
@@ -108,15 +111,17 @@ impl AuditSearch {
             ))
         })?;
 
-        Ok(page.map(|mut page| {
-            if (1..page.begins_ms).contains(&self.from_ms) {
-                page.warnings.push(format!(
-                    "the audit log of {member} only goes back to {}",
-                    format_time(page.begins_ms)
-                ));
-            }
-            page
-        }))
+        self.begins_ms = self.begins_ms.max(page.as_ref().map_or(0, |page| page.begins_ms));
+        Ok(page)
+    }
+
+    /// After the first page: a note if the trail begins later than the requested period.
+    #[must_use]
+    pub fn late_start(&self) -> Option<String> {
+        (1..self.begins_ms).contains(&self.from_ms).then(|| {
+            let time = format_time(self.begins_ms);
+            format!("the audit log of {} only goes back to {time}", self.member)
+        })
     }
 }
 

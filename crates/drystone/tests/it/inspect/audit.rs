@@ -330,7 +330,7 @@ async fn a_member_starts_on_a_read_only_disk_and_reports_its_gap_without_another
     site.kv.delete(Keys::prefix("")).await.unwrap();
     let metrics = "curl -s $ETCDCTL_ENDPOINTS/metrics";
     site.wait_for(&format!("{metrics} | grep -x 'drystone_audit_failing 1'"));
-    site.fails("ctl audit --limit 1", 0, "the newest changes are missing");
+    site.fails("ctl audit --limit 1", 1, "the newest changes are missing");
     disk.remount("rw");
     site.wait_for(
         r#"grep '"gap".*"after_revision":32\|"after_revision":32.*"gap"' disk/audit.log"#,
@@ -351,4 +351,48 @@ async fn a_member_starts_on_a_read_only_disk_and_reports_its_gap_without_another
     }
     assert_eq!(revisions, Vec::from_iter(2..=32));
     assert_eq!(lines.last().unwrap()["operation"], "gap");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_search_fails_if_it_needs_a_file_that_it_cannot_read() {
+    let site = Site::start(&drystone(), &FLAGS[..1]).await;
+    site.run("ctl put /a 1; ctl put /b 2");
+    trail_up_to(&site.dir.path().join("audit.log"), 3);
+    site.fails("ctl audit --from 1d", 0, "only goes back to");
+
+    for file in ["audit.log.1.zst", "audit.log.1.gz"] {
+        site.run(&format!(r"printf '\x1f\x8b\x08' > {file}; touch -d '3 days ago' {file}"));
+        for flags in ["/none", "--limit 100", "--limit 0"] {
+            site.fails(&format!("ctl audit {flags} > found"), 1, file);
+        }
+        site.run("grep -q 'put /b' found");
+
+        // These searches end before that file.
+        site.run("ctl audit --limit 1; ctl audit --from 1d");
+        site.run(&format!("rm {file}"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_of_a_backup_fails_if_the_requested_range_has_a_gap() {
+    let mut site = start_with_backup(&FLAGS[1..]).await;
+    let log = "drystone utl backup log file://$PWD/b";
+    site.run("ctl put /a 1");
+    site.wait_for(&format!("{log} | grep /a"));
+    site.run("ctl put /lost 1");
+    site.wait_for(&format!("{log} | grep /lost"));
+
+    // The name of a batch ends with its revision and term. A member that misses one starts a new timeline.
+    site.run("ctl put /b 1");
+    site.wait_for(&format!("{log} | grep /b"));
+    site.cluster.member_mut(0).stop(Stop::Terminate).await.unwrap();
+    site.run("rm b/*/*/log/*-*-*-0000000000000003-*");
+    site.cluster.member_mut(0).spawn().unwrap();
+    site.wait_for("test $(ls b/*/*/base/* | wc -l) = 2");
+    site.run("ctl put /c 1");
+    site.wait_for(&format!("{log} | grep /c"));
+
+    site.fails(&format!("{log} > found"), 1, "are missing from the archive");
+    site.run("grep -q /a found; grep -q /c found");
+    site.run(&format!("{log} --to-revision 2; {log} --from-revision 5"));
 }

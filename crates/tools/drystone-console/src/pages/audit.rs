@@ -83,6 +83,7 @@ async fn content(visit: &Visit) -> Result<Html> {
         warnings.extend(page.warnings);
         lines.extend(page.lines.iter().filter_map(|line| AuditLine::parse(line, &request.prefix)));
     }
+    warnings.extend(search.late_start());
 
     let (rows, shown) = to_rows(&lines, !visit.has("all"));
     let history = cluster.introduce().await?.map_or(0, |it| it.history_id);

@@ -35,13 +35,12 @@ pub(crate) async fn audit(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let mut newest = Vec::new();
     let mut read_bytes = 0;
     let mut has_lines = false;
+    let mut omissions = Vec::new();
     while let Some(page) = waiter.wait(search.next_page()).await? {
         read_bytes += page.read_bytes;
         progress.set("MB searched", read_bytes / 1_000_000);
         has_lines |= !page.lines.is_empty();
-        for warning in page.warnings {
-            context.err(format!("Warning: {warning}."));
-        }
+        omissions.extend(page.warnings);
 
         if request.newest > 0 {
             newest.extend(page.lines);
@@ -54,6 +53,14 @@ pub(crate) async fn audit(context: &mut Context<'_>) -> Result<Exit, Failure> {
     waiter.line.set_message("");
     newest.reverse();
     context.out(render(&newest))?;
+    if let Some(note) = search.late_start() {
+        context.err(format!("Note: {note}."));
+    }
+    if !omissions.is_empty() {
+        let text =
+            format!("the search on {} is incomplete: {}", search.member, omissions.join("; "));
+        return Err(Failure::new(Exit::ERROR, text));
+    }
     if !has_lines {
         context.err(format!("No matching entries in the audit log of {}.", search.member));
     }

@@ -45,6 +45,8 @@ struct Output {
     /// Of the current entry.
     time_ms: u64,
     is_wanted: bool,
+    /// The ranges of entries that the archive lacks, as text.
+    gaps: Vec<String>,
     error: Option<anyhow::Error>,
 }
 
@@ -60,6 +62,7 @@ impl Printer {
             stdout: BufWriter::new(io::stdout()),
             time_ms: 0,
             is_wanted: false,
+            gaps: Vec::new(),
             error: None,
         };
         Self {
@@ -92,7 +95,12 @@ impl Printer {
         let is_broken_pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
         match output.error.take() {
             Some(error) if !error.downcast_ref().is_some_and(is_broken_pipe) => Err(error),
-            _ => Ok(()),
+            _ if output.gaps.is_empty() => Ok(()),
+            _ => anyhow::bail!(
+                "the output is incomplete, because entries {} are missing from the archive. A \
+                 member's audit log may have them: search it with `drystone ctl audit`",
+                output.gaps.join(", ")
+            ),
         }
     }
 
@@ -162,11 +170,7 @@ impl Sink for Output {
     }
 
     fn gap(&mut self, from: Position, to: Position) {
-        eprintln!(
-            "warning: entries {} to {} are missing from the archive",
-            from.index.next(),
-            to.index
-        );
+        self.gaps.push(format!("{} to {}", from.index.next(), to.index));
     }
 }
 
