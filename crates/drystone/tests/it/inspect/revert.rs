@@ -307,6 +307,16 @@ async fn a_record_goes_to_the_temporary_directory_unless_another_was_named() {
     let site = Site::start(&drystone(), &[]).await;
     site.run("ctl put a 1; ctl put a 2; touch file; mkdir tmp");
     site.fails("ctl revert a --to 2 --yes --record-dir file/x", 1, "cannot record the revert");
+
+    // A file takes the place of each directory.
+    site.run("mkdir full; touch full/drystone-reverts-$(id -u)");
+    site.fails(
+        "XDG_STATE_HOME=$PWD/file TMPDIR=$PWD/full ctl revert a --to 2 --yes",
+        1,
+        "--record-dir",
+    );
+    assert_eq!(site.run("ctl get a"), "a\n2\n");
+
     let output = site.run("XDG_STATE_HOME=$PWD/file TMPDIR=$PWD/tmp ctl revert a --to 2 --yes");
     assert!(
         output.contains("/tmp/drystone-reverts-") && output.contains("Reverted 1 of 1"),

@@ -78,12 +78,7 @@ pub(crate) async fn apply(posted: &Visit) -> Result<Reply> {
 
 async fn write(visit: &Visit, plan: &Plan) -> Result<Html> {
     let user = visit.visitor.name.as_ref().unwrap_or(&visit.settings.owner);
-    let (mut record, unrecorded) = match visit.settings.records.begin(&plan.header, user) {
-        Ok(record) => (Some(record), None),
-        // In an incident, a revert without a record is better than none.
-        Err(error @ Error::Unreadable(_)) => (None, Some(error)),
-        Err(error) => return Err(error),
-    };
+    let mut record = visit.settings.records.begin(&plan.header, user)?;
     let skipped = plan.steps_with(|action| !action.writes())?.take(ROWS_MAX);
     let mut rows = skipped
         .map(|step| step.map(|step| row(&step, step.action.name())))
@@ -108,7 +103,7 @@ async fn write(visit: &Visit, plan: &Plan) -> Result<Html> {
     };
     let details = json!({ "record": header.id, "selection": header.selection, "to": header.target, "keys": plan.writes() });
     visit.visitor.log(action, &details);
-    let ended = plan.apply_recorded(record.as_mut(), &mut report, &mut unplanned).await;
+    let ended = plan.apply_recorded(Some(&mut record), &mut report, &mut unplanned).await;
     let error = ended.as_ref().err().map(Error::to_string);
     visit.visitor.log(
         &format!("{action}_end"),
@@ -126,15 +121,12 @@ async fn write(visit: &Visit, plan: &Plan) -> Result<Html> {
     Ok(html! {
         @if let Err(error) = &ended { (failure(error)) }
         (notice(if report.reverted == all { "good" } else { "warn" }, &format!("{past_verb} {} of {}", count(report.reverted), count(all)), &goal))
-        @if let Some(error) = &unrecorded { (notice("warn", "This revert was not recorded", &format!("Without a record, an undo relies on the cluster's history and may be inexact. To record future reverts, start the console with a writable `--record-dir`. Error: {error}."))) }
         form.actions method="post" action="revert" {
             @if ended.is_err() { (plan::fields(visit, plan)) button.primary { "Continue" } }
             @if report.reverted > 0 { a.button href=(link("changes", &changes)) { "Show the changes" } }
-            @if has_written && record.is_some() { a.button href=(undo_link(&header.id)) { "Undo" } }
-            @else if has_written && plan::is_for_folder(visit) { a.button href=(visit.with_selection("revert", &[("to", &plan.to)])) { "Undo" } }
-            @else if has_written && !visit.has("undo") && !visit.has("record") { a.button href=(visit.with(&[("undo", "1"), ("detach", "")])) { "Undo" } }
+            @if has_written { a.button href=(undo_link(&header.id)) { "Undo" } }
         }
-        @if has_written && let Some(dir) = record.as_ref().and_then(|it| it.path().parent()) {
+        @if has_written && let Some(dir) = record.path().parent() {
             p.muted { "You can also undo these changes from the console's machine with: " code { "drystone ctl revert --undo --record " (header.id) " --cluster-id=" (header.cluster()) " --record-dir=" (shell_word(dir.as_os_str().as_encoded_bytes())) } }
         }
         @if !rows.is_empty() { (table("Exceptions", &["Outcome", "Key"], "", html! { @for row in rows { (row) } })) }

@@ -136,7 +136,11 @@ impl Records {
                 Err(error) => failures.push(format!("{}: {error}", dir.display())),
             }
         }
-        Err(Error::Unreadable(format!("cannot record the revert ({})", failures.join("; "))))
+        Err(Error::Unreadable(format!(
+            "cannot record the revert, so nothing was changed ({}). Set --record-dir to a writable \
+             directory",
+            failures.join("; ")
+        )))
     }
 }
 

@@ -4,7 +4,7 @@ use drystone_inspect::revert::{
     Action, Options, Outcome, Plan, RecordWriter, Recorded, Report, Step,
 };
 use drystone_inspect::text::{escape, shell_word};
-use drystone_inspect::{Error, Inspector, KeySelection, Point, format_age, format_time};
+use drystone_inspect::{Inspector, KeySelection, Point, format_age, format_time};
 
 use super::records::{Field, Records};
 use super::waiter::Waiter;
@@ -46,21 +46,9 @@ pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
     if context.flags.bool("dry-run") || plan.writes() == 0 {
         return Ok(Exit::SUCCESS);
     }
-    let record = match options.records.begin(&plan.header, &recording::user(context)) {
-        Ok(record) => Some(record),
-        // In an incident, a revert without a record is better than none.
-        Err(error @ Error::Unreadable(_)) if !context.flags.changed("record-dir") => {
-            context.err(format!(
-                "Warning: {error}. Without a record of the previous values, this revert can be \
-                 undone only from the key history, which does not give an exact result. To save a \
-                 record, pass --record-dir."
-            ));
-            None
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let record = options.records.begin(&plan.header, &recording::user(context))?;
     waiter.wait(confirm(context, &plan)).await?;
-    let (resume, undo) = commands(context, &plan, record.is_some());
+    let (resume, undo) = commands(context, &plan);
     let or_undo = if options.undo { "" } else { " (add --undo to undo the revert instead)" };
     // A process that is killed cannot say it later.
     context.err(format!(
@@ -227,8 +215,8 @@ async fn apply(
     waiter: &mut Waiter,
     records: &mut Records,
     plan: &Plan,
-    mut record: Option<RecordWriter>,
-    undo: Option<String>,
+    mut record: RecordWriter,
+    undo: String,
 ) -> Result<Exit, Failure> {
     let mut report = Report::default();
     let mut first = None;
@@ -238,22 +226,21 @@ async fn apply(
         drop(print_key(context, records, "unplanned", step, outcome.name()))
     };
     let ended =
-        waiter.wait(plan.apply_recorded(record.as_mut(), &mut report, &mut unplanned)).await;
+        waiter.wait(plan.apply_recorded(Some(&mut record), &mut report, &mut unplanned)).await;
     let Report { reverted, not_reverted, .. } = report;
     // The last transaction may have been written too.
     let at_least = if ended.is_err() { "at least " } else { "" };
-    let undo = if reverted > 0 || ended.is_err() { undo } else { None };
+    let has_written = reverted > 0 || ended.is_err();
     let mut text = format!("Reverted {at_least}{reverted} of {}.\n", keys(plan.writes()));
-    let kept = if undo.is_some() { record.as_ref() } else { None };
-    if let Some(kept) = kept {
-        text += &format!("The previous values are saved in {}.\n", kept.path().display());
+    if has_written {
+        let path = record.path().display();
+        text += &format!("The previous values are saved in {path}.\nUndo this with:\n  {undo}\n");
     }
-    text.extend(undo.iter().map(|undo| format!("Undo this with:\n  {undo}\n")));
     let fields = vec![
         Field::new("reverted", reverted),
         Field::new("not_reverted", plan.writes() - reverted),
-        Field::new("undo", undo),
-        Field::new("record", kept.map(|_| plan.header.id.clone())),
+        Field::new("undo", has_written.then_some(undo)),
+        Field::new("record", has_written.then(|| plan.header.id.clone())),
     ];
     ended.and(records.summary(context, "result", fields, &text))?;
     match first {
@@ -274,7 +261,7 @@ async fn apply(
 }
 
 /// The commands that resume and undo a revert. Both name their cluster, since the endpoints may come from a variable.
-fn commands(context: &Context<'_>, plan: &Plan, is_recorded: bool) -> (String, Option<String>) {
+fn commands(context: &Context<'_>, plan: &Plan) -> (String, String) {
     let mut common = format!(" --cluster-id={}", plan.header.cluster());
     if context.flags.changed("record-dir") {
         common +=
@@ -300,15 +287,7 @@ fn commands(context: &Context<'_>, plan: &Plan, is_recorded: bool) -> (String, O
         let except = given(context, SELECTION.iter().filter(|flag| flag.name == "except"));
         format!("drystone ctl revert --undo --record {}{except}{common}", plan.header.undoes)
     };
-    let undo = match (is_recorded, context.flags.bool("undo")) {
-        (true, _) => {
-            Some(format!("drystone ctl revert --undo --record {}{common}", plan.header.id))
-        }
-        (false, false) => {
-            Some(resume.replacen("drystone ctl revert", "drystone ctl revert --undo", 1))
-        }
-        (false, true) => None,
-    };
+    let undo = format!("drystone ctl revert --undo --record {}{common}", plan.header.id);
     (resume, undo)
 }
 
