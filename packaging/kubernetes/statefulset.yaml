@@ -111,6 +111,8 @@ spec:
             - --peer-key-file=/etc/drystone/peer/tls.key
             - --peer-trusted-ca-file=/etc/drystone/peer/ca.crt
             - --peer-client-cert-auth=true
+            # The same CA may sign the certificates of clients. All pods share one peer certificate.
+            - --peer-cert-allowed-hostname=drystone-0.drystone-peers.$(NAMESPACE).svc
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}

@@ -11,6 +11,7 @@ source "${0%/*}/common.sh"
 source "${0%/*}/volume.sh"
 
 loopback=http://127.0.0.1:2379
+certificates=/etc/drystone
 # The process id of a server that runs in the background.
 helper=''
 
@@ -156,6 +157,13 @@ check_setup() {
             "Install under a different name and restore an etcd snapshot"
 }
 
+# Takes the server's flags. Succeeds if the peer port would accept any certificate from the clients' CA.
+accepts_clients_as_peers() {
+    [[ $SCHEME == https && -z ${ETCD_PEER_CERT_ALLOWED_CN-}${ETCD_PEER_CERT_ALLOWED_HOSTNAME-} ]] &&
+        [[ " $*" != *-peer-cert-allowed-* && -e $certificates/server/ca.crt ]] &&
+        [[ $(<"$certificates/server/ca.crt") == "$(<"$certificates/peer/ca.crt")" ]]
+}
+
 prepare() {
     # An init container has no probes that would end it.
     if [[ ,${STOPPED-}, == *,$POD,* ]]; then
@@ -190,6 +198,10 @@ run() {
         echo "preferredZone has no effect: this pod does not have the topology.kubernetes.io/zone label" >&2
     elif [[ -n ${PREFERRED_ZONE-} && $ZONE == "$PREFERRED_ZONE" ]]; then
         flags+=(--leader-priority=100)
+    fi
+    # All pods share one peer certificate, so it has the name of pod 0.
+    if accepts_clients_as_peers "$@"; then
+        flags+=("--peer-cert-allowed-hostname=$(host 0)")
     fi
     flags+=("--data-dir=$data" "${own_flags[@]}" "--advertise-client-urls=$(client_url "$own")" "$@")
     if [[ $state == new ]] || ! has_root_secret; then
