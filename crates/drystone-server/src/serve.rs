@@ -26,6 +26,7 @@ use crate::milestones::{self, Started};
 use crate::observe::Observer;
 use crate::repair::scan;
 use crate::services::Services;
+use crate::services::maintenance::defragment;
 use crate::services::tenancy::holds;
 use crate::tls::{self, ListenAddress};
 use anyhow::Context;
@@ -286,6 +287,7 @@ impl Server {
             tokio::spawn(guard_files(cluster.clone(), stop())),
             tokio::spawn(crate::membership::superseded::watch(cluster.clone(), stop())),
             tokio::spawn(crate::membership::left_out::call(cluster.clone(), stop())),
+            tokio::spawn(defragment::resume_erasure(proposer.clone(), stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),
             tokio::spawn(compact_tenants(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),

@@ -1,6 +1,6 @@
 //! The Maintenance service: status, hashes, alarms, snapshots and downgrades.
 
-mod defragment;
+pub(crate) mod defragment;
 
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;

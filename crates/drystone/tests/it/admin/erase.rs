@@ -52,3 +52,31 @@ fn an_erasure_leaves_no_gap_in_the_backup() {
         "drystone utl backup export file://$PWD/backup --to 2 s.db; grep -q {SECRET} s.db"
     ));
 }
+
+#[test]
+fn an_erasure_that_had_to_wait_is_finished_after_a_restart() {
+    let mut site = Site::started(1, super::BACKUP);
+    site.wait_for_backup();
+    site.running[&1].signal(Signal::STOP).unwrap();
+    site.ok("mv backup away; touch backup");
+    site.running[&1].signal(Signal::CONT).unwrap();
+    leak_and_compact(&site);
+    site.eventually("ctl defrag 2> warnings; grep 'backup still needs' warnings");
+
+    site.kill(1);
+    site.ok(&format!("rm backup; mv away backup; grep -rq {SECRET} d1/member/wal"));
+    site.start(1, super::BACKUP);
+    site.eventually(&format!("test ! -e d1/member/erasing.json; ! grep -rl {SECRET} d1"));
+    site.ok(&format!(
+        "drystone utl backup export file://$PWD/backup --to 2 s.db; grep -q {SECRET} s.db"
+    ));
+}
+
+#[test]
+fn a_member_without_a_leader_tells_the_caller_that_values_may_remain() {
+    let mut site = Site::started(2, "");
+    site.kill(2);
+    site.eventually(
+        "first; ctl defrag --command-timeout 60s 2> warnings; grep 'has no leader' warnings",
+    );
+}

@@ -19,6 +19,7 @@ pub(super) const INCOMPLETE: &str = "incomplete.json";
 pub(super) const TERMS: &str = "terms.json";
 pub(super) const QUARANTINE: &str = "quarantine.json";
 const FORCED: &str = "forced.json";
+const ERASING: &str = "erasing.json";
 const SUPERSEDED: &str = "superseded.json";
 /// The field of `identity.json` that tells a damaged id from that of another member.
 const CHECKSUM: &str = "idsChecksum";
@@ -212,6 +213,17 @@ impl Layout {
     pub fn set_forced(&self, is_forced: bool) -> anyhow::Result<()> {
         let member = self.own_member()?;
         if is_forced { write(member, FORCED, &json!({})) } else { remove(member, FORCED) }
+    }
+
+    /// Whether a defragmentation has left old entries in the WAL.
+    pub fn is_erasing(&self) -> bool {
+        self.member.join(ERASING).exists()
+    }
+
+    /// Durably sets [`Layout::is_erasing`].
+    pub fn set_erasing(&self, is_erasing: bool) -> anyhow::Result<()> {
+        let member = self.own_member()?;
+        if is_erasing { write(member, ERASING, &json!({})) } else { remove(member, ERASING) }
     }
 
     /// Durably records that the member at `peer_url` was forced into a cluster without this one.
