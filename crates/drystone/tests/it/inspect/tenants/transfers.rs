@@ -298,7 +298,7 @@ async fn a_restore_overwrites_a_key_that_has_since_lost_its_lease() {
 
 #[tokio::test]
 async fn after_an_export_only_clients_that_ran_elsewhere_must_list_again() {
-    for end_freeze in ["resume ada", "restore ada -y --to 3"] {
+    for end_freeze in ["resume ada -y", "restore ada -y --to 3"] {
         let site = with_tenant(&[]).await;
         run(&site, "ada put a 1; ada put a 2; ctl tenant freeze ada; ctl tenant export ada out.db");
 
