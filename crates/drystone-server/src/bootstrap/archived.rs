@@ -43,9 +43,8 @@ pub(super) async fn refuse_if_archived(config: &Config, cluster: ClusterId) -> a
 async fn list(config: &Config, cluster: ClusterId) -> anyhow::Result<Vec<Listing>> {
     let deadline = Instant::now() + LIST_TIMEOUT;
     loop {
-        // The last attempt gets enough time to fail with its cause.
-        let timeout = deadline.saturating_duration_since(Instant::now()).max(RETRY_PAUSE);
-        match archived_ends(config, cluster, timeout).await {
+        // Each attempt gets the whole timeout, so that the last one fails with its own cause.
+        match archived_ends(config, cluster, LIST_TIMEOUT).await {
             Err(error) if Instant::now() < deadline => {
                 tracing::warn!(error = format!("{error:#}"), "cannot list the backup; retrying");
                 tokio::time::sleep(RETRY_PAUSE).await;
