@@ -26,6 +26,7 @@ use crate::milestones::{self, Started};
 use crate::observe::Observer;
 use crate::repair::scan;
 use crate::services::Services;
+use crate::services::maintenance::defragment;
 use crate::services::tenancy::holds;
 use crate::tls::{self, ListenAddress};
 use anyhow::Context;
@@ -130,19 +131,16 @@ impl Server {
         ServerBuilder { storage, ..Self::builder(config.into()) }.wrap(wrap).start().await
     }
 
-    /// [`ServerBuilder::start_over`] with only the settings in a [`Config`]. A URL with TLS causes only a warning.
+    /// [`ServerBuilder::start_over`] with only the settings in a [`Config`].
     ///
     /// # Errors
-    /// When something cannot be opened.
+    /// Those of [`ServerBuilder::start_over`].
     pub async fn start_over<A: Accept<C>, C: Connection>(
         config: Config,
         peers: Vec<Box<dyn Listen>>,
         clients: Vec<A>,
     ) -> anyhow::Result<Self> {
-        if let Some(url) = builder::secure_url(&config) {
-            tracing::warn!(url, "this server adds no TLS to the connections that it is given");
-        }
-        Self::builder(config.into()).accept_from(peers, clients).await
+        Self::builder(config.into()).start_over(peers, clients).await
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(
@@ -289,6 +287,7 @@ impl Server {
             tokio::spawn(guard_files(cluster.clone(), stop())),
             tokio::spawn(crate::membership::superseded::watch(cluster.clone(), stop())),
             tokio::spawn(crate::membership::left_out::call(cluster.clone(), stop())),
+            tokio::spawn(defragment::resume_erasure(proposer.clone(), stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),
             tokio::spawn(compact_tenants(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),

@@ -92,13 +92,6 @@ impl Context<'_> {
         self.ask(&format!("{question} [y/N]"), &["yes", "y"]).await
     }
 
-    /// Prints a warning, and asks whether to continue if a person is there to answer. Scripts continue.
-    pub(crate) async fn warn_and_ask(&mut self, warning: &str) -> Result<(), Failure> {
-        self.err(format!("Warning: {warning}"));
-        let is_person = self.shows_progress && std::io::IsTerminal::is_terminal(&std::io::stdin());
-        if is_person { self.confirm("Continue?").await } else { Ok(()) }
-    }
-
     /// Fails unless `--yes` is given, or the answer is `word`.
     pub(crate) async fn confirm_by_typing(
         &mut self,
