@@ -18,7 +18,8 @@ pub struct Config {
     /// The maximum decoded size of a request's headers, counting an extra 32 bytes per header.
     /// Larger requests get status 431.
     pub header_bytes_max: u32,
-    /// The output buffer limit. No data is added while the output is at this size.
+    /// The output buffer limit. No data is added while the output is at this size. The last frame
+    /// may exceed it.
     pub output_bytes_max: usize,
     /// The number of streams that may fail because of client errors. One more causes a connection
     /// error.

@@ -8,6 +8,7 @@ mod send;
 mod window;
 
 use crate::frame::{self, CONNECTION, INITIAL_WINDOW_BYTES, U31_MAX, setting};
+use crate::framer::Framer;
 use crate::head::HeadCache;
 use crate::{Config, Error, ErrorCode, StreamId, Timeout};
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,6 +76,7 @@ struct Stream {
     is_widened: bool,
     /// Whether the caller has data that could not be sent.
     is_blocked: bool,
+    framer: Framer,
     /// What is left of `content-length`.
     expected_bytes: Option<u64>,
 }

@@ -11,8 +11,9 @@
 //!
 //! # Model
 //! 1. Read from the socket, and call [`Connection::receive`] until it returns `None`.
-//! 2. Respond with [`Connection::send_headers`] and [`Connection::send_data`]. Keep any data that
-//!    flow control does not allow yet, until [`Connection::next_writable`] returns its stream.
+//! 2. Respond with [`Connection::send_headers`], and [`Connection::send_messages`] or
+//!    [`Connection::send_data`]. Keep any data that flow control does not allow yet, until
+//!    [`Connection::next_writable`] returns its stream.
 //! 3. Write [`Connection::output`] with one system call.
 //!
 //! Clients tend to repeat their headers, so the caller converts each distinct [`Head`] only once
@@ -44,17 +45,21 @@
 //! * No input causes a panic.
 //! * Events and output do not depend on how the input is split into reads.
 //! * No more data is sent than the client's windows allow.
+//! * Each gRPC message begins a new DATA frame. Only flow control splits one that fits into a frame.
 //! * Memory is bounded by [`Config`], provided that the caller reads only while
 //!   [`Connection::wants_input`] is true.
 
+mod body;
 mod config;
 mod connection;
 mod error;
 mod frame;
+mod framer;
 mod head;
 mod hpack;
 mod timeout;
 
+pub use body::FramedBody;
 pub use config::{Config, NARROW_WINDOW_BYTES};
 pub use connection::{Connection, Event};
 pub use error::{Error, ErrorCode};
@@ -65,3 +70,4 @@ pub use timeout::Timeout;
 
 // The crates whose types are in the signatures.
 pub use http;
+pub use http_body;

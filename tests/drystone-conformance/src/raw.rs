@@ -1,10 +1,12 @@
-//! What client libraries hide: the bytes of headers and trailers, the endings of streams, connections and
-//! WebSockets, and what a process does at each signal. Both programs are observed on every listener and
-//! behind their own proxies.
+//! What client libraries hide: the bytes of headers and trailers, the boundaries of frames and chunks, the
+//! endings of streams, connections and WebSockets, and what a process does at each signal. Both programs are
+//! observed on every listener and behind their own proxies.
 
+mod boundaries;
 mod differences;
 mod grpc;
 mod http;
+mod pieces;
 mod signals;
 mod site;
 
@@ -30,6 +32,7 @@ async fn observe(program: &Program) -> anyhow::Result<Vec<Observed>> {
         if has_grpc {
             cases.extend(grpc::observe(&site, listener).await?);
         }
+        cases.extend(boundaries::observe(&site, listener).await?);
         all.extend(cases.into_iter().map(|(case, text)| Observed { place: name, case, text }));
     }
     all.extend(signals::observe(site).await?);

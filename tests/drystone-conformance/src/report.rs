@@ -400,6 +400,10 @@ compare the exact bytes and order of the gRPC status fields, as well as all othe
 also compare how streams, connections and WebSockets close, and how each process reacts to \
 signals. An *HTTP probe* is a request for a monitoring path, such as `/livez`.
 
+The *boundaries* cases read every stream with small, 10 kB and 1 MB values, and compare where its \
+messages begin and end. A *piece* is an HTTP/2 DATA frame, an HTTP/1.1 chunk or a WebSocket frame. \
+etcd does not support gRPC-Web, so those cases are compared with etcd's gRPC frames.
+
 If a row covers several cases, it quotes the responses for the first case. The groups are the \
 listeners and processes that were tested:
 

@@ -3,6 +3,7 @@
 use super::window::ReceiveWindow;
 use super::{Connection, Event, Phase, Shutdown, Stream};
 use crate::frame::{self, CONNECTION, Frame, PREFACE, WRONG_LENGTH, flag, setting, u31};
+use crate::framer::Framer;
 use crate::head::Decoded;
 use crate::{Error, ErrorCode, Head, HeaderBlock, NARROW_WINDOW_BYTES, StreamId};
 use http::StatusCode;
@@ -230,6 +231,7 @@ impl<H: Clone> Connection<H> {
             is_receiving: true,
             is_widened: false,
             is_blocked: false,
+            framer: Framer::default(),
             expected_bytes,
         };
         if depends_on_itself || stream.accept(0, 0, end).is_err() {

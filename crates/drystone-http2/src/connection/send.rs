@@ -1,7 +1,9 @@
 //! Sends responses. Calls for a stream that is closed have no effect.
 
 use super::Connection;
+use super::output::Output;
 use crate::frame::{self, PAYLOAD_BYTES_MAX, flag};
+use crate::framer::Payload;
 use crate::hpack::EMPTY_TABLE;
 use crate::{ErrorCode, HeaderBlock, StreamId};
 use bytes::Bytes;
@@ -9,6 +11,15 @@ use std::ops::Bound;
 
 /// Copying a shorter payload costs less than referring to it.
 const SHARED_BYTES_MIN: usize = 8 << 10;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Content {
+    /// gRPC messages, or any part of them.
+    Messages,
+    Plain {
+        end: bool,
+    },
+}
 
 impl<H: Clone> Connection<H> {
     /// Sends response headers. With `end`, sends trailers or a response without a body.
@@ -25,46 +36,69 @@ impl<H: Clone> Connection<H> {
     /// of bytes sent. If only part was sent, `end` is ignored, and [`Connection::next_writable`]
     /// reports when to send the rest.
     pub fn send_data(&mut self, id: StreamId, data: &[u8], end: bool) -> usize {
-        self.send(id, data, None, end)
+        self.send(id, data, None, Content::Plain { end })
     }
 
     /// [`Connection::send_data`] without copying long payloads. [`Connection::output`] is then only the first of
     /// [`Connection::output_slices`].
     #[doc(hidden)]
     pub fn send_shared(&mut self, id: StreamId, data: &Bytes, end: bool) -> usize {
-        self.send(id, data, Some(data), end)
+        self.send(id, data, Some(data), Content::Plain { end })
     }
 
-    fn send(&mut self, id: StreamId, data: &[u8], owner: Option<&Bytes>, end: bool) -> usize {
-        let room = self.room();
-        let Some(stream) = self.streams.get_mut(&id) else { return data.len() };
-        let length = data.len().min(room).min(usize::try_from(stream.send_window).unwrap_or(0));
-        stream.send_window -= length as i64;
-        self.send_window -= length as i64;
-        stream.is_blocked = length < data.len();
+    /// [`Connection::send_shared`] for the next piece of a gRPC response, which may end anywhere.
+    ///
+    /// Each message begins a new frame, and only flow control splits a message that fits into one. The start of such
+    /// a message counts as sent, but waits for its other pieces.
+    pub fn send_messages(&mut self, id: StreamId, piece: &Bytes) -> usize {
+        self.send(id, piece, Some(piece), Content::Messages)
+    }
+
+    fn send(
+        &mut self,
+        id: StreamId,
+        data: &[u8],
+        owner: Option<&Bytes>,
+        content: Content,
+    ) -> usize {
+        let Some(stream) = self.streams.get(&id) else { return data.len() };
+        let mut window = usize::try_from(stream.send_window.min(self.send_window)).unwrap_or(0);
+        let allowed = window.min(self.room());
+        self.count_for_bandwidth(data.len().min(allowed), data.len() > allowed);
+
+        let Self { streams, output, config, .. } = self;
+        let stream = streams.get_mut(&id).expect("it was found above");
+        if content != Content::Messages {
+            stream.framer.expect_message(data.len());
+        }
+
+        let end = content == Content::Plain { end: true };
+        let window_before = window;
+        let mut unsent = data;
+        while !unsent.is_empty() && window > 0 && output.len() < config.output_bytes_max {
+            let room = PAYLOAD_BYTES_MAX.min(config.output_bytes_max - output.len());
+            let Some(payload) = stream.framer.next(&mut unsent, window, room) else { break };
+            let flags = if end && unsent.is_empty() { flag::END_STREAM } else { 0 };
+            // What exceeds the limit stays in the caller's memory, as if it had not been sent.
+            let is_shared = payload.rest.len() >= SHARED_BYTES_MIN || payload.rest.len() > room;
+            window -= write_data(output, id, flags, &payload, if is_shared { owner } else { None });
+        }
+
+        let framed = (window_before - window) as i64;
+        stream.send_window -= framed;
+        self.send_window -= framed;
+        stream.is_blocked = !unsent.is_empty();
         if stream.is_blocked && stream.send_window > 0 {
             self.writable.insert(id);
         }
-        let is_blocked = stream.is_blocked;
-        self.count_for_bandwidth(length, is_blocked);
 
-        let end = end && !is_blocked;
-        let mut chunks = data[..length].chunks(PAYLOAD_BYTES_MAX);
-        let last = if end { chunks.next_back().or(Some(&[])) } else { None };
-        for chunk in chunks {
-            frame::write_header(&mut self.output.buffer, frame::DATA, 0, id, chunk.len());
-            match owner {
-                Some(owner) if chunk.len() >= SHARED_BYTES_MIN => {
-                    self.output.push_shared(owner.slice_ref(chunk))
-                }
-                _ => self.output.buffer.extend_from_slice(chunk),
-            }
+        if end && data.is_empty() {
+            self.write(frame::DATA, flag::END_STREAM, id, &[]);
         }
-        if let Some(last) = last {
-            self.write(frame::DATA, flag::END_STREAM, id, last);
+        if end && unsent.is_empty() {
             self.end_response(id);
         }
-        length
+        data.len() - unsent.len()
     }
 
     /// True if the stream's own window is closed. [`Connection::next_writable`] then reports when it
@@ -142,8 +176,9 @@ impl<H: Clone> Connection<H> {
     /// the output.
     #[must_use]
     pub fn wants_input(&self) -> bool {
-        // Data alone never stops the input, which may have the frames that cancel it.
-        self.output.len().saturating_sub(PAYLOAD_BYTES_MAX) < self.config.output_bytes_max
+        // Data alone never stops the input, which may have the frames that cancel it. It can exceed
+        // the limit by one frame.
+        self.output.len().saturating_sub(2 * PAYLOAD_BYTES_MAX) < self.config.output_bytes_max
     }
 
     /// Bytes of data that the connection can take now.
@@ -186,4 +221,26 @@ impl<H: Clone> Connection<H> {
     pub(super) fn write(&mut self, kind: u8, flags: u8, id: StreamId, payload: &[u8]) {
         frame::write(&mut self.output.buffer, kind, flags, id, payload);
     }
+}
+
+/// Writes a DATA frame, and returns the size of its payload. With an `owner`, `payload.rest` is not copied.
+#[inline]
+fn write_data(
+    output: &mut Output,
+    id: StreamId,
+    flags: u8,
+    payload: &Payload<'_>,
+    owner: Option<&Bytes>,
+) -> usize {
+    let Payload { held, rest } = payload;
+    let length = held.len() + rest.len();
+    frame::write_header(&mut output.buffer, frame::DATA, flags, id, length);
+    if !held.is_empty() {
+        output.buffer.extend_from_slice(held);
+    }
+    match owner {
+        Some(owner) => output.push_shared(owner.slice_ref(rest)),
+        None => output.buffer.extend_from_slice(rest),
+    }
+    length
 }

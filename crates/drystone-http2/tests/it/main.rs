@@ -6,6 +6,7 @@ mod bandwidth;
 mod flow;
 mod headers;
 mod lifecycle;
+mod messages;
 mod wire;
 
 use drystone_http2::{Config, Connection, Error, ErrorCode, Event, Head, HeaderBlock, StreamId};
@@ -55,13 +56,15 @@ impl Server {
     }
 
     fn sent(&mut self) -> Vec<Sent> {
-        let (mut rest, mut frames) = (self.connection.output(), Vec::new());
+        let output = Vec::from_iter(self.connection.output_slices()).concat();
+        let mut rest = output.as_slice();
+        let mut frames = Vec::new();
         while let Some(head) = rest.split_off(..9) {
             let payload = rest.split_off(..number(&head[..3]) as usize).unwrap();
             assert!(payload.len() <= 16 << 10);
             frames.push((head[3], head[4], number(&head[5..]), payload.to_vec()));
         }
-        self.connection.consume_output(usize::MAX);
+        self.connection.consume_output(output.len());
         frames
     }
 }

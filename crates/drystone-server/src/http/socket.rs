@@ -1,11 +1,14 @@
 //! The JSON gateway over WebSocket, which web pages use for streams. Each received message is a
-//! request in JSON, and each line of the response is sent as a message.
+//! request in JSON, and each response is sent as one frame, whatever its size. etcd never sends
+//! fragments, and clients such as Vitastor parse each frame as one response.
 //!
 //! As in etcd it works on every path of the gateway. The token is the second of two subprotocols
 //! (`Bearer, TOKEN`) or the cookie `token`, since a page cannot set headers for WebSocket. Browsers
 //! do not apply CORS to WebSocket; pages that are not in `--cors` were refused before.
 
 mod charged;
+mod responses;
+mod writer;
 
 use super::answers;
 use super::gateway::JsonGateway;
@@ -24,10 +27,12 @@ use http::header::{
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_body::Frame;
-use http_body_util::{BodyExt as _, StreamBody};
+use http_body_util::StreamBody;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use responses::responses;
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -36,11 +41,11 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
-use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig, frame};
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tonic::body::Body;
 use tower::ServiceExt as _;
+use writer::{TextSender, Writer};
 
 /// The only version of the protocol (RFC 6455).
 const VERSION: HeaderValue = HeaderValue::from_static("13");
@@ -53,8 +58,6 @@ const TOKEN_COOKIE: &str = "token";
 const REQUESTS_MAX: usize = 1;
 /// Requests are short, and the library's default takes 128 KiB per socket.
 const READ_BUFFER_BYTES: usize = 4 << 10;
-/// Longer lines are sent in fragments of this size, because the library never shrinks its write buffer.
-const FRAGMENT_BYTES: usize = 2 << 10;
 
 /// The task that serves a connection after its upgrade from HTTP. The connection's own task runs
 /// it, so that the connection is counted until it ends.
@@ -144,30 +147,32 @@ async fn serve<C>(
     let (reader, writer) = tokio::io::split(connection);
     let reader = ChargedReader::new(reader, &memory);
     let unparsed = reader.unparsed_bytes();
-    let connection = tokio::io::join(reader, writer);
+    let texts = TextSender::default();
+    let connection = tokio::io::join(reader, Writer::new(writer, texts.clone()));
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)
         .max_message_size(Some(bounds.message_bytes_max))
         .max_frame_size(Some(bounds.message_bytes_max));
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
     let (out, incoming) = socket.split();
-    let incoming = incoming.inspect(|message| {
+    let incoming = incoming.inspect(|message| match message {
+        Ok(Message::Text(_) | Message::Binary(_)) => unparsed.store(0, Ordering::Relaxed),
+        Ok(Message::Close(_)) => texts.close(),
         // A ping may arrive between the fragments of a message.
-        if message.as_ref().is_ok_and(|it| it.is_text() || it.is_binary()) {
-            unparsed.store(0, Ordering::Relaxed);
-        }
+        _ => {}
     });
 
     let (sender, requests) = mpsc::channel(REQUESTS_MAX);
     let is_alive = AtomicBool::new(true);
-    let responses = async {
+    let sending = async {
         let Ok(answer) = gateway.oneshot(call(&asked, &memory, requests)).await;
         let body = counted_response(answer, memory.clone()).into_body();
-        send_lines(body, out, pings(bounds.ping_interval), &is_alive).await
+        let pings = pings(bounds.ping_interval);
+        send_responses(responses(body, &memory), out, &texts, pings, &is_alive).await
     };
     tokio::select! {
         () = read_messages(incoming, sender, &is_alive) => {}
-        outcome = responses => if let Err(error) = outcome {
+        outcome = sending => if let Err(error) = outcome {
             tracing::debug!(%error, "WebSocket connection failed");
         },
     }
@@ -227,59 +232,29 @@ async fn read_messages(
     }
 }
 
-/// Sends the lines of the response, then closes the socket.
-async fn send_lines(
-    mut body: Body,
+/// Sends the responses, then closes the socket.
+async fn send_responses(
+    responses: impl Stream<Item = Vec<Bytes>>,
     mut out: impl Sink<Message, Error = Error> + Unpin,
+    texts: &TextSender,
     mut pings: Option<Interval>,
     is_alive: &AtomicBool,
 ) -> Result<(), Error> {
-    let mut line = Line::default();
+    let mut responses = pin!(responses);
     loop {
         let ping_due = OptionFuture::from(pings.as_mut().map(Interval::tick));
-        let frame = tokio::select! {
-            frame = body.frame() => frame,
+        tokio::select! {
+            response = responses.next() => match response {
+                Some(parts) => texts.send(parts, &mut out).await?,
+                None => return out.close().await,
+            },
             Some(_) = ping_due => {
                 if !is_alive.swap(false, Ordering::Relaxed) {
                     return Err(Error::ConnectionClosed);
                 }
                 out.send(Message::Ping(Bytes::new())).await?;
-                continue;
-            }
-        };
-        let Some(Ok(frame)) = frame else { break };
-        let data = frame.into_data().unwrap_or_default();
-        for part in data.split_inclusive(|byte| *byte == b'\n') {
-            let text = part.strip_suffix(b"\n");
-            for piece in text.unwrap_or(part).chunks(FRAGMENT_BYTES) {
-                if line.unsent.len() + piece.len() > FRAGMENT_BYTES {
-                    out.send(line.fragment(false)).await?;
-                }
-                line.unsent.extend_from_slice(piece);
-            }
-            if text.is_some() {
-                out.send(line.fragment(true)).await?;
             }
         }
-    }
-    if !line.unsent.is_empty() {
-        out.send(line.fragment(true)).await?;
-    }
-    out.close().await
-}
-
-/// A line of JSON that is being sent as a text message.
-#[derive(Default)]
-struct Line {
-    unsent: Vec<u8>,
-    has_begun: bool,
-}
-
-impl Line {
-    fn fragment(&mut self, is_last: bool) -> Message {
-        let has_begun = std::mem::replace(&mut self.has_begun, !is_last);
-        let kind = OpCode::Data(if has_begun { Data::Continue } else { Data::Text });
-        Message::Frame(frame::Frame::message(std::mem::take(&mut self.unsent), kind, is_last))
     }
 }
 

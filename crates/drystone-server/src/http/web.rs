@@ -1,6 +1,7 @@
 //! gRPC-web: gRPC for browsers, also over HTTP/1, with trailers in the body.
 
 use crate::services::stack::Grpc;
+use drystone_http2::FramedBody;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response};
 use tonic::body::Body;
@@ -18,6 +19,8 @@ pub(super) fn is_web(request: &Request<Body>) -> bool {
 
 /// Serves the request with the gRPC services and all their limits.
 pub(super) async fn answer(grpc: Grpc, request: Request<Body>) -> Response<Body> {
+    // Each piece becomes a chunk or a DATA frame.
+    let grpc = grpc.map_response(|response: Response<Body>| response.map(FramedBody::new));
     let Ok(answer) = GrpcWebLayer::new().layer(grpc).oneshot(request).await;
     answer
 }

@@ -70,12 +70,13 @@ impl User {
         &self,
         start_revision: i64,
     ) -> Result<(WatchResponse, Streaming<WatchResponse>), Status> {
-        let create = WatchCreateRequest {
-            range_end: "\0".into(),
-            start_revision,
-            prev_kv: true,
-            ..Default::default()
-        };
+        self.create_watch(WatchCreateRequest { start_revision, ..all_keys() }).await
+    }
+
+    async fn create_watch(
+        &self,
+        create: WatchCreateRequest,
+    ) -> Result<(WatchResponse, Streaming<WatchResponse>), Status> {
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = tokio_stream::once(create);
         let mut responses =
@@ -92,6 +93,10 @@ impl User {
         let request = self.ask(TenancyChange { change: Some(change) });
         TenancyClient::new(self.channel.clone()).change(request).await.map(drop)
     }
+}
+
+fn all_keys() -> WatchCreateRequest {
+    WatchCreateRequest { range_end: "\0".into(), prev_kv: true, ..Default::default() }
 }
 
 fn settings(name: &str, quota_bytes: u64) -> TenantSettings {
@@ -292,6 +297,35 @@ async fn a_tenant_compacts_only_itself() {
     assert_eq!(responses.message().await.unwrap().unwrap().compact_revision, last);
     let (_, mut responses) = bob.watch(first).await.unwrap();
     assert_eq!(responses.message().await.unwrap().unwrap().events.len(), 2);
+    guarded.server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compacted_prefix_hides_the_previous_pairs_of_its_own_keys_alone() {
+    const KEYS: [&str; 3] = ["/before", "/tenants/ada/a", "after"];
+    let Site { guarded, root, .. } = Site::start(&[], 1 << 20).await;
+    let mut compacted = 0;
+    for value in ["old", "new"] {
+        let puts = KEYS.map(|key| request_op::Request::RequestPut(put(key, value, 0)));
+        let success = puts.map(|put| RequestOp { request: Some(put) }).into();
+        let written = root.kv().txn(root.ask(TxnRequest { success, ..Default::default() })).await;
+        compacted = written.unwrap().into_inner().header.unwrap().revision;
+    }
+    // A quota below the prefix's size compacts all its history.
+    let tenant = Some(Tenant { name: "ada".into(), ..Default::default() });
+    root.change(Change::UpdateTenant(TenantSettings { tenant, quota_bytes: 1 })).await.unwrap();
+
+    let first_response = async |key: &'static str, start_revision| {
+        let from_key = WatchCreateRequest { key: key.into(), start_revision, ..all_keys() };
+        let (_, mut responses) = root.create_watch(from_key).await.unwrap();
+        responses.message().await.unwrap().unwrap()
+    };
+    for (key, expected) in [(KEYS[0], &[true, false, true][..]), (KEYS[1], &[false, true])] {
+        assert_eq!(first_response(key, compacted - 1).await.compact_revision, compacted);
+        let events = first_response(key, compacted).await.events;
+        let has_previous = Vec::from_iter(events.iter().map(|event| event.prev_kv.is_some()));
+        assert_eq!(has_previous, expected, "from {key}");
+    }
     guarded.server.stop().await;
 }
 

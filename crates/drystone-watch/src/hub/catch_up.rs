@@ -6,7 +6,8 @@ use crate::response::event_bytes;
 use crate::watcher::{Pending, State};
 use crate::{Changes, History, HistoryError};
 use drystone_probe::{mark, mutant};
-use drystone_types::RevisionEvents;
+use drystone_types::{KeyRange, RevisionEvents};
+use std::cell::LazyCell;
 
 /// With at most this many watchers, each is checked in turn; with more, the index is used.
 pub(super) const TRY_EACH_MAX: usize = 8;
@@ -294,6 +295,9 @@ impl Hub {
                 encoder.begin(batch.events.len());
             }
             for (place, event) in batch.events.iter().enumerate() {
+                // The replaced pair of a compacted prefix may not be swept yet.
+                let compacted_for_key =
+                    LazyCell::new(|| history.compacted_in(&KeyRange::key(event.key.clone())));
                 let mut largest = 0;
                 let mut take = |slot: Slot, in_range: bool| {
                     let watcher = &mut watchers[slot];
@@ -303,7 +307,9 @@ impl Hub {
                         return;
                     }
                     encoder.read_ahead(batches, place, watcher, *compacted, history);
-                    let prev_kv = watcher.wants.prev_kv && batch.revision > watcher.floor;
+                    let prev_kv = watcher.wants.prev_kv
+                        && batch.revision > watcher.floor
+                        && batch.revision > *compacted_for_key;
                     match encoder.event(batch, place, prev_kv, *compacted, history) {
                         Ok(event) => {
                             largest = largest.max(event_bytes(&event));

@@ -9,6 +9,7 @@ mod proxy;
 mod receivers;
 mod requests;
 mod responses;
+mod sockets;
 
 use drystone_cluster::{Cluster, Launch};
 use std::time::Duration;

@@ -95,8 +95,9 @@ pub(crate) fn error_line(status: &Status) -> Bytes {
     line("error", &error(status))
 }
 
-/// An error as a response of its own.
-pub(crate) fn error(status: &Status) -> Vec<u8> {
+/// An error as a JSON response of its own.
+#[must_use]
+pub fn error(status: &Status) -> Vec<u8> {
     #[derive(Serialize)]
     struct Refusal<'a> {
         #[serde(skip_serializing_if = "is_zero")]

@@ -67,6 +67,7 @@ mod service;
 mod split;
 
 pub use body::{BODY_GROWTH, Meter};
+pub use encode::error as error_json;
 pub use routes::{Binding, bindings};
 pub use scan::JSON_DEPTH_MAX;
 pub use service::{Config, Gateway};

@@ -263,6 +263,8 @@ impl Wire {
             .enable_push(false)
             .initial_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            // The windows bound the memory. h2 would close a connection with many short unread events.
+            .data_frame_budget(usize::MAX)
             .handshake(stream)
             .await?;
 

@@ -1,5 +1,6 @@
 //! `drystone grpc-proxy start`: a proxy that speaks etcd's API on both sides.
 
+mod batch;
 mod cache;
 mod identity;
 mod kv;

@@ -1,6 +1,7 @@
 //! The differences that remain, each with its reason.
 
 use super::Observed;
+use super::boundaries::ALIGNED;
 
 struct Difference {
     /// A part of the name of the listener or the process.
@@ -36,6 +37,30 @@ const DIFFERENCES: &[Difference] = &[
         case: "a WebSocket whose RPC has finished",
         ours: "text, close",
         reason: "A WebSocket carries a single RPC, so Drystone closes the WebSocket when the RPC finishes",
+    },
+    Difference {
+        place: "",
+        case: "over WebSocket",
+        ours: ALIGNED,
+        reason: "Over WebSocket, etcd serves only watches and lease keep-alives. Its other calls wait for the end of a request body that never ends",
+    },
+    Difference {
+        place: "",
+        case: "over JSON on HTTP/1.1",
+        ours: ALIGNED,
+        reason: "etcd sends the newline after a long response in a separate chunk",
+    },
+    Difference {
+        place: "client, TLS",
+        case: "boundaries",
+        ours: ALIGNED,
+        reason: "On a TLS port that also serves HTTP, etcd's Go HTTP server splits messages where its buffer ends. Drystone always uses the frames of etcd's other ports",
+    },
+    Difference {
+        place: "gRPC proxy",
+        case: "RangeStream",
+        ours: ALIGNED,
+        reason: "etcd's proxy does not support `RangeStream`",
     },
     Difference {
         place: "client, TLS",

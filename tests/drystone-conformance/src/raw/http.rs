@@ -8,13 +8,13 @@ use tokio::time::timeout;
 
 /// Their values change from one response to the next.
 const CHANGING: [&str; 2] = ["date", "content-length"];
-const HANDSHAKE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
+pub(super) const HANDSHAKE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
                          Sec-WebSocket-Key: ZHJ5c3RvbmUgY29tcGFyZQ==\r\n";
 /// A WebSocket that lasts so long counts as open.
 const SOCKET_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The first bytes of frames of WebSocket.
-const TEXT: u8 = 0x81;
-const CLOSE: u8 = 0x88;
+pub(super) const TEXT: u8 = 0x81;
+pub(super) const CLOSE: u8 = 0x88;
 const PING: u8 = 0x89;
 
 /// Names of cases, and what happened.
@@ -24,9 +24,6 @@ pub(super) async fn observe(
 ) -> anyhow::Result<Vec<(String, String)>> {
     let Some(path) = listener.probe else { return Ok(Vec::new()) };
     let connect = || site.connect(listener, "http/1.1");
-    let request = |method: &str, path: &str, more: &str| {
-        format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\n{more}\r\n")
-    };
     let last = |method, path| request(method, path, "Connection: close\r\n");
     let mut seen = Vec::new();
     let mut add = |name: &str, text: String| seen.push((name.to_owned(), text));
@@ -66,6 +63,20 @@ pub(super) async fn observe(
         add(name, timeout(SOCKET_WAIT_MAX, exchange).await.unwrap_or(Ok("stays open".to_owned()))?);
     }
     Ok(seen)
+}
+
+/// The head of a request with `more` header lines.
+pub(super) fn request(method: &str, path: &str, more: &str) -> String {
+    format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\n{more}\r\n")
+}
+
+/// Reads the head of a response, and nothing after it.
+pub(super) async fn head(stream: &mut Box<dyn Stream>) -> io::Result<String> {
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(stream.read_u8().await?);
+    }
+    Ok(String::from_utf8_lossy(&head).into_owned())
 }
 
 pub(super) async fn is_ok(site: &Site, listener: &Listener, path: &str) -> bool {
@@ -123,15 +134,9 @@ async fn socket(
     frames: Vec<(u8, &[u8])>,
 ) -> io::Result<String> {
     stream.write_all(handshake.as_bytes()).await?;
-    let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") {
-        head.push(stream.read_u8().await?);
-    }
-    let mut seen = Vec::from_iter(String::from_utf8_lossy(&head).lines().next().map(str::to_owned));
+    let mut seen = Vec::from_iter(head(&mut stream).await?.lines().next().map(str::to_owned));
     for (kind, payload) in frames {
-        let length = u8::try_from(payload.len()).map_err(io::Error::other)?;
-        // The mask of zeros changes nothing.
-        stream.write_all(&[&[kind, 0x80 | length, 0, 0, 0, 0], payload].concat()).await?;
+        write_frame(&mut stream, kind, payload).await?;
         if kind == PING {
             seen.push(frame(&mut stream).await?);
         }
@@ -142,14 +147,32 @@ async fn socket(
     Ok(seen.join(", ") + ", closed")
 }
 
-async fn frame(stream: &mut Box<dyn Stream>) -> io::Result<String> {
+/// Sends a WebSocket frame of up to 125 bytes.
+pub(super) async fn write_frame(
+    stream: &mut Box<dyn Stream>,
+    kind: u8,
+    payload: &[u8],
+) -> io::Result<()> {
+    let length = u8::try_from(payload.len()).map_err(io::Error::other)?;
+    // The mask of zeros changes nothing.
+    stream.write_all(&[&[kind, 0x80 | length, 0, 0, 0, 0], payload].concat()).await
+}
+
+/// The first byte and the payload of a WebSocket frame.
+pub(super) async fn read_frame(stream: &mut Box<dyn Stream>) -> io::Result<(u8, Vec<u8>)> {
     let kind = stream.read_u8().await?;
     let length = match stream.read_u8().await? {
         126 => stream.read_u16().await?.into(),
+        127 => usize::try_from(stream.read_u64().await?).map_err(io::Error::other)?,
         length => usize::from(length),
     };
     let mut payload = vec![0; length];
     stream.read_exact(&mut payload).await?;
+    Ok((kind, payload))
+}
+
+async fn frame(stream: &mut Box<dyn Stream>) -> io::Result<String> {
+    let (kind, payload) = read_frame(stream).await?;
     Ok(match kind {
         TEXT => "text".to_owned(),
         CLOSE => format!("close {:?}", payload.first_chunk().map(|code| u16::from_be_bytes(*code))),

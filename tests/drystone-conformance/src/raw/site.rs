@@ -24,7 +24,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 pub(super) struct Listener {
     pub(super) name: &'static str,
     port: u16,
-    is_secure: bool,
+    pub(super) is_secure: bool,
     pub(super) has_grpc: bool,
     pub(super) has_json: bool,
     /// A path that it answers with 200, if it serves HTTP/1.
@@ -43,6 +43,7 @@ pub(super) struct Process {
 #[derive(Debug)]
 pub(super) struct Site {
     program: PathBuf,
+    pub(super) is_etcd: bool,
     listeners: Vec<Listener>,
     pub(super) processes: Vec<Process>,
     dir: TempDir,
@@ -65,20 +66,22 @@ impl Site {
         };
         let both = |listener| Listener { has_grpc: true, has_json: true, ..listener };
         let client = both(listener("client", Some("/livez")));
-        let secure = Listener { has_grpc: true, ..listener("client, TLS", Some("/livez")) };
+        let secure = both(listener("client, TLS", Some("/livez")));
         let metrics = listener("metrics", Some("/livez"));
         let peer = listener("peer", Some("/version"));
         let only_grpc = Listener { has_grpc: true, ..listener("only gRPC, TLS", None) };
-        let only_http = listener("only HTTP", Some("/livez"));
+        let only_http = Listener { has_json: true, ..listener("only HTTP", Some("/livez")) };
         let second_peer = listener("peer", None);
         let gateway = both(listener("gateway", Some("/livez")));
         let proxy = Listener { has_grpc: true, ..listener("gRPC proxy", Some("/proxy/metrics")) };
+        let is_etcd = program.kind() == "etcd";
+        let web = if is_etcd { "" } else { "--drystone-grpc-web" };
         let member = |name: &str, peer: Listener, urls: String, more: String| {
             let peer = peer.url();
             format!(
                 "--data-dir={name} --cert-file=own.crt --key-file=own.key --initial-cluster=default={peer} \
                  --listen-peer-urls={peer} --initial-advertise-peer-urls={peer} \
-                 --listen-client-urls={urls} --advertise-client-urls={urls} {more}"
+                 --listen-client-urls={urls} --advertise-client-urls={urls} {web} {more}"
             )
         };
         let urls = format!("{},{}", client.url(), secure.url());
@@ -102,6 +105,7 @@ impl Site {
         });
         let mut site = Self {
             program: std::path::absolute(program.path())?,
+            is_etcd,
             listeners: vec![client, secure, only_grpc, only_http, metrics, peer, gateway, proxy],
             processes: processes.into(),
             dir,

@@ -13,7 +13,7 @@ use drystone_go::grpc::{name_unknown_method, respell_status};
 use drystone_http2::{ErrorCode, HeaderBlock, StreamId, Timeout};
 use drystone_limits::memory::{Direction, Transfer, Upload};
 use futures::future::BoxFuture;
-use http::{HeaderValue, Method, Response, header};
+use http::{HeaderMap, HeaderValue, Method, Response, header};
 use http_body::{Body as _, Frame};
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
@@ -49,6 +49,8 @@ pub(super) struct Call {
     download: Option<Transfer>,
     /// Data of the response that waits for flow control.
     unsent: Bytes,
+    /// Whether the response's body consists of gRPC messages.
+    is_grpc: bool,
     wake: Arc<CallWaker>,
     waker: Waker,
 }
@@ -75,6 +77,7 @@ impl Call {
             upload: Upload::Idle,
             download: None,
             unsent,
+            is_grpc: false,
             wake,
             waker,
         }
@@ -170,7 +173,7 @@ impl Call {
     }
 
     fn poll_response(&mut self, protocol: &mut Protocol) -> Poll<()> {
-        let Self { stream, route, state, unsent, download, .. } = self;
+        let Self { stream, route, state, unsent, is_grpc, download, .. } = self;
         let stream = *stream;
         let cx = &mut Context::from_waker(&self.waker);
         self.wake.rearm();
@@ -179,9 +182,12 @@ impl Call {
         }
         loop {
             if !unsent.is_empty() {
-                let end = matches!(state, State::SendingBody(body) if body.is_end_stream());
+                let end =
+                    !*is_grpc && matches!(state, State::SendingBody(body) if body.is_end_stream());
                 // The output may outlive the call. A body's data stays counted until it is dropped, but a message does not.
-                let sent = if matches!(state, State::SendingBody(_)) {
+                let sent = if *is_grpc {
+                    protocol.send_messages(stream, unsent)
+                } else if matches!(state, State::SendingBody(_)) {
                     protocol.send_shared(stream, unsent, end)
                 } else {
                     protocol.send_data(stream, unsent, end)
@@ -215,6 +221,7 @@ impl Call {
                         if end {
                             return Poll::Ready(());
                         }
+                        *is_grpc = has_grpc_type(response.headers());
                         *state = State::AwaitingWindow(response.into_body());
                     }
                 },
@@ -249,13 +256,17 @@ impl Call {
     }
 }
 
+fn has_grpc_type(headers: &HeaderMap) -> bool {
+    headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind == "application/grpc")
+}
+
 /// The headers of a response. Except in gRPC, its date and a known length are added.
 fn headers(response: &mut Response<Body>, path: &str) -> HeaderBlock {
     let length = response.body().size_hint().exact().filter(|length| *length > 0);
     let headers = response.headers_mut();
     respell_status(headers);
     name_unknown_method(headers, path);
-    if headers.get(header::CONTENT_TYPE).is_none_or(|kind| kind != "application/grpc") {
+    if !has_grpc_type(headers) {
         if let Ok(date) = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now())) {
             headers.entry(header::DATE).or_insert(date);
         }

@@ -8,6 +8,7 @@ use futures::{SinkExt as _, StreamExt as _};
 use http::Request;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
+use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::{Error, Message};
@@ -136,4 +137,48 @@ async fn a_token_over_websocket_is_taken_as_it_is_written() {
     send(&mut socket, &open_key).await;
     assert_eq!(receive(&mut socket).await.unwrap()["message"], "etcdserver: user name is empty");
     guarded.server.stop().await;
+}
+
+/// Reads a frame without the library, which would join fragments. Returns its first byte and its payload.
+async fn raw_frame(stream: &mut TcpStream) -> (u8, Vec<u8>) {
+    let kind = stream.read_u8().await.unwrap();
+    let length = match stream.read_u8().await.unwrap() {
+        126 => stream.read_u16().await.unwrap().into(),
+        127 => stream.read_u64().await.unwrap().try_into().unwrap(),
+        length => usize::from(length),
+    };
+    let mut payload = vec![0; length];
+    stream.read_exact(&mut payload).await.unwrap();
+    (kind, payload)
+}
+
+/// The list is converted in parts, and is too long for the socket's buffers.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_list_is_one_frame_that_no_control_frame_interrupts() {
+    const WHOLE_TEXT: u8 = 0x81;
+    const CLOSE: u8 = 0x88;
+    const PONG: u8 = 0x8a;
+    const KEYS: usize = 20;
+
+    let folder = tempfile::tempdir().unwrap();
+    let (server, channel) = start_as(config_with(folder.path(), &[])).await;
+    let mut kv = KvClient::new(channel);
+    for key in 0..KEYS {
+        kv.put(put(&format!("a{key}"), &"x".repeat(1_000_000))).await.unwrap();
+    }
+
+    for (control, reply) in [(Message::Ping("p".into()), PONG), (Message::Close(None), CLOSE)] {
+        let (mut socket, _) =
+            open(server.client_addresses()[0], "/v3/kv/range", &[]).await.unwrap();
+        send(&mut socket, &json!({ "key": "YQ==", "range_end": "Yg==" })).await;
+        socket.get_ref().peek(&mut [0]).await.unwrap();
+        socket.send(control).await.unwrap();
+
+        let (kind, payload) = raw_frame(socket.get_mut()).await;
+        assert_eq!(kind, WHOLE_TEXT);
+        let list: Value = serde_json::from_slice(&payload).unwrap();
+        assert_eq!(list["kvs"].as_array().unwrap().len(), KEYS);
+        assert_eq!(raw_frame(socket.get_mut()).await.0, reply);
+    }
+    server.stop().await;
 }

@@ -236,8 +236,10 @@ impl<O> WatchLoop<O> {
                 // A prefix can be compacted further than the store: first only for its tenant, then for everyone.
                 let floor = (start > 0).then(|| driver.history()).flatten().map(|history| {
                     let own = tenant.and_then(|it| history.floor_of(it.prefix.as_bytes()));
-                    let first = KeyRange::key(create.range.start.clone());
-                    history.compacted_in(&first).max(own.unwrap_or(-1))
+                    let compacted = history.compacted_in(&create.range);
+                    // A floor hides previous pairs in the whole range, which may extend beyond that prefix.
+                    let canceled_at = if start < compacted { compacted } else { -1 };
+                    canceled_at.max(own.unwrap_or(-1))
                 });
                 self.hub.create_above(stream, create, floor);
                 if let Some(tenant) = tenant.filter(|it| end_of_gap(it, start).is_some()) {

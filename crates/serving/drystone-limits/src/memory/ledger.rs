@@ -8,7 +8,7 @@
 //! * Above the limit, the holders that have the most are stopped first. Nobody waits forever: see [`lines`].
 //! * Granted memory exceeds the limit by no more than the reserves and the two calls that have the overdrafts.
 //! * Connections fill their buffers without asking, and count them at once. At the limit, they fill them only as far
-//!   as [`Ledger::write_bytes_max`] allows.
+//!   as [`Ledger::write_bytes_max`] allows, and to the end of that HTTP/2 frame.
 
 mod lines;
 mod stalls;

@@ -1,10 +1,12 @@
 //! Accepts connections and serves gRPC and HTTP on them.
 
+use super::batch::Batched;
 use super::pages::Pages;
 use super::router::Router;
 use super::upstream::Share;
 use drystone_go::grpc::respell_status;
 use drystone_go::origin::{self, Origin};
+use drystone_http2::FramedBody;
 use drystone_net::Progress;
 use drystone_tls::Acceptor;
 use http::{Method, Request, Response, Version, header};
@@ -33,6 +35,8 @@ const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// h2 closes a connection that has one short unread frame for each 512 bytes of this window, and hyper
 /// has no other setting for that. With a few MiB, so does a client that cancels 5,000 watches at once.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
+/// Limits the responses that a call queues in h2, which takes several times as much memory for short ones.
+const SEND_BUFFER_BYTES: usize = 128 << 10;
 /// Calls that a client has cancelled before the proxy looked at them. More close the connection. With
 /// h2's default of 20, so do the calls of one cancelled context.
 const EARLY_RESETS_MAX: usize = 32_768;
@@ -119,6 +123,7 @@ impl Service {
             .timer(progress.stall_timer())
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .max_send_buf_size(SEND_BUFFER_BYTES)
             .max_concurrent_streams(self.http2.streams_max)
             .max_pending_accept_reset_streams(EARLY_RESETS_MAX)
             .keep_alive_interval((!keepalive.is_zero()).then_some(keepalive))
@@ -132,16 +137,19 @@ impl Service {
             self.clone().answer(request)
         });
 
-        let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
-        let stopped = async move { drop(stop.wait_for(|stop| *stop).await) };
-        let ended = tokio::select! {
-            ended = serving.as_mut() => ended,
-            () = stopped => {
-                serving.as_mut().graceful_shutdown();
-                serving.await
+        let serve = |stream| async move {
+            let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
+            let stopped = async move { drop(stop.wait_for(|stop| *stop).await) };
+            tokio::select! {
+                ended = serving.as_mut() => ended,
+                () = stopped => {
+                    serving.as_mut().graceful_shutdown();
+                    serving.await
+                }
             }
         };
-        if let Err(error) = ended {
+        let ended = Batched::drive(stream, serve).await;
+        if let Err(error) = ended.unwrap_or_else(|error| Err(error.into())) {
             tracing::debug!(%error, "a connection failed");
         }
     }
@@ -154,20 +162,21 @@ impl Service {
             && request.method() == Method::POST;
         match self.router {
             Some(router) if is_grpc => {
-                router.oneshot(request.map(Body::new)).await.map(with_status_of_go)
+                router.oneshot(request.map(Body::new)).await.map(as_go_sends_it)
             }
             _ => Ok(self.pages.answer(&request).await),
         }
     }
 }
 
-fn with_status_of_go(mut response: Response<Body>) -> Response<Body> {
+/// Gives a response the spelling of grpc-go's status, and the boundaries of its frames.
+fn as_go_sends_it(mut response: Response<Body>) -> Response<Body> {
     respell_status(response.headers_mut());
     if response.body().is_end_stream() {
         return response;
     }
     response.map(|body| {
-        Body::new(body.map_frame(|mut frame| {
+        Body::new(FramedBody::new(body).map_frame(|mut frame| {
             frame.trailers_mut().map(respell_status);
             frame
         }))
