@@ -104,6 +104,7 @@ pub(crate) fn write(out: &mut Vec<u8>, kind: u8, flags: u8, stream: StreamId, pa
     out.extend_from_slice(payload);
 }
 
+#[inline]
 pub(crate) fn write_header(
     out: &mut Vec<u8>,
     kind: u8,

@@ -13,8 +13,13 @@ use tokio::task::spawn_blocking;
 pub(crate) struct SharedCheck<T> {
     /// The number of checks that have begun.
     begun: AtomicU64,
-    /// The last check's number and result. Locked while a check runs.
-    last: Arc<Mutex<Option<(u64, Result<T, Error>)>>>,
+    /// Locked while a check runs.
+    last: Arc<Mutex<Option<Checked<T>>>>,
+}
+
+struct Checked<T> {
+    number: u64,
+    result: Result<T, Error>,
 }
 
 impl<T: Clone + Send + 'static> SharedCheck<T> {
@@ -30,15 +35,17 @@ impl<T: Clone + Send + 'static> SharedCheck<T> {
     ) -> Result<T, Error> {
         let outdated = self.begun.load(Ordering::SeqCst);
         let mut last = self.last.clone().lock_owned().await;
-        if let Some((_, result)) = last.as_ref().filter(|(number, _)| *number > outdated) {
-            return result.clone();
+        if let Some(last) = &*last
+            && last.number > outdated
+        {
+            return last.result.clone();
         }
 
         // The thread holds the lock, so that the result reaches the others even if this caller gives up.
         let number = self.begun.fetch_add(1, Ordering::SeqCst) + 1;
         let checked = spawn_blocking(move || {
-            let result = check(last.as_ref().and_then(|(_, result)| result.as_ref().ok()));
-            *last = Some((number, result.clone()));
+            let result = check(last.as_ref().and_then(|last| last.result.as_ref().ok()));
+            *last = Some(Checked { number, result: result.clone() });
             result
         });
         checked.await.map_err(|error| Error::Refused { reason: error.to_string() })?

@@ -176,7 +176,7 @@ async fn a_client_talks_to_a_server_in_the_same_process() {
         panic!("the flags are refused")
     };
     let server = Server::start(*config).await.unwrap();
-    server.ready().await;
+    server.ready().await.unwrap();
     let endpoint = server.client_addresses()[0].to_string();
     let client =
         Client::connect(drystone_client::Config::parse([endpoint]).unwrap()).await.unwrap();

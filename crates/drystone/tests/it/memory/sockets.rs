@@ -22,7 +22,7 @@ fn skip_response(mut socket: &TcpStream) -> u64 {
         socket.read_exact(&mut digits[8 - bytes..]).unwrap();
         u64::from_be_bytes(digits)
     };
-    assert_eq!(number(1), WHOLE_TEXT.into());
+    assert_eq!(number(1), u64::from(WHOLE_TEXT));
     let length = match number(1) {
         126 => number(2),
         127 => number(8),

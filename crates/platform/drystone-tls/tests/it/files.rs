@@ -129,11 +129,14 @@ fn openssl_pair(rig: &Rig, options: &str) -> Option<[String; 2]> {
         return None;
     }
 
-    let output =
-        Command::new("sh").args(["-c", &script]).current_dir(rig.path("")).output().unwrap();
+    let output = Command::new("sh")
+        .args(["-c", &script])
+        .current_dir(rig.path(""))
+        .output()
+        .expect("a shell runs");
     assert!(output.status.success(), "{output:?}");
-    let traditional = String::from_utf8(output.stdout).unwrap();
-    Some([read_to_string(rig.path("server.key")).unwrap(), traditional])
+    let traditional = String::from_utf8(output.stdout).expect("PEM is text");
+    Some([read_to_string(rig.path("server.key")).expect("openssl wrote the key"), traditional])
 }
 
 #[tokio::test]

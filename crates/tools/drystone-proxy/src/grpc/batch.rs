@@ -151,7 +151,7 @@ mod tests {
     #[tokio::test]
     async fn a_slow_client_receives_everything() {
         let (near, mut far) = tokio::io::duplex(777);
-        let serve = async |mut stream| {
+        let serve = async |mut stream: Batched<_>| {
             write_frames(&mut stream, 200).await;
             stream.shutdown().await.unwrap();
         };
