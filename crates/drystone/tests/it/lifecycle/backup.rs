@@ -482,15 +482,18 @@ fn verify_finds_a_gap_before_the_newest_images() {
 #[test]
 fn no_decrypted_data_is_left_however_a_command_ends() {
     let mut site = with_three_keys(&[]);
+    for _ in 0..3 {
+        site.ask(0, &format!("put d {}", "v".repeat(100_000)));
+    }
     site.terminate(0);
     let temporary = site.path("tmp");
     let left = || fs::read_dir(&temporary).map_or(0, Iterator::count);
 
-    // The command stops at this image, with its temporary directory in use.
-    let image = site.objects(&site.archived(1, 4)[0], "base").pop().unwrap();
-    site.shell(&format!("rm {0}; mkfifo {0}", image.display()));
-    let start = |prelude: &str, command: &str| {
-        let script = format!("{prelude} exec {DRYSTONE} {command}");
+    // The command blocks when it prints those values, with its temporary directory in use.
+    site.shell("mkfifo unread");
+    let log = format!("utl backup log {} --values-of=64 1<> {}", site.url(), site.text("unread"));
+    let start = |prelude: &str| {
+        let script = format!("{prelude} exec {DRYSTONE} {log}");
         let mut shell = Command::new("sh");
         shell.args(["-c", &script]).env("TMPDIR", &temporary);
         let mut process = Process::start(&mut shell, &site.path("command.log")).unwrap();
@@ -498,13 +501,12 @@ fn no_decrypted_data_is_left_however_a_command_ends() {
         process
     };
 
-    let verify = format!("utl backup verify {}", site.url());
     for signal in [Signal::HUP, Signal::QUIT, Signal::TERM, Signal::ABORT, Signal::KILL] {
-        assert!(!start("ulimit -c 0;", &verify).end(signal).success());
+        assert!(!start("ulimit -c 0;").end(signal).success());
         site.awaited(|| (left() == 0).then_some(()).ok_or(format!("left after {signal:?}")));
     }
 
-    let mut under_nohup = start("trap '' HUP;", &verify);
+    let mut under_nohup = start("trap '' HUP;");
     under_nohup.signal(Signal::HUP).unwrap();
     let status = under_nohup.end(Signal::TERM);
     assert!(status.code() == Some(143) || status.signal() == Some(15), "{status}");
