@@ -90,6 +90,9 @@ impl<'a> Events<'a> {
                     "{problem}; indent with spaces instead of tabs, or put the value in quotes"
                 ),
             ),
+            _ if problem.ends_with("unexpected ':'") => {
+                Error::new(line, format!("{problem}; add a space after the colon"))
+            }
             _ => Error::new(line, problem),
         }
     }
