@@ -373,7 +373,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} found a gap in the continuous backup within the last day.'
-          description: 'Some revisions can never be restored. Run drystone utl backup verify --all to list them.'
+          description: 'Some revisions can never be restored. Run drystone utl backup verify to list them.'
           runbook_url: docs/operate/runbook.md#backup_gap
       - alert: drystoneBackupImageOverdue
         expr: |

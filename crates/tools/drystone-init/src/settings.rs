@@ -16,6 +16,8 @@ const SHARED_HEADING: &str =
 const CLUSTER: &str = "initial-cluster";
 const STATE: &str = "initial-cluster-state";
 
+const AUTH_FILE: &str = "initial-auth-file";
+
 const SHARED_DEFAULTS: &str = "\nauto-compaction-retention: 1h\n";
 
 pub(crate) const INITIAL_AUTH: &str = "\
@@ -63,6 +65,10 @@ impl Existing {
     fn entries(&self, key: &str) -> impl Iterator<Item = &(Node, Node)> {
         let all = self.root.iter().flat_map(Node::entries);
         all.filter(move |(name, _)| name.text().is_some_and(|it| it.eq_ignore_ascii_case(key)))
+    }
+
+    pub(crate) fn has_auth_file(&self) -> bool {
+        self.value_of(AUTH_FILE).is_some_and(|file| !file.is_empty())
     }
 
     /// The value of a top-level key. As for the server, the last one counts.
@@ -174,7 +180,15 @@ fn client_urls<'a>(members: impl Iterator<Item = &'a Member>) -> String {
 }
 
 pub(crate) fn bootstrapping(token: &str) -> String {
-    format!("initial-cluster-token: {token}\ninitial-auth-file: auth.yaml")
+    format!("initial-cluster-token: {token}")
+}
+
+/// The lines that follow those for the first startup.
+pub(crate) fn with_auth_file(first_start: &str, file: &str) -> String {
+    format!(
+        "{first_start}\n\n# The first users. With this setting, the member serves without authentication only after \
+         `auth disable`.\n{AUTH_FILE}: {file}"
+    )
 }
 
 pub(crate) fn joining(member: &Member, all: &[Member]) -> String {

@@ -103,3 +103,17 @@ fn auth_disable_counts_without_root_and_across_restores() {
     site.wait_for_voters(1);
     assert!(site.ok("ctl auth status").contains("Status: false"));
 }
+
+/// Regression: after an offline restore, only the members that had bootstrapped the cluster refused.
+#[test]
+fn a_joined_member_gets_the_file_unless_the_operator_has_removed_it() {
+    let site = Site::started(1, "");
+    let has_file = |n: u8| {
+        let dir = format!("drystone-cluster/m{n}");
+        format!("grep -q '^initial-auth-file: auth.yaml' {dir}/drystone.yaml && test -s {dir}/auth.yaml")
+    };
+    site.ok(&format!("drystone init --join m2=127.0.0.2; {}", has_file(2)));
+
+    site.ok("sed -i /^initial-auth-file/d drystone-cluster/m?/drystone.yaml");
+    site.ok(&format!("drystone init --join m3=127.0.0.3; if {}; then exit 1; fi", has_file(3)));
+}

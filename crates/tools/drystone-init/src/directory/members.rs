@@ -96,19 +96,27 @@ impl Directory {
         self.certify(member)?;
         self.write_lists(member)?;
 
-        let first_start = if joins {
+        let mut first_start = if joins {
             let subject = (DnType::CommonName, "root".to_owned());
             let request = Request { subject, hosts: Vec::new(), days: JOIN_DAYS };
             self.issue(Side::Client, &member.holder(), "join", &request, Key::Kept)?;
             settings::joining(member, &self.members)
         } else {
-            write_if_missing(&dir, AUTH, settings::INITIAL_AUTH)?;
             settings::bootstrapping(read(&self.path.join("ca/token"))?.trim())
         };
 
         let models = std::iter::once(member).chain(&self.earlier_members).chain(&self.members);
         let models = models.filter(|it| self.has_settings(it)).map(|it| self.settings_of(it));
-        let inherited = Inherited::new(member, &models.collect::<anyhow::Result<Vec<_>>>()?);
+        let models = models.collect::<anyhow::Result<Vec<_>>>()?;
+
+        // After an offline restore, a joined member without the setting would serve anyone. But if the operator has
+        // removed it everywhere, the new member must not turn authentication on.
+        if !joins || models.iter().any(Existing::has_auth_file) {
+            write_if_missing(&dir, AUTH, settings::INITIAL_AUTH)?;
+            first_start = settings::with_auth_file(&first_start, AUTH);
+        }
+
+        let inherited = Inherited::new(member, &models);
         let text = settings::of_member(member, &self.members, &first_start, &inherited);
         if let Some(before) = read(&dir.join(SETTINGS)).ok().filter(|before| *before != text) {
             write(&dir, &format!("{SETTINGS}.old"), &before)?;

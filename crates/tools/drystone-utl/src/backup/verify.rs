@@ -27,7 +27,7 @@ pub(crate) struct Verify {
     /// Accept gaps that had ended by this time, such as 2026-01-31T12:00:00Z or 720h (ago).
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Also read every object in every timeline, and fail on any corrupted object.
+    /// Also read every object, except in timelines that ended before --since, and fail on any corrupted object.
     #[arg(long)]
     all: bool,
 }

@@ -270,8 +270,8 @@ async fn check_risks(
             ));
         } else if origin.cluster_id == import.cluster_id {
             risks.push(format!(
-                "{source} contains the data of an earlier tenant named {name}, which was purged \
-                 from this cluster. The current tenant {name} will be able to read it."
+                "{source} contains the data of an earlier tenant named {name}. The \
+                 current tenant {name} will be able to read it."
             ));
         }
         if !origin.is_fenced {
