@@ -123,9 +123,10 @@ async fn a_holder_that_is_cut_off_stops_its_command_before_the_lease_expires() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_does_not_outlive_the_lease_of_a_killed_or_suspended_holder() {
+    // Only the second worker leaves the script's process group.
+    let script = "trap '' TERM; . ./worker & timeout 600 sh -c \"trap '' TERM; . ./worker\"; wait";
     for signal in [Signal::KILL, Signal::STOP] {
         let site = Site::start(1).await;
-        let script = "trap '' TERM; . ./worker & wait";
         let (holder, waiter) = site.holder_and_waiter(&["--ttl=6"], script).await;
 
         holder.signal(signal).unwrap();
@@ -203,13 +204,24 @@ async fn the_command_gets_signals_but_not_those_that_nohup_ignores() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_that_exits_by_itself_may_leave_a_background_process() {
+async fn a_command_that_succeeds_may_leave_a_background_process() {
     let site = Site::start(1).await;
     let script = "(while [ -e worker -a ! -e released ]; do sleep 0.05; done; echo alive > after) >&- 2>&- &";
     stdout_of(site.command(DRYSTONE).args(["ctl", "lock", "job", "--", "sh", "-c", script]));
 
     fs::write(site.dir.path().join("released"), "").unwrap();
     site.wait_for("after", "alive");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_fails_leaves_no_worker_beside_the_next_holder() {
+    let site = Site::start(1).await;
+    let script = ". ./worker & while [ -e worker -a ! -e fail ]; do sleep 0.05; done; exit 3";
+    let (holder, waiter) = site.holder_and_waiter(&["--ttl=60"], script).await;
+
+    fs::write(site.dir.path().join("fail"), "").unwrap();
+    assert_fails(holder, 3, "exit status 3");
+    site.assert_no_overlap(waiter);
 }
 
 /// An interactive shell on a terminal of its own.
@@ -237,8 +249,12 @@ impl Drop for Terminal {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_keeps_the_terminal_at_a_prompt_and_in_a_script() {
-    let asks = "drystone ctl lock job --ttl=60 -- sh ask";
-    for line in [asks.to_owned(), format!("bash -c '{asks}; echo ended $?'")] {
+    for line in [
+        "drystone ctl lock job --ttl=60 -- sh ask",
+        "bash -c 'drystone ctl lock job --ttl=60 -- sh ask; echo ended $?'",
+        // Here, the terminal stops only the command's child.
+        "bash -c 'drystone ctl lock job --ttl=60 -- timeout --foreground 600 sh ask; echo ended $?'",
+    ] {
         let site = Site::start(1).await;
         let ask = "echo ready > state; while read answer < /dev/tty; do echo $answer > state; done";
         fs::write(site.dir.path().join("ask"), ask).unwrap();
@@ -258,8 +274,34 @@ async fn the_command_keeps_the_terminal_at_a_prompt_and_in_a_script() {
 
         // Ctrl-C ends the command, which releases the lock.
         terminal.press("\x03");
-        site.wait_for("screen", "SIGINT");
+        site.wait_for("screen", "Error: ");
         terminal.press("drystone ctl get job/ --prefix --count-only -w fields > keys\n");
         site.wait_for("keys", "\"Count\" : 0");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pager_gets_the_terminal_back_and_a_background_job_can_be_killed() {
+    let site = Site::start(1).await;
+    let ask = "echo ready > state; read answer < /dev/tty; echo $answer; . ./worker";
+    let pager =
+        "read answer; echo $answer > state; read key < /dev/tty; echo $key > state; rm work";
+    fs::write(site.dir.path().join("ask"), ask).unwrap();
+    fs::write(site.dir.path().join("pager"), pager).unwrap();
+    let mut terminal = Terminal::open(&site);
+
+    terminal
+        .press("set -b; drystone ctl lock job --ttl=60 -- sh ask | sh pager; echo ended > state\n");
+    site.wait_for("state", "ready");
+    terminal.press("answer\n");
+    site.wait_for("state", "answer");
+    site.wait_for("work", "first");
+    terminal.press("quit\n");
+    site.wait_for("state", "ended");
+    assert!(!site.read("screen").contains("Stopped"), "{}", site.read("screen"));
+
+    terminal.press("drystone ctl lock job --ttl=60 -- sh ask &\n");
+    site.wait_for("screen", "Stopped");
+    terminal.press("kill %%\n");
+    site.wait_for("screen", "SIGTERM");
 }

@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::process::{Command as Process, Stdio};
 use std::time::Duration;
 
-use drystone_client::{Client, Config, Credentials, Endpoint, Pair, TlsSettings};
+use drystone_client::{Client, Config, Credentials, Endpoint, Pair, Target, TlsSettings};
 use rand::seq::SliceRandom as _;
 
 use drystone_types::address::Address;
@@ -393,12 +393,13 @@ fn without_secret(flag: &str, value: String) -> String {
     }
 }
 
-/// Whether an endpoint is an `http` URL of this machine, so that its traffic crosses no network.
-fn is_local_plaintext(endpoint: &Endpoint) -> bool {
+/// Whether traffic to this endpoint crosses a network without TLS.
+fn is_exposed(endpoint: &Endpoint) -> bool {
     let is_local = |address: Address<'_>| {
         address.host() == "localhost" || address.ip().is_some_and(|ip| ip.is_loopback())
     };
-    !endpoint.is_secure(true) && Address::parse(endpoint.authority().as_str()).is_ok_and(is_local)
+    let Target::Tcp(address) = endpoint.target() else { return false };
+    !endpoint.is_secure(true) && !Address::parse(address).is_ok_and(is_local)
 }
 
 /// Removes empty endpoints, which templates create with extra commas. If there are no others they
@@ -431,23 +432,39 @@ impl Settings {
         self
     }
 
+    /// As in etcdctl, the scheme of a given endpoint decides.
+    fn wants_tls(&self) -> bool {
+        let mut given = self.endpoints.iter().flat_map(|endpoint| Endpoint::parse(endpoint));
+        given.all(|endpoint| endpoint.is_secure(self.config.tls.is_some()))
+    }
+
+    /// Leaves out the URLs, from the member list or from DNS, that would expose the credentials of a user who has
+    /// asked for TLS. If there are no others, they are kept, and [`Settings::client`] says why it refuses them.
+    pub(crate) fn safe_urls(&self, urls: &[String]) -> Vec<String> {
+        let needs_tls = self.wants_tls() && self.config.credentials != Credentials::None;
+        let is_safe =
+            |url: &&String| !(needs_tls && Endpoint::parse(url).is_ok_and(|it| is_exposed(&it)));
+        let safe = Vec::from_iter(urls.iter().filter(is_safe).cloned());
+        if safe.is_empty() { urls.to_vec() } else { safe }
+    }
+
     /// A client of some endpoints, with a token if there is a password.
     pub(crate) async fn client(&self, endpoints: &[String]) -> Result<Client, Failure> {
         let bad = |message: String| Failure::new(Exit::BAD_CONNECTION, message);
         let parsed: Result<Vec<Endpoint>, _> =
-            endpoints.iter().map(|endpoint| Endpoint::parse(endpoint)).collect();
+            self.safe_urls(endpoints).iter().map(|endpoint| Endpoint::parse(endpoint)).collect();
         let mut config = self.config.clone();
         config.endpoints = parsed.map_err(|error| bad(error.to_string()))?;
 
-        // As in etcdctl, the scheme of a given endpoint decides. A URL from the member list or from DNS must not
-        // expose the password of a user who has asked for TLS.
-        let mut given = self.endpoints.iter().flat_map(|endpoint| Endpoint::parse(endpoint));
-        let wants_tls = given.all(|endpoint| endpoint.is_secure(config.tls.is_some()));
-        if wants_tls {
+        // Some commands reuse this configuration for the members' URLs, so it allows no more than it must.
+        if self.wants_tls() {
             config.tls.get_or_insert_default();
+            let has_plaintext = config.endpoints.iter().any(|it| !it.is_secure(true));
+            config.allow_plaintext_credentials =
+                has_plaintext && !config.endpoints.iter().any(is_exposed);
+        } else {
+            config.allow_plaintext_credentials = true;
         }
-        config.allow_plaintext_credentials =
-            !wants_tls || config.endpoints.iter().all(is_local_plaintext);
 
         // Most commands make one call, which would always go to the first endpoint.
         config.endpoints.shuffle(&mut rand::rng());
@@ -492,6 +509,10 @@ mod tests {
             };
             let client = settings.client(&[learned.to_owned()]).await;
             assert_eq!(client.is_ok(), is_allowed, "{given}, {has_tls_flags}, {learned}");
+
+            // A member that also has a TLS URL is reached there.
+            let both = [learned.to_owned(), "https://c:1".to_owned()];
+            assert_eq!(settings.safe_urls(&both), both[usize::from(!is_allowed)..]);
         }
     }
 

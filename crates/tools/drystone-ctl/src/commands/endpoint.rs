@@ -177,6 +177,6 @@ async fn endpoints(
         let message = format!("failed to fetch endpoints from etcd cluster member list: {reason}");
         Failure::new(Exit::ERROR, message)
     })?;
-    let urls = members.members.into_iter().flat_map(|member| member.client_ur_ls).collect();
+    let urls = members.members.iter().flat_map(|it| settings.safe_urls(&it.client_ur_ls)).collect();
     Ok((settings, urls))
 }

@@ -10,6 +10,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 use drystone_api::mvccpb::{KeyValue, event::EventType};
 use drystone_client::{Client, Error, Keys, LockGuard, TryStreamExt as _, Update, WatchOptions};
+use tokio::time::Instant;
 
 use crate::context::{Context, Limit, Session};
 use crate::exit::{Exit, Failure};
@@ -238,8 +239,10 @@ impl QueueEntry {
         let process = command::prepare(words, &self.key, acquired);
         match command::run(process, &self.lease, lock).await {
             Ending::Finished(outcome) => {
-                let was_still_held = self.leave().await?;
-                if was_still_held { outcome } else { Err(command::taken_away()) }
+                // If the release takes long, the lease may expire after the command has ended, which is harmless.
+                let expires = self.lease.expires_at();
+                let was_taken_away = !self.leave().await? && Instant::now() < expires;
+                if was_taken_away { Err(command::taken_away()) } else { outcome }
             }
             Ending::Lost(failure) => self.give_up(failure).await,
         }

@@ -108,7 +108,8 @@ pub(super) fn taken_away() -> Failure {
 fn unconfirmed(fate: &str, ttl: Duration) -> Failure {
     let message = format!(
         "the command was {fate}, because the lock could not be renewed within its TTL of {}s, and \
-         another client may now acquire it. Check that the cluster is reachable and has a quorum. \
+         another client may now acquire it. Unless this process was suspended, check that the \
+         cluster is reachable and has a quorum. \
          To tolerate longer outages, increase --ttl",
         ttl.as_secs()
     );

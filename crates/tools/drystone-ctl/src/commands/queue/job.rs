@@ -2,8 +2,10 @@
 //!
 //! The group receives this process's signals and can use its terminal, as if both were still in one group.
 
+mod children;
+mod fork;
+mod groups;
 mod guard;
-mod processes;
 mod terminal;
 
 use std::io;
@@ -11,69 +13,77 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use futures::stream::{self, BoxStream, SelectAll, StreamExt as _};
-use nix::errno::Errno;
 use nix::sys::signal::Signal::{
     self, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU, SIGUSR1,
     SIGUSR2, SIGWINCH,
 };
 use nix::sys::signal::killpg;
-use nix::unistd::Pid;
+use nix::unistd::{Pid, getpgrp, getpid};
 use tokio::signal::unix::SignalKind;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
+use children::Children;
+use groups::Groups;
 use guard::Guard;
-use processes::Children;
 use terminal::Terminal;
 
 /// The longest time between SIGTERM and SIGKILL. Docker allows the same.
 pub(super) const GRACE_MAX: Duration = Duration::from_secs(10);
 /// No event reports that a process group has become empty.
 const GROUP_POLL_PAUSE: Duration = Duration::from_millis(10);
+/// The time for the runtime to report the SIGCONT that has ended a suspension.
+const CONTINUE_WAIT: Duration = Duration::from_secs(1);
 
 const ENDING_SIGNALS: [Signal; 4] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM];
-const OTHER_SIGNALS: [Signal; 5] = [SIGUSR1, SIGUSR2, SIGTSTP, SIGCONT, SIGWINCH];
+const OTHER_SIGNALS: [Signal; 7] = [SIGUSR1, SIGUSR2, SIGTSTP, SIGCONT, SIGWINCH, SIGTTIN, SIGTTOU];
 
 /// A running command.
 pub(super) struct Job {
     /// The command's process ID, which is also the ID of its group.
     command: Pid,
-    /// The groups that may still have processes: the command's, and any that an interrupted command has left behind.
-    groups: Vec<Pid>,
+    groups: Groups,
     children: Children,
     guard: Guard,
     terminal: Option<Terminal>,
     signals: SelectAll<BoxStream<'static, Signal>>,
     status: Option<ExitStatus>,
-    /// Whether the command was told to exit, or died by a signal. It may then have left its children at work.
+    /// Whether the command was told to exit, or has failed. It may then have left its children at work.
     is_interrupted: bool,
     /// When SIGKILL follows, once SIGTERM was sent. No second SIGTERM is sent, because many programs abort at that.
     grace_ends: Option<Instant>,
+    /// Set while the job waits for the terminal in the background. Without a SIGCONT by this time, this process was
+    /// never suspended, so no shell controls it.
+    continue_due: Option<Instant>,
 }
 
 impl Job {
     /// Starts the command. Its group is killed at `deadline`, and also if this process dies.
     pub(super) fn start(command: &mut Command, deadline: Instant) -> io::Result<Job> {
-        processes::prepare_to_reap()?;
+        children::prepare_to_reap()?;
+        let mut groups = Groups::new()?;
         let mut guard = Guard::start()?;
-        let group = Pid::from_raw(command.process_group(0).spawn()?.id().cast_signed());
-        guard.kill_at(group, deadline.into_std());
+
+        let command = Pid::from_raw(command.process_group(0).spawn()?.id().cast_signed());
+        guard.kill_at(command, deadline.into_std());
+        groups.add(command);
+        let terminal = Terminal::share_with(command)?;
 
         // The handlers come after the spawn, so that the command inherits ignored signals, as under `nohup`.
         let signals = ENDING_SIGNALS.into_iter().chain(OTHER_SIGNALS).map(listen);
-        let job = Job {
-            command: group,
-            groups: vec![group],
+        Ok(Job {
+            command,
+            groups,
             signals: signals.collect::<io::Result<_>>()?,
             children: Children::reap()?,
             guard,
-            terminal: Terminal::open(group),
+            terminal,
             status: None,
             is_interrupted: false,
             grace_ends: None,
-        };
-        job.terminal.iter().for_each(Terminal::hand_over_if_interactive);
-        Ok(job)
+            continue_due: None,
+        })
     }
 
     /// Moves the time at which the group is killed.
@@ -86,13 +96,14 @@ impl Job {
         self.terminate();
         if timeout_at(deadline, self.wait()).await.is_err() {
             self.grace_ends = Some(deadline);
-            self.send(SIGKILL);
+            self.groups.add_descendants(getpid(), None);
+            self.groups.send(SIGKILL);
             self.wait().await;
         }
     }
 
-    /// Forwards signals until the command has exited. If it was interrupted, this also ends the processes that it has
-    /// left behind. Those of a command that exits by itself keep running.
+    /// Forwards signals until the command has exited. If it has failed or was interrupted, this also ends the
+    /// processes that it has left behind. Those of a command that succeeds keep running.
     ///
     /// Safe to drop and call again, as in `select!`.
     pub(super) async fn wait(&mut self) -> ExitStatus {
@@ -109,79 +120,97 @@ impl Job {
         }
 
         self.guard.dismiss();
-        self.terminal.iter().for_each(Terminal::take_back);
+        if let Some(terminal) = &self.terminal {
+            terminal.take_back();
+        }
         status
     }
 
     async fn handle_event(&mut self) {
         tokio::select! {
             biased;
-            Some(signal) = self.signals.next() => self.forward(signal),
-            (child, status) = self.children.next_change() => {
-                if child == self.command {
-                    self.command_changed(status);
-                }
+            Some(signal) = self.signals.next() => self.received(signal),
+            (child, status) = self.children.next_change() => self.child_changed(child, status),
+            // The kernel treats a stopped job that has lost its shell in the same way.
+            Some(()) = OptionFuture::from(self.continue_due.map(sleep_until)) => {
+                self.continue_due = None;
+                self.forward(SIGHUP);
             }
         }
     }
 
     /// Sends each remaining group the signal that is due. Returns whether there are any.
     fn stop_remaining_groups(&mut self) -> bool {
-        self.groups.retain(|group| killpg(*group, None) != Err(Errno::ESRCH));
         self.terminate();
-
-        // `timeout`, for example, moves itself and its command to a new group.
-        for group in processes::groups_of_children() {
-            if !self.groups.contains(&group) {
-                self.groups.push(group);
-                let _ = killpg(group, SIGTERM);
-            }
-        }
+        self.groups.add_descendants(getpid(), Some(SIGTERM));
         if self.grace_ends.is_some_and(|end| end <= Instant::now()) {
-            self.send(SIGKILL);
+            self.groups.send(SIGKILL);
         }
-        !self.groups.is_empty()
+        self.groups.retain_living()
     }
 
     fn terminate(&mut self) {
         if self.grace_ends.is_none() {
+            self.groups.add_descendants(getpid(), None);
             self.forward(SIGTERM);
         }
     }
 
-    fn command_changed(&mut self, status: ExitStatus) {
-        let Some(signal) = status.stopped_signal() else {
-            self.is_interrupted |= status.signal().is_some();
-            self.status = Some(status);
-            return;
-        };
-
-        // Without job control, whoever has stopped the command will also continue it.
-        let Some(terminal) = &self.terminal else { return };
-        match Signal::try_from(signal) {
-            Ok(SIGTSTP) => terminal.suspend_own_job(),
-            Ok(SIGTTIN | SIGTTOU) if terminal.hand_over_when_in_foreground().is_ok() => {}
-            // No shell will ever bring this job to the foreground. The kernel treats orphaned jobs in the same way.
-            Ok(SIGTTIN | SIGTTOU) => self.forward(SIGHUP),
-            _ => return,
+    fn child_changed(&mut self, child: Pid, status: ExitStatus) {
+        match status.stopped_signal().map(Signal::try_from) {
+            None if child == self.command => {
+                self.is_interrupted |= !status.success();
+                self.status = Some(status);
+                self.terminal.iter().for_each(Terminal::remove_witness);
+            }
+            Some(Ok(signal @ (SIGTSTP | SIGTTIN | SIGTTOU))) => self.child_stopped(child, signal),
+            _ => {}
         }
-        self.forward(SIGCONT);
+    }
+
+    fn child_stopped(&mut self, child: Pid, signal: Signal) {
+        let Some(terminal) = &self.terminal else { return };
+        if !terminal.is_witness(child) {
+            return;
+        }
+
+        if signal == SIGTSTP {
+            terminal.suspend_own_group(signal);
+            self.received(SIGCONT);
+        } else if terminal.hand_over() {
+            self.groups.send(SIGCONT);
+        } else if self.grace_ends.is_none() {
+            terminal.suspend_own_group(signal);
+            self.continue_due = Some(Instant::now() + CONTINUE_WAIT);
+        }
+    }
+
+    fn received(&mut self, signal: Signal) {
+        match signal {
+            // Another process of this group, such as a pager, needs the terminal that the job has.
+            SIGTTIN | SIGTTOU => {
+                if self.terminal.as_ref().is_some_and(Terminal::take_back) {
+                    let _ = killpg(getpgrp(), SIGCONT);
+                }
+            }
+            SIGCONT => {
+                self.continue_due = None;
+                self.terminal.iter().for_each(Terminal::hand_over_if_interactive);
+                self.forward(signal);
+            }
+            _ => self.forward(signal),
+        }
     }
 
     fn forward(&mut self, signal: Signal) {
-        self.is_interrupted |= ENDING_SIGNALS.contains(&signal);
-        match signal {
-            SIGTERM => _ = self.grace_ends.get_or_insert(Instant::now() + GRACE_MAX),
-            SIGCONT => self.terminal.iter().for_each(Terminal::hand_over_if_interactive),
-            _ => {}
+        self.groups.send(signal);
+        if ENDING_SIGNALS.contains(&signal) {
+            self.is_interrupted = true;
+            // A stopped process would not act on the signal.
+            self.groups.send(SIGCONT);
         }
-        self.send(signal);
-    }
-
-    fn send(&self, signal: Signal) {
-        for group in &self.groups {
-            // This fails if the group is empty, or if all its processes belong to another user.
-            let _ = killpg(*group, signal);
+        if signal == SIGTERM {
+            self.grace_ends.get_or_insert(Instant::now() + GRACE_MAX);
         }
     }
 }

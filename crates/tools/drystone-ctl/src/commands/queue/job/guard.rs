@@ -2,13 +2,16 @@
 #![expect(unsafe_code, reason = "there is no safe way to fork")]
 
 use std::io::{self, Read as _, Write as _};
-use std::os::fd::AsFd as _;
+use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::signal::{SigSet, SigmaskHow, Signal, killpg};
-use nix::unistd::{ForkResult, Pid, fork, setsid};
+use nix::sys::signal::Signal;
+use nix::unistd::{Pid, getpid, getppid, setsid};
+
+use super::fork::run_in_child;
+use super::groups::Groups;
 
 /// The time between SIGTERM and SIGKILL once `lock` has died. It lets `sudo` or `docker run` pass the signal on.
 const ORPHAN_GRACE: Duration = Duration::from_secs(1);
@@ -22,6 +25,10 @@ struct Order {
 
 impl Order {
     const NONE: Order = Order { group: 0, after_millis: u64::MAX };
+
+    fn time_left(self, started: Instant) -> Duration {
+        Duration::from_millis(self.after_millis).saturating_sub(started.elapsed())
+    }
 
     fn write(self, socket: &mut UnixStream) -> io::Result<()> {
         socket
@@ -51,22 +58,22 @@ impl Guard {
         let (orders, mut received) = UnixStream::pair()?;
         orders.set_nonblocking(true)?;
         let started = Instant::now();
+        let lock = getpid();
+        let mut groups = Groups::new()?;
 
-        // The guard keeps all signals blocked, so it survives those meant for `lock`, and runs no inherited handler.
-        let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
-        // SAFETY: the child only makes system calls. It allocates no memory, takes no lock, and never returns.
-        let forked = unsafe { fork() };
-        if let Ok(ForkResult::Child) = forked {
-            drop(orders);
+        let work = || {
+            // SAFETY: this is the child's copy of the descriptor, which it never uses or drops.
+            unsafe { nix::libc::close(orders.as_raw_fd()) };
             // SIGKILL and SIGSTOP cannot be blocked, and are often sent to a whole process group.
             let _ = setsid();
-            keep_watch(&mut received, started);
-            // SAFETY: `_exit` has no preconditions. Unlike `exit`, it runs none of the parent's cleanup.
-            unsafe { nix::libc::_exit(0) };
-        }
-        mask.thread_set_mask()?;
 
-        forked?;
+            let order = last_order(&mut received, started);
+            if order.group != Order::NONE.group {
+                stop(Pid::from_raw(order.group), lock, &mut groups, order.time_left(started));
+            }
+        };
+        // SAFETY: `work` only makes system calls, and keeps its data on the stack.
+        unsafe { run_in_child(c"lock-guard", work) }?;
         Ok(Guard { orders, started })
     }
 
@@ -88,30 +95,35 @@ impl Guard {
     }
 }
 
-/// The life of the guard process.
-fn keep_watch(orders: &mut UnixStream, started: Instant) {
-    let time_left =
-        |order: Order| Duration::from_millis(order.after_millis).saturating_sub(started.elapsed());
-
-    // Follow the orders until a deadline passes or the connection closes.
+/// Receives orders until a deadline passes or the connection closes.
+fn last_order(orders: &mut UnixStream, started: Instant) -> Order {
     let mut order = Order::NONE;
     loop {
-        let timeout = PollTimeout::try_from(time_left(order)).unwrap_or(PollTimeout::MAX);
+        let timeout = PollTimeout::try_from(order.time_left(started)).unwrap_or(PollTimeout::MAX);
         if poll(&mut [PollFd::new(orders.as_fd(), PollFlags::POLLIN)], timeout) == Ok(1) {
-            let Ok(next) = Order::read(orders) else { break };
+            let Ok(next) = Order::read(orders) else { return order };
             order = next;
-        } else if time_left(order).is_zero() {
-            break;
+        } else if order.time_left(started).is_zero() {
+            return order;
         }
     }
+}
 
-    if order.group != Order::NONE.group {
-        let group = Pid::from_raw(order.group);
-        let grace = ORPHAN_GRACE.min(time_left(order));
-        if !grace.is_zero() {
-            let _ = killpg(group, Signal::SIGTERM);
-            std::thread::sleep(grace);
+fn stop(command: Pid, lock: Pid, groups: &mut Groups, time_left: Duration) {
+    let find_all = |groups: &mut Groups| {
+        groups.add_descendants(command, None);
+        // While `lock` lives, it has adopted the command's orphans.
+        if getppid() == lock {
+            groups.add_descendants(lock, None);
         }
-        let _ = killpg(group, Signal::SIGKILL);
+    };
+
+    groups.add(command);
+    find_all(groups);
+    if !time_left.is_zero() {
+        groups.send(Signal::SIGTERM);
+        std::thread::sleep(ORPHAN_GRACE.min(time_left));
+        find_all(groups);
     }
+    groups.send(Signal::SIGKILL);
 }

@@ -1,10 +1,11 @@
 //! The children of this process, including the orphans of a job. No other code may wait for children meanwhile.
 
+use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
-use std::{fs, io};
 
-use nix::unistd::{Pid, getpgid, getpgrp, getsid};
+use nix::sys::signal::{SigSet, Signal};
+use nix::unistd::Pid;
 use rustix::io::retry_on_intr;
 use rustix::process::{WaitOptions, wait};
 use tokio::signal::unix::SignalKind;
@@ -24,18 +25,6 @@ pub(super) fn prepare_to_reap() -> io::Result<()> {
     Ok(())
 }
 
-/// The other process groups in which this process has children, on Linux. A daemon has left the session, and does
-/// not count.
-pub(super) fn groups_of_children() -> Vec<Pid> {
-    let threads = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    let lists =
-        Vec::from_iter(threads.flat_map(|it| fs::read_to_string(it.path().join("children"))));
-    let children = lists.iter().flat_map(|list| list.split_whitespace()).flat_map(str::parse);
-
-    let in_session = children.map(Pid::from_raw).filter(|it| getsid(Some(*it)) == getsid(None));
-    in_session.flat_map(|child| getpgid(Some(child))).filter(|group| *group != getpgrp()).collect()
-}
-
 /// Reaps all children until it is dropped.
 pub(super) struct Children(mpsc::Receiver<(Pid, ExitStatus)>);
 
@@ -43,6 +32,8 @@ impl Children {
     pub(super) fn reap() -> io::Result<Children> {
         let (report, changes) = mpsc::channel(UNREAD_CHANGES_MAX);
         std::thread::Builder::new().name("reaper".to_owned()).spawn(move || {
+            // The calling thread may have blocked this signal, and some thread must receive it.
+            let _ = SigSet::from(Signal::SIGTTOU).thread_unblock();
             while let Ok(Some((child, status))) = retry_on_intr(|| wait(WaitOptions::UNTRACED)) {
                 let child = Pid::from_raw(child.as_raw_pid());
                 if report.blocking_send((child, ExitStatus::from_raw(status.as_raw()))).is_err() {
