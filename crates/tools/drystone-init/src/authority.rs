@@ -1,6 +1,7 @@
 //! A certificate authority in two files.
 
-use crate::files::{read, read_bytes, write};
+use crate::files::{read_bytes, write};
+use ::pem::{EncodeConfig, LineEnding, Pem, encode_config};
 use anyhow::{Context as _, ensure};
 use drystone_types::pem;
 use rcgen::{
@@ -17,6 +18,7 @@ const CA_DAYS: u16 = 3650;
 const BACKDATING: Duration = Duration::hours(1);
 
 pub(crate) struct Authority {
+    /// Only the certificates of the CA's file, which may also contain its key.
     pub(crate) pem: String,
     issuer: Issuer<'static, KeyPair>,
     /// In DER.
@@ -61,6 +63,11 @@ pub(crate) fn read_key(dir: &Path, name: &str) -> anyhow::Result<KeyPair> {
     })
 }
 
+fn certificate_pem(der: &[u8]) -> String {
+    let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
+    encode_config(&Pem::new("CERTIFICATE", der), config)
+}
+
 impl Authority {
     pub(crate) fn create(dir: &Path, name: &str) -> anyhow::Result<()> {
         let common_name = format!("Drystone {name} {:08x}", rand::random::<u32>());
@@ -76,13 +83,14 @@ impl Authority {
     pub(crate) fn open(dir: &Path, name: &str) -> anyhow::Result<Self> {
         let path = dir.join(format!("{name}.crt"));
         let shown = path.display();
-        let pem = read(&path)?;
+        let file = read_bytes(&path)?;
         let key = read_key(dir, name)?;
 
         let invalid = || format!("{shown} is not a certificate; restore the file from a backup");
-        let der = pem::certificates(pem.as_bytes()).with_context(invalid)?.swap_remove(0);
+        let certificates = pem::certificates(&file).with_context(invalid)?;
+        let der = &certificates[0];
         let (_, certificate) =
-            x509_parser::parse_x509_certificate(&der).ok().with_context(invalid)?;
+            x509_parser::parse_x509_certificate(der).ok().with_context(invalid)?;
         ensure!(
             *certificate.public_key().subject_public_key.data == *key.public_key_raw(),
             "{shown} does not match {name}.key; restore both files from a backup"
@@ -97,7 +105,7 @@ impl Authority {
         Ok(Self {
             issuer: Issuer::from_ca_cert_der(&der.as_slice().into(), key).with_context(invalid)?,
             subject: certificate.subject().as_raw().to_vec(),
-            pem,
+            pem: certificates.iter().map(Vec::as_slice).map(certificate_pem).collect(),
             expires,
         })
     }

@@ -1,5 +1,6 @@
 //! Runs the steps that a command line asks for, and reports each of them.
 
+use crate::address::Member;
 use crate::args::Init;
 use crate::directory::{Directory, Key, Login};
 use anyhow::ensure;
@@ -12,18 +13,22 @@ use std::io::Write as _;
 /// Runs a command line that begins with `init`.
 pub fn run(args: Vec<OsString>) -> anyhow::Result<()> {
     let mut text = String::new();
-    let result = execute(&Init::parse_from(args), &mut text);
+    let mut notices = String::new();
+    let result = execute(&Init::parse_from(args), &mut text, &mut notices);
 
     // The operator must learn about a revocation even if a later step failed.
     let printed = std::io::stdout().write_all(text.as_bytes());
+    // Scripts often discard stdout.
+    eprint!("{notices}");
     result.and(printed.map_err(Into::into))
 }
 
-fn execute(init: &Init, text: &mut String) -> anyhow::Result<()> {
+fn execute(init: &Init, text: &mut String, notices: &mut String) -> anyhow::Result<()> {
     init.check()?;
     let founders = init.is_new_cluster().then_some(&init.members[..]);
     let mut directory = Directory::open(&init.dir, founders, init.days)?;
     check(init, &directory)?;
+    let invalid = check_settings(init, &directory)?;
 
     // First, so that the certificates that this run issues stay valid.
     if !init.revoke.is_empty() {
@@ -34,7 +39,14 @@ fn execute(init: &Init, text: &mut String) -> anyhow::Result<()> {
     }
 
     if !init.members.is_empty() {
-        write_members(init, &mut directory, text)?;
+        write_members(init, &mut directory, text, notices)?;
+    }
+    for name in invalid {
+        *notices += &format!(
+            "\nThe earlier settings of {name} were not valid YAML, so they were not carried over. \
+             Copy any that you need from {}.\n",
+            init.dir.join(&name).join("drystone.yaml.old").display()
+        );
     }
     if init.renew {
         renew(init, &mut directory, text)?;
@@ -76,6 +88,17 @@ fn check(init: &Init, directory: &Directory) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn gets_new_settings(init: &Init, directory: &Directory, member: &Member) -> bool {
+    !init.is_new_cluster() || !directory.has_settings(member)
+}
+
+/// New settings are modeled on the existing ones, so those are read before anything changes.
+fn check_settings(init: &Init, directory: &Directory) -> anyhow::Result<BTreeSet<String>> {
+    let replaced = init.members.iter().filter(|it| gets_new_settings(init, directory, it));
+    let replaced = Vec::from_iter(replaced);
+    if replaced.is_empty() { Ok(BTreeSet::new()) } else { directory.check_settings(&replaced) }
+}
+
 fn revoke(init: &Init, directory: &mut Directory, text: &mut String) -> anyhow::Result<()> {
     let dir = init.dir.display();
     let revocation = directory.revoke(&init.revoke)?;
@@ -108,7 +131,12 @@ fn revoke(init: &Init, directory: &mut Directory, text: &mut String) -> anyhow::
     Ok(())
 }
 
-fn write_members(init: &Init, directory: &mut Directory, text: &mut String) -> anyhow::Result<()> {
+fn write_members(
+    init: &Init,
+    directory: &mut Directory,
+    text: &mut String,
+    notices: &mut String,
+) -> anyhow::Result<()> {
     if init.start_over {
         directory.start_over(&init.members)?;
     }
@@ -116,7 +144,7 @@ fn write_members(init: &Init, directory: &mut Directory, text: &mut String) -> a
 
     let mut commands = String::new();
     for member in &init.members {
-        if !init.is_new_cluster() || !directory.has_settings(member) {
+        if gets_new_settings(init, directory, member) {
             directory.write_member(member, init.join)?;
         } else if init.revoke.contains(&member.holder()) {
             directory.certify(member)?;
@@ -137,7 +165,7 @@ fn write_members(init: &Init, directory: &mut Directory, text: &mut String) -> a
     if init.join
         && let Some(name) = directory.update_lone_founder()?
     {
-        *text += &format!(
+        *notices += &format!(
             "\nThe settings of {name} now list all members, so that {name} cannot bootstrap a second \
              cluster if it loses its data.\n\
              Copy {} to its machine. {name} does not need a restart.\n\

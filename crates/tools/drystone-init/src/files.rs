@@ -23,12 +23,16 @@ pub(crate) fn read(path: &Path) -> anyhow::Result<String> {
         .with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// Replaces a file atomically and durably. Only certificates and revocation lists are readable for other users.
 pub(crate) fn write(dir: &Path, name: &str, text: &str) -> anyhow::Result<()> {
+    write_bytes(dir, name, text.as_bytes())
+}
+
+/// Replaces a file atomically and durably. Only certificates and revocation lists are readable for other users.
+pub(crate) fn write_bytes(dir: &Path, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
     let path = dir.join(name);
     let write = || -> io::Result<()> {
         let mut file = tempfile::NamedTempFile::new_in(dir)?;
-        file.write_all(text.as_bytes())?;
+        file.write_all(bytes)?;
         if path.extension().is_some_and(|extension| extension == "crt" || extension == "crl") {
             file.as_file().set_permissions(Permissions::from_mode(0o644))?;
         }

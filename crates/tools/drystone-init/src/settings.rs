@@ -4,7 +4,6 @@ use crate::address::{Member, Port, is_loopback};
 use crate::files::read;
 use crate::record::Side;
 use anyhow::{Context as _, bail};
-use drystone_types::text::{shell_path, shell_word};
 use drystone_yaml::Node;
 use std::path::Path;
 
@@ -245,11 +244,22 @@ initial-cluster: {cluster}
 }
 
 /// A shell script that sets the variables of `drystone ctl` and etcdctl.
-pub(crate) fn of_client(dir: &Path, all: &[Member]) -> String {
-    let [ca, cert, key] =
-        ["client-ca.crt", "client.crt", "client.key"].map(|name| shell_path(dir.join(name)));
-    let urls = shell_word(client_urls(all.iter()));
-    format!(
-        "export ETCDCTL_ENDPOINTS={urls}\nexport ETCDCTL_CACERT={ca}\nexport ETCDCTL_CERT={cert}\nexport ETCDCTL_KEY={key}\n"
-    )
+pub(crate) fn of_client(dir: &Path, all: &[Member]) -> Vec<u8> {
+    let path = |name: &str| dir.join(name).into_os_string().into_encoded_bytes();
+    [
+        export("ETCDCTL_ENDPOINTS", client_urls(all.iter()).as_bytes()),
+        export("ETCDCTL_CACERT", &path("client-ca.crt")),
+        export("ETCDCTL_CERT", &path("client.crt")),
+        export("ETCDCTL_KEY", &path("client.key")),
+    ]
+    .concat()
+}
+
+/// Every shell takes any byte literally in plain single quotes. dash does not know `$'...'`.
+fn export(name: &str, value: &[u8]) -> Vec<u8> {
+    let parts = Vec::from_iter(value.split(|byte| *byte == b'\''));
+    let mut line = format!("export {name}='").into_bytes();
+    line.extend(parts.join(br"'\''".as_slice()));
+    line.extend_from_slice(b"'\n");
+    line
 }

@@ -32,8 +32,10 @@ impl Cluster {
         let start = ["init", "--dir", self.0.path().to_str().unwrap()];
         let init = Init::try_parse_from(start.into_iter().chain(args.split_whitespace()));
         let mut text = String::new();
-        execute(&init.map_err(|it| it.to_string())?, &mut text).map_err(|it| format!("{it:#}"))?;
-        Ok(text)
+        let mut notices = String::new();
+        let init = init.map_err(|it| it.to_string())?;
+        execute(&init, &mut text, &mut notices).map_err(|it| format!("{it:#}"))?;
+        Ok(text + &notices.replace('\n', "\nstderr: "))
     }
 
     #[track_caller]
@@ -315,7 +317,9 @@ fn a_lone_founder_cannot_bootstrap_again_after_a_join() {
         let before = cluster.read("m1/drystone.yaml") + "cors: 'http://a:1'\n";
         cluster.write("m1/drystone.yaml", &before.replace(alone, edited));
 
-        assert!(cluster.ok("--join m2=10.0.0.2").contains("settings of m1 now list all members"));
+        assert!(
+            cluster.ok("--join m2=10.0.0.2").contains("stderr: The settings of m1 now list all")
+        );
         let after = cluster.read("m1/drystone.yaml");
         assert!(after.contains(both), "{after}");
         let rest = |text: String| text.replace('\n', "");
@@ -346,4 +350,57 @@ fn keys_and_certificates_may_have_other_labels_and_text_around_them() {
     let key = cluster.read("m1/server.key");
     cluster.ok("--renew");
     assert_eq!(cluster.read("m1/server.key"), key);
+}
+
+#[test]
+fn only_the_certificates_of_a_ca_file_are_passed_on() {
+    let cluster = Cluster::new("");
+    let [client, peer] = ["client", "peer"].map(|side| cluster.read(&format!("ca/{side}-ca.crt")));
+    let key = cluster.read("ca/client-ca.key");
+    cluster.write("ca/client-ca.crt", &format!("{client}{key}a note\n{peer}"));
+    cluster.write("ca/peer-ca.crt", &(cluster.read("ca/peer-ca.key") + &peer));
+
+    cluster.ok("--join m3=10.0.0.3 --client app");
+    for file in ["m3/client-ca.crt", "clients/app/client-ca.crt"] {
+        assert_eq!(cluster.read(file), format!("{client}{peer}"));
+    }
+    assert_eq!(cluster.read("m3/peer-ca.crt"), peer);
+}
+
+#[test]
+fn any_shell_reads_the_paths_in_a_clients_variables() {
+    use std::os::unix::ffi::OsStrExt as _;
+
+    let scratch = tempfile::tempdir().unwrap();
+    let script = scratch.path().join("env");
+    for dir in ["/a\u{3000}b".as_bytes(), b"/it's $a \\n", b"/a\n\x1b\xff"] {
+        let dir = std::path::Path::new(std::ffi::OsStr::from_bytes(dir));
+        let text = crate::settings::of_client(dir, &[]);
+        assert!(!text.windows(2).any(|it| it == b"$'"));
+        fs::write(&script, text).unwrap();
+
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", r#". "$0" && printf %s "$ETCDCTL_KEY""#]).arg(&script);
+        assert_eq!(shell.output().unwrap().stdout, dir.join("client.key").as_os_str().as_bytes());
+    }
+}
+
+#[test]
+fn invalid_settings_stop_a_run_before_any_change_unless_it_replaces_them() {
+    let invalid = "name: [m2\n";
+    for (refused, replacing) in [
+        ("--join m3=10.0.0.3", "--join m2=10.0.0.2"),
+        ("--start-over m1=10.0.0.1", "--start-over m1=10.0.0.1 m2=10.0.0.2"),
+    ] {
+        let cluster = Cluster::new("");
+        cluster.write("m2/drystone.yaml", invalid);
+        let state = || ["ca/members", "ca/token", "ca/issued"].map(|name| cluster.read(name));
+        let before = state();
+        cluster.fails(refused, "correct the settings of m2");
+        assert_eq!(state(), before);
+
+        assert!(cluster.ok(replacing).contains("stderr: The earlier settings of m2"));
+        assert_eq!(cluster.read("m2/drystone.yaml.old"), invalid);
+        assert!(cluster.read("m2/drystone.yaml").contains("initial-auth-file"));
+    }
 }

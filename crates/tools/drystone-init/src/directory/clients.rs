@@ -3,7 +3,7 @@
 use super::{Directory, Key, found};
 use crate::address::parse_name;
 use crate::authority::Request;
-use crate::files::{list, write};
+use crate::files::{list, write_bytes};
 use crate::record::{Entry, Side};
 use crate::settings;
 use rcgen::DnType;
@@ -62,7 +62,7 @@ impl Directory {
 
     pub(super) fn write_env(&self, name: &str) -> anyhow::Result<PathBuf> {
         let dir = self.dir_of(name);
-        write(&dir, "env", &settings::of_client(&dir.canonicalize()?, &self.members))
+        write_bytes(&dir, "env", &settings::of_client(&dir.canonicalize()?, &self.members))
             .map(|()| dir.join("env"))
     }
 

@@ -11,6 +11,7 @@ use crate::record::Side;
 use crate::settings::{self, Existing, Inherited};
 use anyhow::{Context as _, ensure};
 use rcgen::DnType;
+use std::collections::BTreeSet;
 
 const AUTH: &str = "auth.yaml";
 
@@ -75,6 +76,23 @@ impl Directory {
         Existing::read(&self.path.join(&member.name).join(SETTINGS))
     }
 
+    /// Fails if settings that stay in use cannot be read. Returns the names of the `replaced` members
+    /// whose settings are not valid YAML.
+    pub(crate) fn check_settings(&self, replaced: &[&Member]) -> anyhow::Result<BTreeSet<String>> {
+        let mut invalid = BTreeSet::new();
+        let all = self.members.iter().chain(replaced.iter().copied());
+        for member in all.filter(|it| self.has_settings(it)) {
+            let Err(error) = self.settings_of(member) else { continue };
+            let is_replaced = replaced.iter().any(|it| it.name == member.name);
+            if !is_replaced || !error.is::<drystone_yaml::Error>() {
+                let remedy = format!("correct the settings of {}, and try again", member.name);
+                return Err(error.context(remedy));
+            }
+            invalid.insert(member.name.clone());
+        }
+        Ok(invalid)
+    }
+
     /// Makes a member that bootstrapped the cluster alone list all members, and returns its name.
     /// After losing its data, it would otherwise bootstrap again and acknowledge writes on its own.
     pub(crate) fn update_lone_founder(&self) -> anyhow::Result<Option<&str>> {
@@ -106,8 +124,8 @@ impl Directory {
         };
 
         let models = std::iter::once(member).chain(&self.earlier_members).chain(&self.members);
-        let models = models.filter(|it| self.has_settings(it)).map(|it| self.settings_of(it));
-        let models = models.collect::<anyhow::Result<Vec<_>>>()?;
+        // After `check_settings`, only files that are missing or being replaced cannot be read.
+        let models = Vec::from_iter(models.filter_map(|it| self.settings_of(it).ok()));
 
         // After an offline restore, a joined member without the setting would serve anyone. But if the operator has
         // removed it everywhere, the new member must not turn authentication on.
