@@ -11,7 +11,6 @@ source "${0%/*}/common.sh"
 source "${0%/*}/volume.sh"
 
 loopback=http://127.0.0.1:2379
-certificates=/etc/drystone
 # The process id of a server that runs in the background.
 helper=''
 
@@ -157,11 +156,9 @@ check_setup() {
             "Install under a different name and restore an etcd snapshot"
 }
 
-# Takes the server's flags. Succeeds if the peer port would accept any certificate from the clients' CA.
-accepts_clients_as_peers() {
-    [[ $SCHEME == https && -z ${ETCD_PEER_CERT_ALLOWED_CN-}${ETCD_PEER_CERT_ALLOWED_HOSTNAME-} ]] &&
-        [[ " $*" != *-peer-cert-allowed-* && -e $certificates/server/ca.crt ]] &&
-        [[ $(<"$certificates/server/ca.crt") == "$(<"$certificates/peer/ca.crt")" ]]
+# Takes the server's flags.
+has_allowed_peer_names() {
+    [[ -n ${ETCD_PEER_CERT_ALLOWED_CN-}${ETCD_PEER_CERT_ALLOWED_HOSTNAME-} || $* == *-peer-cert-allowed-* ]]
 }
 
 prepare() {
@@ -199,8 +196,8 @@ run() {
     elif [[ -n ${PREFERRED_ZONE-} && $ZONE == "$PREFERRED_ZONE" ]]; then
         flags+=(--leader-priority=100)
     fi
-    # All pods share one peer certificate, so it has the name of pod 0.
-    if accepts_clients_as_peers "$@"; then
+    # The peers' CA may also sign for clients. All pods share one peer certificate, which has the name of pod 0.
+    if [[ $SCHEME == https ]] && ! has_allowed_peer_names "$@"; then
         flags+=("--peer-cert-allowed-hostname=$(host 0)")
     fi
     flags+=("--data-dir=$data" "${own_flags[@]}" "--advertise-client-urls=$(client_url "$own")" "$@")

@@ -67,9 +67,13 @@ func checkSecureRelease() {
 
 	domain := "." + namespace + ".svc.cluster.local"
 	createCertificate("given", "given", "c-drystone"+domain, "*.c-drystone-peers"+domain)
-	must.Do(deploy("c", common+"tls.serverSecret=given,tls.peerSecret=given,tls.clientCertAuth=false,"+
+	// The same CA, in a file that differs.
+	sh(`{ echo subject=ca; cat ca.crt; } > peer-ca.crt
+		kubectl create secret generic given-peer --from-file tls.crt=given.crt,tls.key=given.key,ca.crt=peer-ca.crt`)
+	must.Do(deploy("c", common+"tls.serverSecret=given,tls.peerSecret=given-peer,tls.clientCertAuth=false,"+
 		"restore.args={--bump-revision=1000,--mark-compacted},restore.keySecret=key,restore.url="+archive))
 	awaitMembers("c", 3, "kept")
+	must.Get(execIn("c-drystone-0", `grep -qsa 'peer-cert-allowed-hostnam[e]=c-drystone-0' /proc/[0-9]*/cmdline`))
 	must.Get(execIn("c-drystone-0", "etcdctl put later 1"))
 	wipe("c-drystone-0")
 	awaitMembers("c", 3, "kept", "later")
