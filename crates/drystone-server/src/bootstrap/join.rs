@@ -57,9 +57,9 @@ impl Joining {
 /// # Errors
 /// No member responds, or the cluster does not match the configuration, with etcd's texts; or the
 /// cluster knows that this member has run before, so it lost its data.
-pub(crate) async fn join(config: &Config) -> anyhow::Result<Joining> {
+pub(crate) async fn join(config: &Config, has_settings_dir: bool) -> anyhow::Result<Joining> {
     let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
-    let cluster_info = matching_cluster(&fetch, config).await?;
+    let cluster_info = matching_cluster(&fetch, config, has_settings_dir).await?;
     let own = own_entry(config, &cluster_info).await?;
     if was_started(own) {
         bail!(crate::bootstrap::lost::lost_its_data(own.member(), config));
@@ -94,7 +94,11 @@ pub(crate) fn other_urls_and(
 
 /// The first response that matches `--initial-cluster`. A member that lags may not know this one
 /// yet, so all are asked before it is an error. etcd uses the first response.
-async fn matching_cluster(fetch: &Fetch, config: &Config) -> anyhow::Result<ClusterInfo> {
+async fn matching_cluster(
+    fetch: &Fetch,
+    config: &Config,
+    has_settings_dir: bool,
+) -> anyhow::Result<ClusterInfo> {
     let mut mismatch = None;
     for url in fetch.working_first(other_urls(config)).await {
         match fetch.members(&url).await {
@@ -123,7 +127,8 @@ async fn matching_cluster(fetch: &Fetch, config: &Config) -> anyhow::Result<Clus
         tracing::error!(
             "this member has no data, and no other member in --initial-cluster responds. Check \
              --data-dir, or start the other members first. To bootstrap a new, empty cluster, \
-             use --initial-cluster-state=new"
+             {}",
+            how_to_bootstrap(has_settings_dir)
         );
     }
     Err(mismatch.unwrap_or_else(|| {
@@ -132,6 +137,15 @@ async fn matching_cluster(fetch: &Fetch, config: &Config) -> anyhow::Result<Clus
              from the given URLs"
         )
     }))
+}
+
+/// After `init --join`, the other members wait to join, so a new cluster that lists them would never get a quorum.
+fn how_to_bootstrap(has_settings_dir: bool) -> &'static str {
+    if has_settings_dir {
+        "run `drystone init --start-over` with all members, and copy their new settings directories"
+    } else {
+        "use --initial-cluster-state=new"
+    }
 }
 
 /// Checks that `--initial-cluster` has exactly the members of the running cluster. Names may

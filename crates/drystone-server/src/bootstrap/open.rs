@@ -88,7 +88,7 @@ pub(crate) async fn open(
             let mode = async {
                 match &extra.join {
                     Some(join) => enroll(config, join, layout).await.map(StartMode::Joiner),
-                    None => start_mode(config, layout, peers).await,
+                    None => start_mode(config, layout, peers, extra.has_settings_dir).await,
                 }
             };
             // Concurrently, because a founder also lists the archive, and the two timeouts must not add up.

@@ -6,6 +6,7 @@ use drystone_datadir::StoredIdentity;
 use drystone_discovery::same_text;
 use drystone_machine::Membership;
 use drystone_member::start::Origin;
+use drystone_types::text::shell_word;
 
 /// Fails if the settings place the member in a cluster with others, but its data is of a cluster of its own.
 /// `membership` includes the changes in the log.
@@ -33,7 +34,7 @@ pub(super) fn refuse_if_separate(
         format!(
             "start it with --initial-advertise-peer-urls={}, and then change that address with \
              `drystone ctl member update`",
-            own.peer_urls.join(",")
+            shell_word(own.peer_urls.join(","))
         )
     } else {
         return Ok(());

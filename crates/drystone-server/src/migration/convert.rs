@@ -21,6 +21,7 @@ use drystone_observability::calls::Observers;
 use drystone_observability::metrics::Metrics;
 use drystone_peer::{Fetch, Program};
 use drystone_snapshot::RestoreOptions;
+use drystone_types::text::shell_path;
 use drystone_wal::Identity;
 use futures::future::join_all;
 use std::path::Path;
@@ -113,11 +114,12 @@ pub(crate) fn refuse_copied_database(layout: &Layout) -> anyhow::Result<()> {
 
     ensure!(
         !layout.has_more_than_placeholder(),
-        "{0} was copied into a data directory that already has Drystone's own data, which the \
-         member would serve instead. To restore that file, run `drystone utl snapshot restore {0} \
+        "{} was copied into a data directory that already has Drystone's own data, which the \
+         member would serve instead. To restore that file, run `drystone utl snapshot restore {} \
          --data-dir NEW` with this member's --name and --initial-* flags. To keep the current \
          data, move the file out of the data directory",
-        file.display()
+        file.display(),
+        shell_path(&file)
     );
     Ok(())
 }
@@ -269,5 +271,17 @@ mod tests {
         );
         std::fs::create_dir_all(now.join("member")).unwrap();
         refuse_data_elsewhere(&now, &before).unwrap();
+    }
+
+    #[test]
+    fn the_command_for_a_copied_database_quotes_its_path() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(&dir.path().join("My Data"), None);
+        let file = layout.etcd_database();
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(&file, vec![1_u8; 1 << 20]).unwrap();
+
+        let error = refuse_copied_database(&layout).unwrap_err().to_string();
+        assert!(error.contains(&format!("restore '{}' --data-dir", file.display())), "{error}");
     }
 }

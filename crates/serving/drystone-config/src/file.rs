@@ -7,7 +7,7 @@
 mod durations;
 mod unknown;
 
-use super::flags::{Fate, Flag, OLD_NAMES, find, is_old};
+use super::flags::{CLIENT_ALLOWED_CN_KEY, Fate, Flag, OLD_NAMES, find, is_old};
 use super::kind::Kind;
 use super::note::Note;
 use super::secrets::contains_secret_key;
@@ -148,6 +148,9 @@ const SNAPSHOT_CATCH_UP: (&str, &str) =
 
 /// The path of a flag's key in the file, as `block.key`; `None` if a file cannot set it.
 pub(super) fn key_of(flag: &Flag) -> Option<String> {
+    if flag.name == CLIENT_ALLOWED_CN_KEY.name {
+        return Some(CLIENT_ALLOWED_CN.to_owned());
+    }
     for (block, _, keys) in BLOCKS {
         if let Some((key, _)) = keys.iter().find(|(_, name)| *name == flag.name) {
             return Some(format!("{block}.{key}"));

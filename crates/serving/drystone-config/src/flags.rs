@@ -50,6 +50,9 @@ const fn used(name: &'static str, kind: Kind, default: &'static str, help: &'sta
     Flag { name, kind, default, fate: Fate::Used, needs: Needs::Config, help }
 }
 
+/// Stands for the only key that has no flag, so that a misspelling of it is recognized. Not in [`all`].
+pub(crate) static CLIENT_ALLOWED_CN_KEY: Flag = used("client-cert-allowed-cn", Kind::Text, "", "");
+
 const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'static str) -> Flag {
     Flag { fate: Fate::NoEffect(reason), ..used(name, kind, default, "no effect") }
 }

@@ -1,6 +1,6 @@
 //! Which settings concern security, and which protections they turn on.
 
-use crate::flags::{Flag, is_own, is_security};
+use crate::flags::{CLIENT_ALLOWED_CN_KEY, Flag, is_own, is_security};
 use crate::is_secure;
 use crate::values::{Given, Source, Values};
 
@@ -66,9 +66,7 @@ const PROTECTIONS: &[Protection] = &[
     }),
     (&["trusted-ca-file"], |it| has(it, "trusted-ca-file")),
     (&["peer-trusted-ca-file"], |it| has(it, "peer-trusted-ca-file")),
-    (&["client-cert-allowed-hostname"], |it| {
-        has(it, "client-cert-allowed-hostname") || !it.client_allowed_cns.is_empty()
-    }),
+    (&["client-cert-allowed-hostname"], restricts_client_names),
     (&["peer-cert-allowed-cn", "peer-cert-allowed-hostname"], |it| {
         has(it, "peer-cert-allowed-cn") || has(it, "peer-cert-allowed-hostname")
     }),
@@ -78,7 +76,6 @@ const PROTECTIONS: &[Protection] = &[
     (&["cipher-suites"], |it| has(it, "cipher-suites") || requires_tls_1_3(it)),
     (&["cors"], |it| restricts(it, "cors")),
     (&["host-whitelist"], |it| restricts(it, "host-whitelist")),
-    (&["auth-token"], |it| it.text("auth-token").starts_with("jwt")),
     (&["discovery-insecure-transport"], |it| {
         !it.bool("discovery-insecure-transport")
             || !has(it, "discovery-endpoints")
@@ -89,6 +86,10 @@ const PROTECTIONS: &[Protection] = &[
 
 fn has(values: &Values, name: &str) -> bool {
     !values.text(name).is_empty()
+}
+
+fn restricts_client_names(values: &Values) -> bool {
+    has(values, "client-cert-allowed-hostname") || !values.client_allowed_cns.is_empty()
 }
 
 fn requires_tls_1_3(values: &Values) -> bool {
@@ -106,8 +107,12 @@ pub(crate) fn is_left_off(flag: &Flag, text: &str, values: &Values) -> bool {
     if text.is_empty() || text == flag.default {
         return false;
     }
+    if flag.name == CLIENT_ALLOWED_CN_KEY.name {
+        return !restricts_client_names(values);
+    }
     if is_own_security(flag) {
-        return !values.is_set(flag.name) || !has(values, flag.name);
+        let is_unlimited = flag.default == "0" && values.uint(flag.name) == 0;
+        return !values.is_set(flag.name) || !has(values, flag.name) || is_unlimited;
     }
 
     let mut alone = Values::default();

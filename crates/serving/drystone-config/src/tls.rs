@@ -2,7 +2,7 @@
 
 use super::file::CLIENT_ALLOWED_CN;
 use super::values::Values;
-use super::{UsageError, is_secure};
+use super::{Config, UsageError, is_secure};
 use drystone_tls::{Error, Pair, Settings};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -143,15 +143,15 @@ fn check_restrictions(values: &Values, config: &TlsConfig) -> Result<(), UsageEr
         } else {
             filter.clone()
         };
+        // TLS for metrics protects no data.
         let serving = lists.iter().filter(|list| **list != "listen-metrics-urls");
-        let is_exposed = serving.flat_map(|list| values.urls(list)).any(|url| !is_local(&url));
-        if !has_tls
-            && is_exposed
+        let serving = Vec::from_iter(serving.flat_map(|list| values.urls(list)));
+        if is_exposed_without_tls(&serving)
             && let Some(restriction) = restriction
         {
             return Err(UsageError::config(format!(
-                "{restriction} would have no effect, because no URL in --{} uses TLS. Listen on an \
-                 https URL, or remove the setting until you do",
+                "{restriction} would not protect the data, because no URL in --{} uses TLS. Listen \
+                 on an https URL, or remove the setting until you do",
                 lists[0]
             )));
         }
@@ -166,6 +166,32 @@ fn check_restrictions(values: &Values, config: &TlsConfig) -> Result<(), UsageEr
         }
     }
     Ok(())
+}
+
+impl Config {
+    /// Checks the settings of a member that is about to bootstrap a cluster. In an existing cluster that moves
+    /// to TLS, a member needs the peer CA before it listens on an https URL, to verify those that already do.
+    ///
+    /// # Errors
+    /// The peer CA would neither restrict a listener nor verify another member.
+    pub fn check_peer_ca_of_new_cluster(&self) -> Result<(), UsageError> {
+        let dials_tls =
+            self.initial_cluster.iter().flat_map(|(_, urls)| urls).any(|url| is_secure(url));
+        if self.tls.peer.trusted_ca.is_some()
+            && !dials_tls
+            && is_exposed_without_tls(&self.listen_peer_urls)
+        {
+            return Err(UsageError::config(
+                "--peer-trusted-ca-file would not protect the data, because no peer URL of the new \
+                 cluster uses TLS. Use https peer URLs, or remove the setting until you do",
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn is_exposed_without_tls(urls: &[String]) -> bool {
+    !urls.iter().any(|url| is_secure(url)) && !urls.iter().all(|url| is_local(url))
 }
 
 fn is_local(url: &str) -> bool {

@@ -110,7 +110,9 @@ fn a_joined_member_gets_the_file_unless_the_operator_has_removed_it() {
     let site = Site::started(1, "");
     let has_file = |n: u8| {
         let dir = format!("drystone-cluster/m{n}");
-        format!("grep -q '^initial-auth-file: auth.yaml' {dir}/drystone.yaml && test -s {dir}/auth.yaml")
+        format!(
+            "grep -q '^initial-auth-file: auth.yaml' {dir}/drystone.yaml && test -s {dir}/auth.yaml"
+        )
     };
     site.ok(&format!("drystone init --join m2=127.0.0.2; {}", has_file(2)));
 

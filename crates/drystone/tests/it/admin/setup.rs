@@ -149,4 +149,5 @@ fn a_first_member_that_lost_its_data_does_not_bootstrap_again_after_a_join() {
     site.kill(1);
     let start = "rm -r d1; timeout 90 drystone --settings-dir drystone-cluster/m1 --data-dir d1";
     site.fails(start, "cannot fetch cluster info from peer urls");
+    site.fails(start, "run `drystone init --start-over` with all members");
 }

@@ -69,6 +69,7 @@ fn errors_name_the_line_of_the_mistake() {
         ("a: 1\nb: *x", "line 2: unknown anchor"),
         ("a: &x [*x]", "line 1: unknown anchor"),
         ("a: {b:}", "line 1: found unexpected ':'; add a space"),
+        ("a: {b:, c:}", "line 1: found unexpected ':'; add a space"),
         ("<<: 1", "line 1: a merge key"),
     ] {
         assert!(read(text).contains(expected), "{text}: {}", read(text));

@@ -3,7 +3,7 @@
 //! A typing mistake can turn a password into a key, so messages show only names that Drystone knows.
 
 use super::{BLOCKS, Origin, key_of};
-use crate::flags::{Flag, all, find};
+use crate::flags::{CLIENT_ALLOWED_CN_KEY, Flag, all, find};
 use crate::note::Note;
 use crate::security::{concerns_security, is_left_off, sounds_like_security};
 use crate::usage::UsageError;
@@ -93,7 +93,15 @@ pub(super) fn left_off_in(path: &str, block: &Node, values: &Values) -> Option<&
     let Node::Map(items) = block else { return None };
     let prefix = block_for(path);
     items.iter().filter(|(key, _)| !key.is_template).find_map(|(key, node)| {
-        left_off(&format!("{prefix}{}", key.text.to_lowercase()), node, values)
+        let key = key.text.to_lowercase();
+        left_off(&format!("{prefix}{key}"), node, values).or_else(|| {
+            // The block may be the first part of a name, as in `backup: {key-file: a}`.
+            let name = path.rsplit('.').next().filter(|name| !name.is_empty())?;
+            if matches!(node, Node::Map(_)) {
+                return None;
+            }
+            left_off(&format!("{name}-{key}"), node, values)
+        })
     })
 }
 
@@ -148,18 +156,32 @@ fn intended(path: &str) -> Option<&'static Flag> {
     let mut path = path.split(SEPARATORS).next()?.replace('_', "-");
     path.retain(|c| c.is_ascii());
     let (block, key) = split(&path);
-    let side = block.split('-').next()?;
+    // As with flags, a name without a side is for clients.
+    let (side, key_in_block) = match (block, key.split_once('-')) {
+        ("", Some((side @ ("client" | "peer"), rest))) => (side, rest),
+        ("", _) => ("client", key),
+        _ => (block.split('-').next()?, key),
+    };
     // Their names in etcd 2, and the like.
     let key = match key {
         "ca-file" | "client-ca-file" => "trusted-ca-file",
         "peer-ca-file" => "peer-trusted-ca-file",
+        "backup-key" => "backup-key-file",
+        "auth-file" => "initial-auth-file",
+        "audit-log" | "audit-log-file" => "audit-log-path",
         _ => key,
     };
 
     // On a tie the first spelling wins, because it keeps the most of the context.
-    let spellings = [path.clone(), format!("{side}-{key}"), key.to_owned()];
+    let with_side = format!("{side}-{key}");
+    let in_block = format!("{side}-transport-security.{key_in_block}");
+    let spellings = if block.is_empty() {
+        vec![key.to_owned(), in_block, with_side]
+    } else {
+        vec![path.clone(), with_side, key.to_owned()]
+    };
     let candidates = spellings.iter().flat_map(|spelling| {
-        all().filter_map(move |flag| {
+        all().chain([&CLIENT_ALLOWED_CN_KEY]).filter_map(move |flag| {
             let names = [Some(flag.name.to_owned()), key_of(flag)].into_iter().flatten();
             Some((names.filter_map(|name| mistakes(spelling, &name)).min()?, flag))
         })

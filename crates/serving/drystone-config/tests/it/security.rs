@@ -8,7 +8,7 @@ const PEER_TLS: &str = "listen-peer-urls: https://127.0.0.1:2\n\
                         peer-transport-security: {cert-file: a, key-file: a, trusted-ca-file: a}\n";
 
 /// A flag, a value that asks for a protection, and lines that turn it on in a file with TLS.
-const PROTECTIONS: [(&str, &str, &str); 22] = [
+const PROTECTIONS: [(&str, &str, &str); 21] = [
     ("cert-file", "b", ""),
     ("auto-tls", "true", ""),
     ("listen-client-urls", "https://127.0.0.1:3", ""),
@@ -28,7 +28,6 @@ const PROTECTIONS: [(&str, &str, &str); 22] = [
     ("cipher-suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "tls-min-version: TLS1.3"),
     ("cors", "http://b:1", "cors: http://c:1"),
     ("host-whitelist", "b", "host-whitelist: c"),
-    ("auth-token", "jwt,sign-method=HS256", "auth-token: jwt,sign-method=HS512"),
     ("bcrypt-cost", "12", "bcrypt-cost: 13"),
     ("backup-url", "file:///b", "backup-url: file:///c"),
 ];
@@ -62,6 +61,7 @@ fn a_dropped_setting_that_asks_for_no_protection_causes_only_a_warning() {
         "--cors=*",
         "--tls-min-version=TLS1.2",
         "--auth-token=simple",
+        "--auth-token=jwt,sign-method=HS256",
         "--bcrypt-cost=4",
         "--auth-token-ttl=3600",
         "--listen-client-urls=http://127.0.0.1:1",
@@ -122,6 +122,8 @@ fn a_restriction_that_no_listener_would_enforce_is_refused() {
                  --listen-peer-urls=http://0.0.0.0:2";
     for (args, code) in [
         ("--trusted-ca-file=a", 1),
+        ("--client-cert-auth --auto-tls --listen-metrics-urls=https://127.0.0.1:3", 1),
+        ("--auto-tls --listen-metrics-urls=https://127.0.0.1:3", 0),
         ("--bcrypt-cost=32", 1),
         // A member uses these to connect to others, for example while a cluster switches to TLS.
         ("--trusted-ca-file=a --join=https://a:1", 0),
@@ -173,6 +175,18 @@ fn misplaced_and_misspelled_security_keys_are_refused() {
         ("peer-transport-security: {tls-min-version: TLS1.3}", "top-level key tls-min-version"),
         ("peer-transport-securty: {cert-file: a}", "would be ignored"),
         ("client-transport-security:\n\u{a0}\u{a0}client-cert-auth: true", "would be ignored"),
+        ("client-transport-security: {allowed_cn: [a]}", "allowed-cn in the block client-"),
+        ("client-transport-security: {allowed-cns: [a]}", "allowed-cn in the block client-"),
+        ("name: a\n---\nclient-transport-security: {allowed-cn: [a]}", "remove the `---`"),
+        ("allowed-cn: [a]", "allowed-cn in the block client-"),
+        ("client-cert-allowed-cn: a", "allowed-cn in the block client-"),
+        ("peer-allowed-cn: [a]", "allowed-cn in the block peer-"),
+        ("allowed-hostname: [a]", "allowed-hostname in the block client-"),
+        ("crl-file: a", "top-level key client-crl-file"),
+        ("backup-key: a", "top-level key backup-key-file"),
+        ("backup: {key-file: a}", "would be ignored"),
+        ("backup: {url: 'file:///b'}", "top-level key backup-url"),
+        ("auth-file: a", "top-level key initial-auth-file"),
         ("backup_url: file:///b", "top-level key backup-url"),
         ("client-clr-file: a", "top-level key client-crl-file"),
         ("initial_auth_file: a", "top-level key initial-auth-file"),
@@ -268,4 +282,41 @@ fn a_configuration_file_does_not_displace_drystones_own_security_settings() {
     let (text, code) = check("--config-file", "audit-log-path: b", &args, &[("ETCD_NAME", "a")]);
     let names = "ignored because of --config-file: ETCD_NAME, --client-cert-auth, --audit-log-path";
     assert!(code == 0 && text.contains(names), "{text}");
+}
+
+#[test]
+fn a_misplaced_list_of_client_names_is_ignored_if_the_file_has_one() {
+    let yaml = CLIENT_TLS.replace('}', ", allowed-cn: [a]}") + "allowed-cn: [a]\n";
+    let (text, code) = check("--config-file", &yaml, &[], &[]);
+    assert!(code == 0 && text.contains("ignored an unknown key"), "{text}");
+}
+
+#[test]
+fn a_limit_of_zero_in_the_file_does_not_displace_a_limit() {
+    for name in
+        ["drystone-connections-per-second-per-address", "drystone-max-connections-per-address"]
+    {
+        for (in_file, expected) in [(0, 1), (7, 0)] {
+            let flag = format!("--{name}=5");
+            let (text, code) = check("--config-file", &format!("{name}: {in_file}"), &[&flag], &[]);
+            assert_eq!(code, expected, "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_new_cluster_refuses_a_peer_ca_that_nothing_would_use() {
+    let own = "--name=a --peer-auto-tls --initial-advertise-peer-urls=http://a:2 --initial-cluster=a=http://a:2";
+    for (rest, is_accepted) in [
+        (" --peer-trusted-ca-file=a --listen-peer-urls=http://0.0.0.0:2", false),
+        (" --listen-peer-urls=http://0.0.0.0:2", true),
+        (" --peer-trusted-ca-file=a --listen-peer-urls=http://127.0.0.1:2", true),
+        (" --peer-trusted-ca-file=a --listen-peer-urls=http://0.0.0.0:2,https://0.0.0.0:3", true),
+        (",b=https://b:2 --peer-trusted-ca-file=a --listen-peer-urls=http://0.0.0.0:2", true),
+    ] {
+        let args = format!("{own}{rest}");
+        let parsed = drystone_config::parse(args.split(' ').map(String::from), []).unwrap();
+        let drystone_config::Parsed::Run { config, .. } = parsed else { panic!("{parsed:?}") };
+        assert_eq!(config.check_peer_ca_of_new_cluster().is_ok(), is_accepted, "{rest}");
+    }
 }
