@@ -24,7 +24,7 @@ struct Observed {
 }
 
 async fn observe(program: &Program) -> anyhow::Result<Vec<Observed>> {
-    let site = Site::start(program).await?;
+    let site = Site::start(program, false).await?;
     let mut all = Vec::new();
     for listener in site.listeners() {
         let Listener { name, has_grpc, .. } = *listener;
@@ -32,10 +32,16 @@ async fn observe(program: &Program) -> anyhow::Result<Vec<Observed>> {
         if has_grpc {
             cases.extend(grpc::observe(&site, listener).await?);
         }
-        cases.extend(boundaries::observe(&site, listener).await?);
         all.extend(cases.into_iter().map(|(case, text)| Observed { place: name, case, text }));
     }
     all.extend(signals::observe(site).await?);
+
+    let site = Site::start(program, true).await?;
+    for listener in site.listeners() {
+        let place = listener.name;
+        let cases = boundaries::observe(&site, listener).await?;
+        all.extend(cases.into_iter().map(|(case, text)| Observed { place, case, text }));
+    }
     Ok(all)
 }
 

@@ -94,6 +94,12 @@ const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         place: "gRPC proxy",
+        case: "a health watch",
+        ours: ALIGNED,
+        reason: "etcd's proxy does not serve the gRPC health service",
+    },
+    Difference {
+        place: "gRPC proxy",
         case: "a rejected Range request",
         ours: "grpc-status: \"11\"",
         reason: "etcd's proxy does not pass on the status code that the member returned",

@@ -50,7 +50,8 @@ pub(super) struct Site {
 }
 
 impl Site {
-    pub(super) async fn start(program: &Program) -> anyhow::Result<Self> {
+    /// With `has_web`, Drystone's members also serve gRPC-Web, which changes their CORS headers.
+    pub(super) async fn start(program: &Program, has_web: bool) -> anyhow::Result<Self> {
         let dir = tempfile::tempdir()?;
         let authority = Authority::new("raw");
         write(&dir.path().join("ca.crt"), authority.pem.as_bytes());
@@ -75,7 +76,7 @@ impl Site {
         let gateway = both(listener("gateway", Some("/livez")));
         let proxy = Listener { has_grpc: true, ..listener("gRPC proxy", Some("/proxy/metrics")) };
         let is_etcd = program.kind() == "etcd";
-        let web = if is_etcd { "" } else { "--drystone-grpc-web" };
+        let web = if has_web && !is_etcd { "--drystone-grpc-web" } else { "" };
         let member = |name: &str, peer: Listener, urls: String, more: String| {
             let peer = peer.url();
             format!(
