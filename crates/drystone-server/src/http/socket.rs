@@ -1,6 +1,6 @@
 //! The JSON gateway over WebSocket, which web pages use for streams. Each received message is a
-//! request in JSON, and each response is sent as one frame, whatever its size. etcd never sends
-//! fragments, and clients such as Vitastor parse each frame as one response.
+//! request in JSON, and each response is sent as one frame. etcd never sends fragments, and clients
+//! such as Vitastor parse each frame as one response. [`responses`] has the one exception.
 //!
 //! As in etcd it works on every path of the gateway. The token is the second of two subprotocols
 //! (`Bearer, TOKEN`) or the cookie `token`, since a page cannot set headers for WebSocket. Browsers
@@ -30,7 +30,7 @@ use http_body::Frame;
 use http_body_util::StreamBody;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use responses::responses;
+use responses::{TextFrame, frames};
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
@@ -168,7 +168,7 @@ async fn serve<C>(
         let Ok(answer) = gateway.oneshot(call(&asked, &memory, requests)).await;
         let body = counted_response(answer, memory.clone()).into_body();
         let pings = pings(bounds.ping_interval);
-        send_responses(responses(body, &memory), out, &texts, pings, &is_alive).await
+        send_responses(frames(body, &memory), out, &texts, pings, &is_alive).await
     };
     tokio::select! {
         () = read_messages(incoming, sender, &is_alive) => {}
@@ -234,18 +234,18 @@ async fn read_messages(
 
 /// Sends the responses, then closes the socket.
 async fn send_responses(
-    responses: impl Stream<Item = Vec<Bytes>>,
+    frames: impl Stream<Item = TextFrame>,
     mut out: impl Sink<Message, Error = Error> + Unpin,
     texts: &TextSender,
     mut pings: Option<Interval>,
     is_alive: &AtomicBool,
 ) -> Result<(), Error> {
-    let mut responses = pin!(responses);
+    let mut frames = pin!(frames);
     loop {
         let ping_due = OptionFuture::from(pings.as_mut().map(Interval::tick));
         tokio::select! {
-            response = responses.next() => match response {
-                Some(parts) => texts.send(parts, &mut out).await?,
+            frame = frames.next() => match frame {
+                Some(frame) => texts.send(frame, &mut out).await?,
                 None => return out.close().await,
             },
             Some(_) = ping_due => {

@@ -1,30 +1,55 @@
-//! Turns the gateway's body into whole responses, since a frame begins with its length.
+//! Turns the gateway's body into frames: one for each response.
 //!
 //! A stream has one piece for each response, which ends with a newline. A unary call has one response without a
-//! newline, in several pieces if it is long.
+//! newline, in several pieces if it is long. A frame begins with its length, so those pieces are collected first. If
+//! that would take memory from other clients, the response is sent in fragments instead. No client of etcd can depend
+//! on one frame there, because etcd does not serve lists over WebSocket.
 
 use crate::range::streamed::PAGE_BYTES;
 use bytes::Bytes;
 use drystone_limits::memory::Reservation;
-use futures::stream::{self, Stream, StreamExt as _};
+use futures::stream::{self, Stream};
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use tonic::Status;
 use tonic::body::Body;
 
-/// The parts of each response. If the call fails in the middle of a response, its error takes that response's place.
-pub(super) fn responses(body: Body, memory: &Reservation) -> impl Stream<Item = Vec<Bytes>> {
-    let responses = stream::try_unfold(body, move |mut body| async move {
-        let parts = next_response(&mut body, memory).await?;
-        Ok((!parts.is_empty()).then_some((parts, body)))
-    });
-    responses.map(|response: Result<_, Status>| {
-        response.unwrap_or_else(|status| vec![drystone_gateway::error_json(&status).into()])
+/// One response may collect this fraction of the memory for clients.
+const COLLECTED_SHARE: usize = 16;
+
+/// A response, or a fragment of one.
+pub(super) struct TextFrame {
+    pub(super) parts: Vec<Bytes>,
+    pub(super) is_first: bool,
+    pub(super) is_last: bool,
+}
+
+/// If the call fails in the middle of a response, its error takes that response's place. If fragments were sent
+/// already, the frames end without the last one, so the client discards them.
+pub(super) fn frames(body: Body, memory: &Reservation) -> impl Stream<Item = TextFrame> {
+    stream::unfold(Some((body, true)), move |state| async move {
+        let (mut body, is_first) = state?;
+        match next_frame(&mut body, memory, is_first).await {
+            Ok(frame) if frame.is_first && frame.parts.is_empty() => None,
+            Ok(frame) => {
+                let next = (body, frame.is_last);
+                Some((frame, Some(next)))
+            }
+            Err(status) if is_first => {
+                let parts = vec![drystone_gateway::error_json(&status).into()];
+                Some((TextFrame { parts, is_first, is_last: true }, None))
+            }
+            Err(_) => None,
+        }
     })
 }
 
-/// Returns no parts at the end of the body.
-async fn next_response(body: &mut Body, memory: &Reservation) -> Result<Vec<Bytes>, Status> {
+/// The frame has no parts at the end of the body.
+async fn next_frame(
+    body: &mut Body,
+    memory: &Reservation,
+    is_first: bool,
+) -> Result<TextFrame, Status> {
     let mut parts = Vec::new();
     let mut bytes = 0;
     while let Some(frame) = body.frame().await {
@@ -36,50 +61,54 @@ async fn next_response(body: &mut Body, memory: &Reservation) -> Result<Vec<Byte
             break;
         }
 
-        // While memory is short, the body continues only after its last piece was dropped.
         bytes += piece.len();
+        if !is_first || !may_collect(memory, bytes) {
+            parts.push(piece);
+            return Ok(TextFrame { parts, is_first, is_last: false });
+        }
+        // While memory is short, the body continues only after its last piece was dropped.
         parts.push(Bytes::copy_from_slice(&piece));
-        drop(piece);
-        reserve(memory, bytes).await?;
     }
-    Ok(parts)
+    Ok(TextFrame { parts, is_first, is_last: true })
 }
 
-/// Waits until the call may hold so many bytes of JSON, and the page that is being converted.
-async fn reserve(memory: &Reservation, bytes: usize) -> Result<(), Status> {
-    let bytes_max = memory.memory.limit() / 2;
-    if bytes > bytes_max {
-        return Err(Status::resource_exhausted(format!(
-            "the request was executed, but its response is larger than {bytes_max} bytes, which is \
-             this member's limit for a WebSocket response: request fewer keys at a time with \
-             `limit`, or use HTTP POST or gRPC"
-        )));
-    }
-    // The ledger counts a converted response twice, but only the JSON is kept here.
-    Ok(memory.expect(bytes / 2 + PAGE_BYTES).await?)
+/// Whether the call may hold so many bytes of JSON, besides the page that is being converted.
+fn may_collect(memory: &Reservation, bytes: usize) -> bool {
+    // The ledger counts a converted response twice, but only the JSON is kept here. So one page is already paid for.
+    bytes <= PAGE_BYTES
+        || (bytes <= memory.memory.limit() / COLLECTED_SHARE
+            && memory.try_expect(bytes / 2 + PAGE_BYTES))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use drystone_limits::memory::{Kind, Memory, counted_response};
+    use futures::StreamExt as _;
     use http_body::Frame;
     use http_body_util::StreamBody;
     use std::sync::Arc;
 
     const PIECE_BYTES: usize = 100_000;
 
-    /// The responses in a body with these pieces, while all memory is in use.
-    async fn at_the_limit(pieces: Vec<Result<Bytes, Status>>) -> Vec<Vec<u8>> {
-        let memory = Memory::of_member(Some(16 << 20));
-        let _others = memory.open("others").charge(Kind::Buffer).of(memory.limit() + 1);
-        assert!(memory.is_short());
+    /// The size of each frame of a body with these pieces, and whether it is the first and the last of a response.
+    async fn frames_of(
+        pieces: Vec<Result<Bytes, Status>>,
+        is_short: bool,
+    ) -> Vec<(usize, bool, bool)> {
+        let memory = Memory::of_member(Some(256 << 20));
+        let used = if is_short { memory.limit() + 1 } else { 0 };
+        let _others = memory.open("others").charge(Kind::Buffer).of(used);
+        assert_eq!(memory.is_short(), is_short);
 
         let call: Arc<Reservation> = memory.open("client");
-        let frames = stream::iter(pieces).map(|piece| piece.map(Frame::data));
-        let response = http::Response::new(Body::new(StreamBody::new(frames)));
+        let pieces = stream::iter(pieces).map(|piece| piece.map(Frame::data));
+        let response = http::Response::new(Body::new(StreamBody::new(pieces)));
         let body = counted_response(response, call.clone()).into_body();
-        responses(body, &call).map(|parts| parts.concat()).collect().await
+        frames(body, &call)
+            .map(|it| (it.parts.concat().len(), it.is_first, it.is_last))
+            .collect()
+            .await
     }
 
     fn long(pieces: usize) -> Vec<Result<Bytes, Status>> {
@@ -87,18 +116,28 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_line_is_a_response_and_a_long_response_is_joined() {
-        let lines = vec![Ok("one\n".into()), Ok("two\n".into())];
-        assert_eq!(at_the_limit(lines).await, [b"one", b"two"]);
-        assert!(at_the_limit(long(30)).await == [vec![b'x'; 30 * PIECE_BYTES]]);
+    async fn each_line_is_one_frame_and_so_is_a_response_in_pieces() {
+        let lines = vec![Ok("one\n".into()), Ok([&[b'x'; 9 << 20][..], b"\n"].concat().into())];
+        assert_eq!(frames_of(lines, true).await, [(3, true, true), (9 << 20, true, true)]);
+        assert_eq!(frames_of(long(10), true).await, [(10 * PIECE_BYTES, true, true)]);
+        assert_eq!(frames_of(long(60), false).await, [(60 * PIECE_BYTES, true, true)]);
     }
 
     #[tokio::test]
-    async fn an_error_replaces_a_response_that_fails_or_is_too_large() {
-        let failing = [long(2), vec![Err(Status::aborted("why"))]].concat();
-        assert_eq!(at_the_limit(failing).await, [br#"{"code":10,"message":"why"}"#]);
+    async fn a_response_that_is_too_large_to_collect_is_served_in_fragments() {
+        let frames = frames_of(long(600), false).await;
+        assert_eq!(frames.iter().map(|(bytes, ..)| bytes).sum::<usize>(), 600 * PIECE_BYTES);
+        for (n, (bytes, is_first, is_last)) in frames.iter().enumerate() {
+            assert!(*bytes < 8 << 20);
+            assert_eq!((*is_first, *is_last), (n == 0, n == frames.len() - 1));
+        }
+    }
 
-        let [refusal] = &at_the_limit(long(50)).await[..] else { panic!("not one response") };
-        assert!(refusal.starts_with(br#"{"code":8,"message":"the request was executed"#));
+    #[tokio::test]
+    async fn a_response_that_fails_never_looks_complete() {
+        let failing = |pieces| [long(pieces), vec![Err(Status::aborted("why"))]].concat();
+        let error = r#"{"code":10,"message":"why"}"#;
+        assert_eq!(frames_of(failing(2), true).await, [(error.len(), true, true)]);
+        assert!(frames_of(failing(600), false).await.iter().all(|(.., is_last)| !is_last));
     }
 }

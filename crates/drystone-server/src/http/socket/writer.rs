@@ -3,6 +3,7 @@
 //! The WebSocket library would copy each frame into a buffer that it never shrinks. So it writes only control frames,
 //! and this keeps them out of the middle of a text frame.
 
+use super::responses::TextFrame;
 use bytes::{Buf as _, Bytes};
 use futures::{Sink, SinkExt as _};
 use parking_lot::Mutex;
@@ -31,15 +32,15 @@ struct Outgoing {
 }
 
 impl TextSender {
-    /// Sends the parts as one frame. `socket` is the library's sink on top of the [`Writer`].
+    /// Sends a frame. `socket` is the library's sink on top of the [`Writer`].
     pub(super) async fn send(
         &self,
-        parts: Vec<Bytes>,
+        frame: TextFrame,
         socket: &mut (impl Sink<Message, Error = Error> + Unpin),
     ) -> Result<(), Error> {
         // The library may be in the middle of a control frame.
         socket.flush().await?;
-        self.begin_frame(parts)?;
+        self.begin_frame(frame)?;
         socket.flush().await
     }
 
@@ -48,7 +49,8 @@ impl TextSender {
         self.0.lock().is_closed = true;
     }
 
-    fn begin_frame(&self, parts: Vec<Bytes>) -> Result<(), Error> {
+    fn begin_frame(&self, frame: TextFrame) -> Result<(), Error> {
+        let TextFrame { parts, is_first, is_last } = frame;
         let mut outgoing = self.0.lock();
         if outgoing.is_closed {
             return Err(Error::ConnectionClosed);
@@ -56,7 +58,8 @@ impl TextSender {
 
         let length = parts.iter().map(|part| part.len() as u64).sum();
         let mut header = Vec::new();
-        FrameHeader { opcode: OpCode::Data(Data::Text), ..FrameHeader::default() }
+        let opcode = OpCode::Data(if is_first { Data::Text } else { Data::Continue });
+        FrameHeader { opcode, is_final: is_last, ..FrameHeader::default() }
             .format(length, &mut header)?;
         outgoing.unwritten = [header.into()].into_iter().chain(parts).collect();
         Ok(())
