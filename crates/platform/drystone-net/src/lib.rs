@@ -6,7 +6,8 @@
 //! # Invariants
 //! * Where there is glibc, it sends every DNS query, and nothing else reads `resolv.conf`.
 //! * A silent address delays the next one by 300 ms at most.
-//! * A lookup that never ends does not block later lookups of the same name.
+//! * A lookup that never ends does not block later lookups of the same name, as long as threads are left for repeats.
+//! * Repeats never take the last threads from other names.
 //! * The time that a lookup takes is not charged to any `timeout` around it.
 
 #![doc(hidden)]

@@ -20,9 +20,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 const LOOKUPS_MAX: usize = 256;
 /// Timeout for one lookup. A dead name server costs 5 s for each search domain.
 const LOOKUP_MAX: Duration = Duration::from_secs(60);
-/// The wait before a lookup is repeated. It doubles with each thread that is still working on the lookup. Such a thread
-/// may never end, so a constant wait would use up all threads in a long outage.
+/// The wait before a lookup is repeated. It doubles with each repeat.
 const REPEAT_DELAY: Duration = Duration::from_secs(5);
+/// The limit of that wait, while fewer than [`CROWDED_THREADS`] are running.
+const REPEAT_DELAY_MAX: Duration = Duration::from_secs(15);
+/// A thread may never end, so a limited wait would use up all threads in a long outage, and nothing could notice its end.
+const CROWDED_THREADS: usize = LOOKUPS_MAX / 2;
+/// Repeats leave the remaining threads to other names.
+const REPEAT_THREADS_MAX: usize = LOOKUPS_MAX - 32;
 /// How long [`Lookups::run_or_recall`] waits if it has an earlier result.
 const RECALL_DELAY: Duration = Duration::from_millis(250);
 
@@ -42,6 +47,8 @@ pub struct Lookups<K, V> {
 struct UnderWay<K, V> {
     /// Includes the threads whose question another thread has answered.
     threads: usize,
+    /// The name server that responded when another one hung. Lookups begin there, or each would lose a thread.
+    first_server: usize,
     questions: BTreeMap<K, Question<V>>,
 }
 
@@ -51,7 +58,9 @@ struct Question<V> {
     answer: Answer<V>,
     began: Instant,
     repeat_at: Instant,
+    delay: Duration,
     attempts: usize,
+    first_server: usize,
     /// The attempts that are still running.
     threads: u32,
 }
@@ -60,7 +69,8 @@ impl<K: Clone + Ord + Send + 'static, V: Clone + Send + Sync + 'static> Lookups<
     /// Remembers each result for `age_max`, or until a lookup of its key fails with an error that
     /// is not temporary.
     pub fn new(age_max: Duration, is_temporary: fn(&io::Error) -> bool) -> Arc<Self> {
-        let under_way = Mutex::new(UnderWay { threads: 0, questions: BTreeMap::new() });
+        let under_way =
+            Mutex::new(UnderWay { threads: 0, first_server: 0, questions: BTreeMap::new() });
         Arc::new(Self { age_max, is_temporary, under_way, known: Mutex::default() })
     }
 
@@ -115,22 +125,30 @@ impl<K: Clone + Ord + Send + 'static, V: Clone + Send + Sync + 'static> Lookups<
         ask: impl Fn(&K) -> io::Result<V> + Send + 'static,
     ) -> io::Result<(Answer<V>, Instant)> {
         let now = Instant::now();
-        let UnderWay { threads, questions } = &mut *self.under_way.lock();
+        let UnderWay { threads, first_server, questions } = &mut *self.under_way.lock();
         let question = questions.entry(key.clone()).or_insert_with(|| Question {
             answer: Answer::new(None),
             began: now,
             repeat_at: now,
+            delay: REPEAT_DELAY,
             attempts: 0,
+            first_server: *first_server,
             threads: 0,
         });
 
         if now >= question.repeat_at {
-            if *threads < LOOKUPS_MAX && self.spawn(key.clone(), question, ask).is_ok() {
+            let limit = if question.attempts == 0 { LOOKUPS_MAX } else { REPEAT_THREADS_MAX };
+            if *threads < limit && self.spawn(key.clone(), question, ask).is_ok() {
                 *threads += 1;
                 question.threads += 1;
                 question.attempts += 1;
             }
-            question.repeat_at = now + REPEAT_DELAY * (1 << question.threads.saturating_sub(1));
+
+            if *threads < CROWDED_THREADS {
+                question.delay = question.delay.min(REPEAT_DELAY_MAX);
+            }
+            question.repeat_at = now + question.delay;
+            question.delay *= 2;
         }
 
         if question.threads == 0 {
@@ -149,31 +167,37 @@ impl<K: Clone + Ord + Send + 'static, V: Clone + Send + Sync + 'static> Lookups<
     ) -> io::Result<()> {
         let lookups = self.clone();
         let answer = question.answer.clone();
-        let attempt = question.attempts;
+        let server = question.first_server + question.attempts;
         // A repeat asks another name server, which may deny a name that the slow one knows.
-        let may_fail = attempt == 0 || question.began.elapsed() >= LOOKUP_MAX;
+        let may_fail = question.attempts == 0 || question.began.elapsed() >= LOOKUP_MAX;
 
         let work = move || {
             #[cfg(all(target_os = "linux", target_env = "gnu"))]
-            crate::glibc::skip_servers_on_this_thread(attempt);
+            crate::glibc::skip_servers_on_this_thread(server);
             let found = catch_unwind(AssertUnwindSafe(|| ask(&key)))
                 .unwrap_or_else(|_| Err(io::Error::other("the DNS lookup was aborted")));
             let counts = found.is_ok() || may_fail;
-            lookups.end_attempt(key, &answer, counts.then_some(found));
+            lookups.end_attempt(key, server, &answer, counts.then_some(found));
         };
         std::thread::Builder::new().name("names".to_owned()).spawn(work).map(drop)
     }
 
-    fn end_attempt(&self, key: K, answer: &Answer<V>, found: Option<io::Result<V>>) {
-        let UnderWay { threads, questions } = &mut *self.under_way.lock();
+    fn end_attempt(&self, key: K, server: usize, answer: &Answer<V>, found: Option<io::Result<V>>) {
+        let UnderWay { threads, first_server, questions } = &mut *self.under_way.lock();
         *threads -= 1;
 
-        // If another attempt was faster, this result is outdated.
         let question = questions.get_mut(&key).filter(|it| it.answer.same_channel(answer));
-        let Some(question) = question else { return };
+        let Some(question) = question else {
+            // Another attempt was faster, so this result is outdated. This one did end, so the configured order is safe.
+            *first_server = 0;
+            return;
+        };
         question.threads -= 1;
 
         if let Some(found) = found {
+            if question.threads > 0 {
+                *first_server = server;
+            }
             questions.remove(&key);
             self.remember(key, &found);
             answer.send_replace(Some(found));

@@ -133,11 +133,18 @@ async fn a_repeat_answers_a_hung_lookup_whose_late_result_is_ignored() {
     assert_eq!(attempt_after(4, &lookups, |_| Ok(1), 1).await, None);
     assert_eq!(attempt_after(1, &lookups, |_| Ok(2), 1).await, Some(Ok(2)));
 
+    // While the first name server holds a thread, other questions avoid it.
+    let (other, ask) = silent();
+    lookups.join(&1, ask).unwrap();
+    assert_eq!(lookups.under_way.lock().questions[&1].first_server, 1);
+    drop(other);
+
     late.send(3).unwrap();
     while lookups.under_way.lock().threads > 0 {
         std::thread::yield_now();
     }
     assert_eq!(lookups.known.lock()[&0].1, 2);
+    assert_eq!(lookups.under_way.lock().first_server, 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -150,12 +157,24 @@ async fn a_repeat_cannot_deny_a_name_until_the_first_attempt_has_timed_out() {
     assert_eq!(attempt_after(55, &lookups, denied, 1).await, Some(Err(ErrorKind::NotFound)));
 }
 
+/// Regression: the recovery took as long again as the outage.
 #[tokio::test(start_paused = true)]
-async fn an_hour_without_a_response_leaves_most_threads_to_other_names() {
+async fn repeats_slow_down_only_when_half_of_the_threads_hang() {
     let lookups = lookups(Duration::MAX);
     let (_hung, ask) = silent();
-    for _ in 0..60 {
+    for minute in 0..120 {
         assert_eq!(lookups.run(0, ask.clone()).await.unwrap_err().kind(), ErrorKind::TimedOut);
+        let repeat_at = lookups.under_way.lock().questions[&0].repeat_at;
+        assert!(minute >= 30 || repeat_at <= Instant::now() + REPEAT_DELAY_MAX, "{minute}");
     }
-    assert_eq!(lookups.under_way.lock().threads, 10);
+    assert!(lookups.under_way.lock().threads < CROWDED_THREADS + 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeats_leave_threads_to_other_names() {
+    let lookups = lookups(Duration::MAX);
+    let (_hung, ask) = silent();
+    join_all((1..=100).map(|key| lookups.run(key, ask.clone()))).await;
+    assert_eq!(lookups.under_way.lock().threads, REPEAT_THREADS_MAX);
+    assert_eq!(attempt_after(0, &lookups, |_| Ok(1), REPEAT_THREADS_MAX).await, Some(Ok(1)));
 }
