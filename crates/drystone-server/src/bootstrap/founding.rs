@@ -135,7 +135,7 @@ async fn refuse_if_bootstrapped(config: &Config, callers: &[Caller]) -> anyhow::
         return refuse_if_archived(config, founding.cluster).await;
     }
 
-    let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
+    let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT).with_own_handshake_time();
     let answers = join_all(urls.iter().map(|url| fetch.members_and_token(url))).await;
     let is_own = |member: &&MemberInfo| {
         // A member that rejoined has another id than its first one, but the same URLs.

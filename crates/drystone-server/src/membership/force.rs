@@ -93,7 +93,7 @@ pub(crate) fn refuse_live_quorum(
 }
 
 fn fetch(config: &Config) -> anyhow::Result<Fetch> {
-    Ok(Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT))
+    Ok(Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT).with_own_handshake_time())
 }
 
 /// Fails if the flag is left over from an earlier recovery. After a power failure, this member may simply be the first

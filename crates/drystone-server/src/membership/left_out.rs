@@ -32,7 +32,7 @@ pub(crate) async fn call(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) {
 }
 
 async fn call_until_back(cluster: &Cluster, old: &Member, mut stop: watch::Receiver<bool>) {
-    let fetch = cluster.fetch.with_timeout(CALL_TIMEOUT);
+    let fetch = cluster.fetch.with_timeout(CALL_TIMEOUT).with_own_handshake_time();
     let urls = parse_urls(&old.peer_urls);
     while sleep_unless_stopped(INTERVAL, &mut stop).await {
         let members = cluster.members();

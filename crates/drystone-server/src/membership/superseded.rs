@@ -26,6 +26,7 @@ pub(crate) async fn watch(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>
 
 /// Returns whether the member has stopped serving clients.
 pub(crate) async fn stop_if_superseded(cluster: &Cluster) -> bool {
+    let fetch = cluster.fetch.with_timeout(ASK_TIMEOUT).with_own_handshake_time();
     for peer in cluster.members() {
         let Some(history) = cluster.histories.peers.get(peer.member_id()) else { continue };
         // Only a forced start changes the history ID of the same data.
@@ -36,7 +37,7 @@ pub(crate) async fn stop_if_superseded(cluster: &Cluster) -> bool {
 
         for url in cluster.fetch.working_first(parse_urls(&peer.peer_urls)).await {
             // A copy from before a forced recovery has another ID too, but never knew this member.
-            if cluster.fetch.with_timeout(ASK_TIMEOUT).has_removed(&url, cluster.member).await {
+            if fetch.has_removed(&url, cluster.member).await {
                 let recorded = cluster.layout.set_superseded(&url.to_string());
                 if let Err(error) = recorded.and_then(|()| cluster.layout.refuse_superseded()) {
                     cluster.lifecycle.supersede(&error);

@@ -36,11 +36,13 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 const PROBE_MAX: Duration = Duration::from_secs(2);
 
 /// Calls single members. Lease calls reuse connections, and wait for their turn if there are many;
-/// each other call opens its own. Every call ends within its timeout, except [`Fetch::hash_kv`].
+/// each other call opens its own. Every call ends within its timeout, except [`Fetch::hash_kv`] and
+/// those [with their own handshake time](Fetch::with_own_handshake_time).
 #[derive(Clone)]
 pub struct Fetch {
     dialer: Arc<dyn Dial>,
     timeout: Duration,
+    has_own_handshake_time: bool,
     tasks: TaskTracker,
     pools: Arc<Pools>,
     /// The headers of [`Fetch::sent_by`].
@@ -108,10 +110,18 @@ impl Fetch {
         Self {
             dialer,
             timeout,
+            has_own_handshake_time: false,
             tasks: TaskTracker::new(),
             pools: Arc::default(),
             sender: HeaderMap::new(),
         }
+    }
+
+    /// The same, but connecting and the request each get the timeout, and the TLS handshake between them has its own.
+    /// Use it where a short timeout must not mistake a slow handshake for an absent member.
+    #[must_use]
+    pub fn with_own_handshake_time(self) -> Self {
+        Self { has_own_handshake_time: true, ..self }
     }
 
     /// The same for a member with this history. Members with another one give
@@ -500,6 +510,9 @@ impl Fetch {
         url: &PeerUrl,
         outgoing: OutgoingRequest,
     ) -> Result<(Parts, Bytes), CallError> {
+        if self.has_own_handshake_time {
+            return self.send_in_steps(url, outgoing).await;
+        }
         self.in_time(self.send_without_timeout(url, outgoing)).await
     }
 
@@ -525,6 +538,19 @@ impl Fetch {
         outgoing: OutgoingRequest,
     ) -> BoxFuture<'a, Result<(Parts, Bytes), CallError>> {
         Box::pin(async move { exchange(&mut self.connect(url).await?, outgoing).await })
+    }
+
+    /// Times only the request, because connecting has its own limits. Boxed for the same reason.
+    #[inline(never)]
+    fn send_in_steps<'a>(
+        &'a self,
+        url: &'a PeerUrl,
+        outgoing: OutgoingRequest,
+    ) -> BoxFuture<'a, Result<(Parts, Bytes), CallError>> {
+        Box::pin(async move {
+            let mut connection = self.connect(url).await?;
+            self.in_time(exchange(&mut connection, outgoing)).await
+        })
     }
 
     async fn connect(&self, url: &PeerUrl) -> Result<Connection, CallError> {

@@ -11,6 +11,7 @@ mod large_packets;
 mod late_proposals;
 mod refusals;
 mod requests;
+mod slow_handshakes;
 mod snapshots;
 mod streams;
 mod urls;
