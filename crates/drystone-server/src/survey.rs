@@ -19,8 +19,7 @@ use drystone_machine::Member;
 use drystone_machine::command::Command;
 use drystone_peer::{CallError, Fetch, PeerUrl};
 use drystone_types::text::with_sources;
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
+use futures::future::join_all;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
@@ -92,30 +91,10 @@ impl Surveyor {
     }
 
     pub(crate) async fn survey(&self) -> pb::ClusterSurvey {
-        self.survey_until(|_| false).await
-    }
+        let before = self.cluster.members();
+        let responses = join_all(before.iter().map(|member| self.ask(member))).await;
+        let responses = BTreeMap::from_iter(before.iter().map(|it| it.id).zip(responses));
 
-    /// A survey that does not wait for the remaining members once it `is_enough`.
-    pub(crate) async fn survey_until(
-        &self,
-        is_enough: impl Fn(&pb::ClusterSurvey) -> bool,
-    ) -> pb::ClusterSurvey {
-        let ask = |member: Member| async move { (member.id, self.ask(&member).await) };
-        let mut pending = FuturesUnordered::from_iter(self.cluster.members().into_iter().map(ask));
-        let mut responses = BTreeMap::new();
-        loop {
-            responses.extend(pending.next().await);
-            let survey = self.assemble(&responses);
-            if pending.is_empty() || is_enough(&survey) {
-                return survey;
-            }
-        }
-    }
-
-    fn assemble(
-        &self,
-        responses: &BTreeMap<u64, Result<pb::Report, NoReport>>,
-    ) -> pb::ClusterSurvey {
         // This member's own report has brought it up to date, so its view is read afterwards.
         let view = self.cluster.view();
         let describe = |member: &Member| {

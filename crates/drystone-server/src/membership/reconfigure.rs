@@ -4,9 +4,7 @@ use crate::member::cluster::Cluster;
 use crate::member::inputs::Input;
 use crate::member::proposer::Proposer;
 use crate::membership::convert::member_of;
-use crate::survey::Surveyor;
 use drystone_access::{Authority, Caller};
-use drystone_admin::quorum::{can_remove, is_removal_proven_safe};
 use drystone_api::errors::EtcdError;
 use drystone_machine::{Change, Member, Membership, member_id};
 use drystone_member::NotReady;
@@ -22,8 +20,6 @@ const CONTACT_MIN: Duration = Duration::from_secs(5);
 /// How long to wait until a leader that is removed has transferred its leadership. It is removed in
 /// any case.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
-/// How long a removal waits for its test entry. Some clients give the whole request only a few seconds.
-const TEST_COMMIT_MAX: Duration = Duration::from_millis(500);
 /// Pause before a leader that did not answer is asked again.
 const FORWARD_PAUSE: Duration = Duration::from_millis(50);
 
@@ -66,35 +62,6 @@ impl Reconfigurer {
         let member = Member { id: id.0, peer_urls, is_learner, ..Member::default() };
         self.proposer.change_membership(authority, Change::Add(member.clone())).await?;
         Ok(member)
-    }
-
-    /// Refuses to remove a running voter that the others need, although they are connected to this member. etcd does not
-    /// notice a hung disk or a broken link between them, and no later change could undo the loss of quorum.
-    ///
-    /// # Errors
-    /// As [`Self::add_member`].
-    pub(crate) async fn check_removal(
-        &self,
-        surveyor: &Surveyor,
-        id: MemberId,
-    ) -> Result<(), EtcdError> {
-        let membership = self.cluster.membership();
-        let is_needless = !self.cluster.config.strict_reconfig_check
-            || !membership.conf_state().voters.contains(&id)
-            || contact(&self.cluster, id) == Contact::None;
-        if is_needless {
-            return Ok(());
-        }
-
-        // Without a quorum, etcd's error must not wait for the commit.
-        self.quorum_check(&membership).may_remove(id)?;
-        // A slow commit is no reason to refuse. The entry still shows a hung disk in the survey.
-        let _ = tokio::time::timeout(TEST_COMMIT_MAX, surveyor.commit_test_entry()).await;
-        let survey = surveyor.survey_until(|it| is_removal_proven_safe(it, id.0)).await;
-        can_remove(&survey, id.0).map_err(|reason| {
-            tracing::warn!(member = %id, reason, "refused to remove a member");
-            EtcdError::Unhealthy
-        })
     }
 
     /// Removes a member permanently. A leader transfers its leadership first.

@@ -5,7 +5,6 @@ use crate::member::reader::Reader;
 use crate::membership::reconfigure::Reconfigurer;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
-use crate::survey::Surveyor;
 use drystone_access::split;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -26,7 +25,6 @@ pub(crate) struct ClusterService {
     reader: Arc<Reader>,
     authorizer: Arc<Authorizer>,
     reconfigurer: Arc<Reconfigurer>,
-    surveyor: Arc<Surveyor>,
 }
 
 impl ClusterService {
@@ -36,7 +34,6 @@ impl ClusterService {
             reader: services.reader.clone(),
             authorizer: services.authorizer.clone(),
             reconfigurer: services.reconfigurer.clone(),
-            surveyor: services.surveyor.clone(),
         }
     }
 }
@@ -77,7 +74,6 @@ impl cluster_server::Cluster for ClusterService {
     ) -> Result<Response<MemberRemoveResponse>, Status> {
         let (caller, request) = split(request);
         let (request, authority) = self.authorizer.authorize_change(&caller, request).await?;
-        self.reconfigurer.check_removal(&self.surveyor, MemberId(request.id)).await?;
         self.reconfigurer.remove_member(&authority, MemberId(request.id)).await?;
         let mut members = self.cluster.members();
         // If this member was removed itself, it may never apply that.

@@ -10,11 +10,14 @@ use std::time::Duration;
 const CONNECTIONS_MAX: usize = 8;
 /// After a failed accept, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
+/// A proposal's own timeout grows with the election timeout, but the caller waits only 20 s for the commit and the survey.
+const COMMIT_MAX: Duration = Duration::from_secs(5);
 
 impl Surveyor {
     /// If no entry is committed, this member counts as behind, and so vouches for no other member's stop.
     pub(super) async fn survey_after_commit(&self) -> pb::ClusterSurvey {
-        let has_committed = self.commit_test_entry().await.is_ok();
+        let commit = tokio::time::timeout(COMMIT_MAX, self.commit_test_entry());
+        let has_committed = matches!(commit.await, Ok(Ok(())));
         let mut survey = self.survey().await;
         let own = survey.members.iter_mut().find(|it| it.id == self.cluster.member.0);
         if let Some(report) = own.and_then(|it| it.report.as_mut()) {

@@ -2,7 +2,7 @@
 
 use super::{READ_MAX, Surveyor};
 use crate::member::view::ThisMember;
-use drystone_admin::quorum::DROPS_LARGE_PACKETS;
+use drystone_admin::quorum::UNANSWERED_PROBES;
 use drystone_admin::survey::{WAITING_FOR_DISK, is_waiting_for_disk};
 use drystone_api::adminpb as pb;
 use drystone_config::{AutoCompaction, Config};
@@ -60,7 +60,7 @@ impl Surveyor {
         let narrow = narrow.unwrap_or_default();
         let links = report.details.iter_mut().flat_map(|it| &mut it.links);
         for link in links.filter(|link| narrow.contains(&MemberId(link.to))) {
-            link.error = DROPS_LARGE_PACKETS.to_owned();
+            link.error = UNANSWERED_PROBES.to_owned();
         }
         report
     }

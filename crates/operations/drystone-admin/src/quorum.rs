@@ -4,15 +4,15 @@
 //! then takes the survey. A member applies only entries that it has synced, so it is current only if its disk works.
 //! The entry lists the alarms, which changes nothing in etcd or in any release. Mere reports commit nothing.
 
-use crate::survey::{details, is_current, is_waiting_for_disk, label, problem, surveyor, voters};
+use crate::survey::{details, is_current, label, problem, surveyor, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 
 /// The error of a link whose probes get no response. It is a text, because a surveyor of an older release passes that on.
-pub const DROPS_LARGE_PACKETS: &str =
-    "probes that are larger than one packet get no response. Check the MTU on this path";
+pub const UNANSWERED_PROBES: &str = "probes get no response in time, because the path drops large \
+                                     packets (MTU) or the peer URL does not lead to the member";
 
-const SPLIT: &str = "the other voters cannot reach each other, so the cluster would lose quorum. \
-                     Check their peer URLs, DNS, and whether large packets pass between them";
+const SPLIT: &str = "the other voters cannot reach each other, or not in time, so the cluster could lose \
+                     quorum. Check their peer URLs, DNS, and whether large packets pass between them";
 
 pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
@@ -44,22 +44,6 @@ pub fn can_stop(survey: &ClusterSurvey, member: &Member) -> Result<(), String> {
         )),
         None => Ok(()),
     }
-}
-
-/// Whether the voters that remain are known to have a quorum, whatever the members without a report would say.
-pub fn is_removal_proven_safe(survey: &ClusterSurvey, id: u64) -> bool {
-    healthy_group(survey, id) >= majority(other_voters(survey, id).count())
-}
-
-/// Fails if the voters that remain are known to have no quorum. As in etcd, a member that is merely slow counts.
-pub fn can_remove(survey: &ClusterSurvey, id: u64) -> Result<(), String> {
-    let is_hung = |voter: &&Member| voter.report.as_ref().is_some_and(is_waiting_for_disk);
-    let (hung, working): (Vec<_>, Vec<_>) = other_voters(survey, id).partition(is_hung);
-    if largest_group(&working, calls) >= majority(hung.len() + working.len()) {
-        return Ok(());
-    }
-
-    Err(if hung.is_empty() { SPLIT.to_owned() } else { explain_problems(&hung) })
 }
 
 /// Succeeds if `needed` voters besides `member` are healthy and connected.
@@ -107,7 +91,7 @@ fn calls(from: &Member, to: &Member) -> Option<bool> {
     // One end's word is enough, because etcd and Drystone 0.5 send only small probes.
     let loses_probes = |from: &Member, to: &Member| {
         let mut links = details(from).into_iter().flat_map(|it| &it.links);
-        links.any(|link| link.to == to.id && link.error == DROPS_LARGE_PACKETS)
+        links.any(|link| link.to == to.id && link.error == UNANSWERED_PROBES)
     };
     if loses_probes(from, to) || loses_probes(to, from) {
         return Some(false);

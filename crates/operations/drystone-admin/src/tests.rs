@@ -1,7 +1,5 @@
 use crate::findings::{Check, Severity, findings};
-use crate::quorum::{
-    DROPS_LARGE_PACKETS, can_remove, can_stop, failures_tolerated, is_removal_proven_safe,
-};
+use crate::quorum::{UNANSWERED_PROBES, can_stop, failures_tolerated};
 use crate::recover::{Promise, best_survivor};
 use crate::restore::plan::Plan;
 use crate::revisions::{is_bounded_by_clock, limited_bump, revision_after_loss};
@@ -77,36 +75,19 @@ fn the_only_link_between_two_members_cannot_stop() {
     assert!(can_stop(&survey, &survey.members[0]).unwrap_err().contains("cannot reach each other"));
     assert_eq!(can_stop(&survey, &survey.members[1]), Ok(()));
     assert_eq!(failures_tolerated(&survey), 0);
-    assert!(can_remove(&survey, 1).unwrap_err().contains("cannot reach each other"));
-    assert_eq!(can_remove(&survey, 2), Ok(()));
 }
 
 #[test]
 fn a_link_does_not_count_if_either_end_loses_its_large_probes() {
-    for (error, counts) in [(DROPS_LARGE_PACKETS, false), ("connection refused", true)] {
+    for (error, counts) in [(UNANSWERED_PROBES, false), ("connection refused", true)] {
         let mut survey = cluster("hhh");
         details(&mut survey, 1).links =
             vec![Link { to: 3, error: error.into(), ..Link::default() }];
 
         assert_eq!(can_stop(&survey, &survey.members[0]).is_ok(), counts);
-        assert_eq!(can_remove(&survey, 1).is_ok(), counts);
         assert_eq!(failures_tolerated(&survey), usize::from(counts));
         assert_eq!(can_stop(&survey, &survey.members[1]), Ok(()));
     }
-}
-
-#[test]
-fn a_removal_is_refused_for_a_hung_disk_but_not_for_a_member_that_is_slow_to_report() {
-    for (states, is_proven) in [("hh", true), ("hhh", true), ("hhb", false), ("hhd", false)] {
-        let survey = cluster(states);
-        assert_eq!(is_removal_proven_safe(&survey, 1), is_proven, "{states}");
-        assert_eq!(can_remove(&survey, 1), Ok(()), "{states}");
-    }
-
-    let mut survey = cluster("hhb");
-    details(&mut survey, 2).wal_stalled_ms = 2_000;
-    assert!(can_remove(&survey, 1).unwrap_err().starts_with("m3 is waiting for its disk"));
-    assert_eq!(can_remove(&survey, 3), Ok(()));
 }
 
 #[test]

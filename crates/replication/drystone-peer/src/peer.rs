@@ -30,12 +30,6 @@ use tokio_util::task::TaskTracker;
 /// survive several silent URLs.
 pub(crate) const NEXT_URL_DELAY: Duration = Duration::from_millis(200);
 
-/// A message of this size fits into one packet on any path.
-const SMALL_BYTES_MAX: usize = 1_000;
-/// The lanes of POSTs: one for entries, and one for all other messages.
-const ENTRIES_LANE: usize = 0;
-const OTHERS_LANE: usize = 1;
-
 /// State shared by the tasks of a transport.
 pub(crate) struct Shared {
     pub(crate) config: Config,
@@ -247,31 +241,19 @@ impl Peer {
 
     /// Queues a message other than a snapshot on its channel. Never waits.
     pub(crate) fn send(&self, message: Message) {
-        // In the stream, a proposal that does not get through would block reads and small writes.
-        let may_block = message.kind == MessageKind::Propose
-            && self.prober.is_unanswered()
-            && message_bytes(&message) > SMALL_BYTES_MAX;
-
-        let queued = Queued { message, since: Instant::now() };
-        let is_queued =
-            if may_block { self.post(ENTRIES_LANE, queued) } else { self.queue(queued) };
-        if !is_queued {
-            self.lost(1);
-        }
-    }
-
-    /// Queues a message for its stream, or else for a POST; false if there is no room.
-    fn queue(&self, queued: Queued) -> bool {
-        let is_append = queued.message.kind == MessageKind::Append;
+        let is_append = message.kind == MessageKind::Append;
         let first = if is_append { StreamKind::MsgApp } else { StreamKind::Message };
-        let lane = if is_append { ENTRIES_LANE } else { OTHERS_LANE };
-        let mut outcome = self.stream(first).push(queued);
+        let lane = usize::from(!is_append);
+        let mut outcome = self.stream(first).push(Queued { message, since: Instant::now() });
         if is_append && let Err(Refused::Detached(message)) = outcome {
             outcome = self.stream(StreamKind::Message).push(message);
         }
-        match outcome {
+        let is_queued = match outcome {
             Err(Refused::Detached(message)) => self.post(lane, message),
             outcome => outcome.is_ok(),
+        };
+        if !is_queued {
+            self.lost(1);
         }
     }
 

@@ -90,7 +90,6 @@ fn each_command_that_gives_up_a_voter_tests_the_disks_of_an_idle_cluster() {
         ("ctl member can-stop --data-dir d2", "m3 is waiting for its disk"),
         (&format!("{at_hung_member} m2"), "m3 is waiting for its disk"),
         ("ctl member replace m2 --yes", "m3 is waiting for its disk"),
-        ("ctl member remove m2", "unhealthy cluster"),
     ] {
         let mut tracer = site.hang_disk(3);
         site.fails(command, refusal);

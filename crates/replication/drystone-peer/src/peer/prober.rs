@@ -39,7 +39,7 @@ const CLOCK_DIFFERENCE_WARN_NANOS: i64 = 1_000_000_000;
 enum Outcome {
     /// It began at this time.
     Passed(Instant),
-    /// The peer accepted the connection, but did not respond.
+    /// It got no response, or an earlier one got none and nothing has disproved that since.
     Unanswered,
     /// It says nothing about large packets, for example because the peer cannot be dialed.
     #[default]
@@ -69,11 +69,7 @@ impl Prober {
             Outcome::Pending => false,
         };
         let is_late = timeout(limit, last.wait_for(is_decided)).await.is_err();
-        is_late || self.is_unanswered()
-    }
-
-    pub(crate) fn is_unanswered(&self) -> bool {
-        matches!(*self.last.borrow(), Outcome::Unanswered)
+        is_late || matches!(*self.last.borrow(), Outcome::Unanswered)
     }
 
     fn sending(&self) {
@@ -108,7 +104,7 @@ pub(crate) async fn run(peer: Arc<Peer>) {
             }
             Err(error) => {
                 open = None;
-                let outcome = outcome_of(&error);
+                let outcome = outcome_of(&error, *peer.prober.last.borrow());
                 let error = crate::error::chain(&error);
                 if std::mem::take(&mut healthy) {
                     tracing::warn!(peer = %peer.id, error, "prober detected unhealthy status");
@@ -123,13 +119,18 @@ pub(crate) async fn run(peer: Arc<Peer>) {
     }
 }
 
-fn outcome_of(error: &CallError) -> Outcome {
-    match error {
-        CallError::ReadTimeout { .. } => Outcome::Unanswered,
-        // A TLS handshake has large packets too.
-        CallError::Dial { source, .. } if source.kind() == ErrorKind::TimedOut => {
-            Outcome::Unanswered
-        }
+fn outcome_of(error: &CallError, last: Outcome) -> Outcome {
+    let dial_error = match error {
+        CallError::Dial { source, .. } => Some(source.kind()),
+        _ => None,
+    };
+    match (error, dial_error, last) {
+        (_, Some(ErrorKind::ConnectionRefused), _) => Outcome::Inconclusive,
+        // A TLS handshake has large packets too. If the peer's timeout comes first, the same fault looks like a closed
+        // connection, so other errors do not clear it.
+        (CallError::ReadTimeout { .. }, _, _)
+        | (_, Some(ErrorKind::TimedOut), _)
+        | (_, _, Outcome::Unanswered) => Outcome::Unanswered,
         _ => Outcome::Inconclusive,
     }
 }
@@ -170,4 +171,29 @@ fn padding() -> HeaderMap {
 
 fn half_nanos(round_trip: Duration) -> i128 {
     i128::try_from(round_trip.as_nanos() / 2).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression: `tls handshake eof` made a link that drops large packets count again.
+    #[test]
+    fn only_a_refused_connection_clears_an_unanswered_link() {
+        let dial = |kind: ErrorKind| CallError::Dial { url: String::new(), source: kind.into() };
+        let after = Duration::ZERO;
+        for (error, sets, keeps) in [
+            (CallError::ReadTimeout { after }, true, true),
+            (dial(ErrorKind::TimedOut), true, true),
+            (dial(ErrorKind::UnexpectedEof), false, true),
+            (dial(ErrorKind::ConnectionReset), false, true),
+            (CallError::http("closed"), false, true),
+            (CallError::DialTimeout { url: String::new(), after }, false, true),
+            (dial(ErrorKind::ConnectionRefused), false, false),
+        ] {
+            let is_unanswered = |last| matches!(outcome_of(&error, last), Outcome::Unanswered);
+            assert_eq!(is_unanswered(Outcome::Passed(Instant::now())), sets, "{error:?}");
+            assert_eq!(is_unanswered(Outcome::Unanswered), keeps, "{error:?}");
+        }
+    }
 }

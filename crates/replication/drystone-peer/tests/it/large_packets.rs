@@ -2,8 +2,6 @@
 
 use crate::harness::*;
 use drystone_peer::{Config, PeerUrl};
-use drystone_raft::Message;
-use drystone_types::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -82,24 +80,6 @@ async fn both_ends_notice_at_once_that_one_direction_drops_large_packets() {
     };
     tokio::time::timeout(PATIENCE, recovery).await.unwrap();
     assert_eq!(a.transport.links()[0].failing_ms, 0);
-}
-
-/// Regression: each large write of a client blocked the follower's reads and small writes for five seconds.
-#[tokio::test]
-async fn a_large_proposal_that_is_dropped_blocks_no_other_message() {
-    let (a, b, drops) = linked_pair().await;
-    drops.store(true, Ordering::Relaxed);
-    assert_eq!(a.transport.find_narrow_links(PATIENCE).await, [B]);
-
-    let entries = vec![Entry { data: vec![1; 20_000].into(), ..Entry::default() }];
-    let large = Message { entries, ..proposal("") };
-    a.transport.send(vec![large.clone(), proposal("small")]);
-    eventually("the small proposal", || b.messages() == [proposal("small")]).await;
-
-    // A probe that has failed for another reason costs no write.
-    drops.store(false, Ordering::Relaxed);
-    a.transport.send(vec![large.clone()]);
-    eventually("the large proposal", || b.messages().contains(&large)).await;
 }
 
 /// A rolling restart asks right after a member has started.
