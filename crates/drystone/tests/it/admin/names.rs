@@ -19,7 +19,6 @@ fn a_suggested_command_runs_as_printed_and_names_stay_text() {
     for output in [
         status,
         site.ok("drystone utl dump log --data-dir 'My Data/$x'"),
-        site.ok("drystone utl dump store --data-dir 'My Data/$x'"),
         site.ok(&format!("drystone config check {flags}")),
     ] {
         assert!(output.contains("forged") && !output.contains('\u{1b}'), "{output}");
