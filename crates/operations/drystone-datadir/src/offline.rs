@@ -120,12 +120,13 @@ impl DataDir {
         self.unless_replaced(|| PinnedDir::open(&self.store_path()?))
     }
 
-    /// See [`remove_kept_files`](crate::etcd::remove_kept_files).
+    /// See [`remove_kept_files`](crate::etcd::remove_kept_files). The caller has written to the store, so
+    /// it must check with [`PinnedDir::refuse_moved`] that the directory is still the same.
     ///
     /// # Errors
     /// Those of the disk.
     pub fn remove_etcd_files(&self, membership: &Membership) -> anyhow::Result<Option<String>> {
-        self.unless_replaced(|| crate::etcd::remove_kept_files(&self.layout, membership))
+        crate::etcd::remove_kept_files(&self.layout, membership)
     }
 
     /// Runs `read`, and fails if it may have seen other data than the locked one.

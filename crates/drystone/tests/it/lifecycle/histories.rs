@@ -41,9 +41,9 @@ impl Site {
 
     pub(super) fn exported_keys(&self, dir: &str, flags: &[&str]) -> String {
         let (dir, file) = (self.text(dir), self.text("exported.db"));
+        let _ = std::fs::remove_file(&file);
         run(&[&["utl", "export", "--data-dir", &dir, &file], flags].concat()).unwrap();
         let status = run(&["utl", "snapshot", "status", &file, "-w", "fields"]).unwrap();
-        std::fs::remove_file(file).unwrap();
         status.lines().find_map(|line| line.strip_prefix("\"Keys\" : ")).unwrap().to_owned()
     }
 }
