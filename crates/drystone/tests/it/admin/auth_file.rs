@@ -51,7 +51,7 @@ fn restored_members_exit_and_the_advice_enables_authentication() {
 
     // The third member misses all of this, so its own data still calls for a refusal.
     (1..=2).for_each(|n| site.start(n, WITHOUT_FILE));
-    site.wait_for_voters(2);
+    site.eventually("first; ctl get k");
     let commands = Vec::from_iter(refusals[0].split('`').skip(1).step_by(2));
     assert_eq!(commands.len(), 3, "{commands:?}");
     site.ok(&format!(

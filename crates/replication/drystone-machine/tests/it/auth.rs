@@ -669,6 +669,8 @@ fn from_level_11_only_enabling_and_disabling_decide_whether_auth_was_disabled() 
             if step == raised_at {
                 super::settings::raise(&mut bench.machine, FeatureLevel::SAFE_DEFAULTS, &[])
                     .unwrap();
+                // The bench must count that entry too.
+                bench.entry(drystone_types::EntryKind::Normal, Vec::new());
                 expected = Some(bench.machine.auth().was_disabled());
             }
 
