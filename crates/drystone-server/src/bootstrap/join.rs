@@ -117,7 +117,13 @@ async fn matching_cluster(
     }
 
     // Scripts match etcd's error texts, so the advice is a line of its own.
-    if mismatch.is_some() {
+    if mismatch.is_some() && has_settings_dir {
+        tracing::error!(
+            "this member has no data, and the cluster has other members than its settings list. To \
+             bring it back into the cluster, run `drystone ctl member replace {}`, and start it again",
+            drystone_types::text::shell_word(&config.name)
+        );
+    } else if mismatch.is_some() {
         tracing::error!(
             "--initial-cluster must list exactly the members shown by `etcdctl member list`. If \
              this member is not in that list, run {}",

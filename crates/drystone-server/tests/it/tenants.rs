@@ -311,9 +311,9 @@ async fn a_compacted_prefix_hides_the_previous_pairs_of_its_own_keys_alone() {
         let written = root.kv().txn(root.ask(TxnRequest { success, ..Default::default() })).await;
         compacted = written.unwrap().into_inner().header.unwrap().revision;
     }
-    // A quota below the prefix's size compacts all its history.
+    // A quota that covers only the prefix's current keys compacts all its history.
     let tenant = Some(Tenant { name: "ada".into(), ..Default::default() });
-    root.change(Change::UpdateTenant(TenantSettings { tenant, quota_bytes: 1 })).await.unwrap();
+    root.change(Change::UpdateTenant(TenantSettings { tenant, quota_bytes: 100 })).await.unwrap();
 
     let first_response = async |key: &'static str, start_revision| {
         let from_key = WatchCreateRequest { key: key.into(), start_revision, ..all_keys() };

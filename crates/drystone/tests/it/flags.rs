@@ -229,6 +229,12 @@ fn good_values_are_taken_in_every_way_or_refused_with_a_reason() {
                 command(folder.path(), &["config", "check"], way, &settings).output().unwrap();
             let text = both(&output);
             let what = || format!("{} by {way:?}:\n{text}", row.name);
+            if way == Way::File && row.name == "settings-dir" {
+                // Ignoring it would drop the directory's security settings.
+                assert!(text.contains("a file cannot set --settings-dir"), "{}", what());
+                assert!(!output.status.success(), "{}", what());
+                continue;
+            }
             if way == Way::File && row.key == Key::None {
                 let dropped = "ignored an unknown key in the configuration file";
                 assert!(text.contains(&format!("{dropped} (key: {})", row.name)), "{}", what());

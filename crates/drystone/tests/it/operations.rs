@@ -130,7 +130,8 @@ fn members(rig: &mut Rig) {
         member_id = id,
         peer_urls = [format!("http://127.0.0.1:{}", crate::free_port())]
     );
-    rig.call("Replace", "member_add", "", &replace);
+    // It tests the members' disks with an entry that lists the alarms.
+    rig.call("Replace", "member_add", "Alarm", &replace);
     let id = rig.response::<adminpb::ReplaceResponse>().member_id;
     rig.call("MemberRemove", "member_remove", "", &pb::MemberRemoveRequest { id });
 }

@@ -77,9 +77,9 @@ fn settings_without_lists_need_one_restart() {
 async fn a_revoked_certificate_loses_its_open_connections_on_every_listener() {
     let mut site = Site::init(1);
     let host = site.host.clone();
-    site.ok(&format!("drystone init --password-client proxy --join m2={}", site.address(2)));
     site.start(1, &format!("--listen-metrics-urls https://{host}:1381"));
     site.wait_for_voters(1);
+    site.ok(&format!("drystone init --password-client proxy --join m2={}", site.address(2)));
     let _proxy = site.spawn("proxy", &format!(
         "as proxy; cd drystone-cluster/m1; exec drystone grpc-proxy start --listen-addr {host}:1382 \
          --endpoints {host}:1379 --cacert client-ca.crt --cert $ETCDCTL_CERT --key $ETCDCTL_KEY \

@@ -60,7 +60,12 @@ async fn an_idle_websocket_watcher_keeps_no_buffer_of_its_largest_event() {
     let watchers = Vec::from_iter((0..WATCHERS).map(|_| watcher(address)));
     let kv = cluster.client().with_timeout(PATIENCE).kv();
     kv.put(KEY, vec![7; usize::try_from(VALUE_BYTES).unwrap()]).await.unwrap();
-    assert!(watchers.iter().all(|socket| skip_response(socket) > VALUE_BYTES));
+    // All read at once, because together they exceed the memory limit, at which stalled streams are ended.
+    std::thread::scope(|scope| {
+        for socket in &watchers {
+            scope.spawn(move || assert!(skip_response(socket) > VALUE_BYTES));
+        }
+    });
 
     // The allocator returns freed memory after a delay.
     let deadline = Instant::now() + PATIENCE;
