@@ -304,26 +304,29 @@ async fn a_tenant_compacts_only_itself() {
 async fn a_compacted_prefix_hides_the_previous_pairs_of_its_own_keys_alone() {
     const KEYS: [&str; 3] = ["/before", "/tenants/ada/a", "after"];
     let Site { guarded, root, .. } = Site::start(&[], 1 << 20).await;
-    let mut compacted = 0;
-    for value in ["old", "new"] {
-        let puts = KEYS.map(|key| request_op::Request::RequestPut(put(key, value, 0)));
+
+    // The tenant's history exceeds its quota, so its prefix is compacted.
+    let value = "v".repeat(40_000);
+    let mut revisions = Vec::new();
+    for _ in 0..60 {
+        let puts = KEYS.map(|key| request_op::Request::RequestPut(put(key, &value, 0)));
         let success = puts.map(|put| RequestOp { request: Some(put) }).into();
         let written = root.kv().txn(root.ask(TxnRequest { success, ..Default::default() })).await;
-        compacted = written.unwrap().into_inner().header.unwrap().revision;
+        revisions.push(written.unwrap().into_inner().header.unwrap().revision);
     }
-    // A quota that covers only the prefix's current keys compacts all its history.
-    let tenant = Some(Tenant { name: "ada".into(), ..Default::default() });
-    root.change(Change::UpdateTenant(TenantSettings { tenant, quota_bytes: 100 })).await.unwrap();
 
     let first_response = async |key: &'static str, start_revision| {
         let from_key = WatchCreateRequest { key: key.into(), start_revision, ..all_keys() };
         let (_, mut responses) = root.create_watch(from_key).await.unwrap();
         responses.message().await.unwrap().unwrap()
     };
+    let compacted = first_response(KEYS[1], revisions[0]).await.compact_revision;
+    assert!(revisions[1..].contains(&compacted), "{compacted}");
     for (key, expected) in [(KEYS[0], &[true, false, true][..]), (KEYS[1], &[false, true])] {
         assert_eq!(first_response(key, compacted - 1).await.compact_revision, compacted);
         let events = first_response(key, compacted).await.events;
-        let has_previous = Vec::from_iter(events.iter().map(|event| event.prev_kv.is_some()));
+        let oldest = events.iter().filter(|it| it.kv.as_ref().unwrap().mod_revision == compacted);
+        let has_previous = Vec::from_iter(oldest.map(|event| event.prev_kv.is_some()));
         assert_eq!(has_previous, expected, "from {key}");
     }
     guarded.server.stop().await;
