@@ -125,7 +125,10 @@ async fn a_holder_that_is_cut_off_stops_its_command_before_the_lease_expires() {
 async fn the_command_does_not_outlive_the_lease_of_a_killed_or_suspended_holder() {
     // Only the second worker leaves the script's process group.
     let script = "trap '' TERM; . ./worker & timeout 600 sh -c \"trap '' TERM; . ./worker\"; wait";
-    for signal in [Signal::KILL, Signal::STOP] {
+    // Here, that worker has also lost its parent.
+    let orphan = "(timeout 600 sh -c \"trap '' TERM; sleep 2; . ./worker\" &); sleep 600";
+    for (signal, script) in [(Signal::KILL, script), (Signal::STOP, script), (Signal::KILL, orphan)]
+    {
         let site = Site::start(1).await;
         let (holder, waiter) = site.holder_and_waiter(&["--ttl=6"], script).await;
 

@@ -151,7 +151,8 @@ fn check_restrictions(values: &Values, config: &TlsConfig) -> Result<(), UsageEr
         {
             return Err(UsageError::config(format!(
                 "{restriction} would not protect the data, because no URL in --{} uses TLS. Listen \
-                 on an https URL, or remove the setting until you do",
+                 on an https URL, or remove the setting until you do. Without it, an https metrics \
+                 URL is open to anyone too",
                 lists[0]
             )));
         }

@@ -158,7 +158,7 @@ check_setup() {
 
 # Takes the server's flags.
 has_allowed_peer_names() {
-    [[ -n ${ETCD_PEER_CERT_ALLOWED_CN-}${ETCD_PEER_CERT_ALLOWED_HOSTNAME-} || $* == *-peer-cert-allowed-* ]]
+    [[ -n ${ETCD_PEER_CERT_ALLOWED_CN-}${ETCD_PEER_CERT_ALLOWED_HOSTNAME-} || $* =~ -peer-cert-allowed-(cn|hostname)[=\ ][^\ ] ]]
 }
 
 prepare() {

@@ -119,3 +119,19 @@ fn a_joined_member_gets_the_file_unless_the_operator_has_removed_it() {
     site.ok("sed -i /^initial-auth-file/d drystone-cluster/m?/drystone.yaml");
     site.ok(&format!("drystone init --join m3=127.0.0.3; if {}; then exit 1; fi", has_file(3)));
 }
+
+/// Regression: the new member enabled authentication, which locked out the cluster's clients.
+#[test]
+fn a_member_with_the_file_does_not_join_a_cluster_without_authentication() {
+    let mut site = Site::started(1, WITHOUT_FILE);
+    site.ok(&format!("drystone init --join m2={}", site.address(2)));
+    site.fails(
+        "timeout 60 drystone --settings-dir drystone-cluster/m2 --data-dir d2",
+        "Remove the initial-auth-file setting from this member",
+    );
+    assert_eq!(site.ok("first; ctl member list").lines().count(), 1);
+
+    site.start(2, WITHOUT_FILE);
+    site.wait_for_voters(2);
+    assert!(site.ok("ctl auth status").contains("Status: false"));
+}

@@ -76,6 +76,10 @@ impl Unknown {
     }
 }
 
+/// The keys with which a security block restricts who may connect.
+const PEER_RESTRICTIONS: [&str; 5] =
+    ["trusted-ca-file", "client-cert-auth", "allowed-cn", "allowed-hostname", "crl-file"];
+
 /// The flag that an ignored key, or a key below it, was meant for, if `values` leave its protection off.
 fn left_off(path: &str, node: &Node, values: &Values) -> Option<&'static Flag> {
     let text = match node {
@@ -85,7 +89,13 @@ fn left_off(path: &str, node: &Node, values: &Values) -> Option<&'static Flag> {
         Node::Number(text) | Node::Text(text) => text.clone(),
         Node::List(items) => super::texts(path, items.clone()).ok()?.join(","),
     };
-    intended(path).filter(|flag| is_left_off(flag, &text, values))
+
+    // A key that has lost its indentation may come from either block.
+    let may_be_for_peers =
+        PEER_RESTRICTIONS.contains(&path) && values.has_tls_url("listen-peer-urls");
+    let for_peers = may_be_for_peers.then(|| format!("peer-transport-security.{path}"));
+    let paths = [Some(path), for_peers.as_deref()].into_iter().flatten();
+    paths.filter_map(intended).find(|flag| is_left_off(flag, &text, values))
 }
 
 /// [`left_off`] for the keys of an ignored block or document.

@@ -154,6 +154,24 @@ fn a_misspelled_variable_for_one_of_drystones_own_protections_is_refused() {
 }
 
 #[test]
+fn a_key_that_has_slipped_out_of_the_peer_block_is_refused() {
+    let open_peers = "listen-peer-urls: https://127.0.0.1:2\n\
+                      peer-transport-security: {cert-file: a, key-file: a}\n";
+    for key in ["trusted-ca-file: a", "client-cert-auth: true"] {
+        let (text, code) =
+            check("--config-file", &format!("{CLIENT_TLS}{open_peers}{key}"), &[], &[]);
+        assert!(
+            code == 1 && text.contains("in the block peer-transport-security"),
+            "{key}: {text}"
+        );
+
+        let (text, code) =
+            check("--config-file", &format!("{CLIENT_TLS}{PEER_TLS}{key}"), &[], &[]);
+        assert_eq!(code, 0, "{key}: {text}");
+    }
+}
+
+#[test]
 fn a_template_counts_only_where_it_is_used() {
     let yaml = "x-tls: &tls {cert-file: a, key-file: b}\n\
                 peer-transport-security: {<<: *tls, key-file: c}";

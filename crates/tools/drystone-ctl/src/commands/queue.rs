@@ -39,7 +39,7 @@ pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let place = QueueEntry::new(&session.client, &name, ttl).await?;
     let lock = place.take(place.lease.lock(&name), &mut signals, LOCK_EXPIRED).await?;
     if !command.is_empty() {
-        return place.run(command, &lock, &mut signals).await;
+        return place.run(context, command, &lock, &mut signals).await;
     }
     place.show(context, &session, "lock lost on init").await?;
     place.hold(&mut signals, "session expired").await
@@ -229,6 +229,7 @@ impl QueueEntry {
     /// Runs a command under the lock, releases the lock, and returns the command's exit code.
     async fn run(
         &self,
+        context: &mut Context<'_>,
         words: Vec<Vec<u8>>,
         lock: &LockGuard,
         signals: &mut Signals,
@@ -241,8 +242,17 @@ impl QueueEntry {
             Ending::Finished(outcome) => {
                 // If the release takes long, the lease may expire after the command has ended, which is harmless.
                 let expires = self.lease.expires_at();
-                let was_taken_away = !self.leave().await? && Instant::now() < expires;
-                if was_taken_away { Err(command::taken_away()) } else { outcome }
+                match self.leave().await {
+                    Ok(false) if Instant::now() < expires => return Err(command::taken_away()),
+                    Ok(_) => {}
+                    // A failure here would make the caller run a successful command again.
+                    Err(failure) => context.err(format!(
+                        "Warning: the command has ended, but the lock stays held until its lease \
+                         expires, because it could not be released: {}",
+                        failure.message
+                    )),
+                }
+                outcome
             }
             Ending::Lost(failure) => self.give_up(failure).await,
         }

@@ -63,7 +63,7 @@ impl Job {
     pub(super) fn start(command: &mut Command, deadline: Instant) -> io::Result<Job> {
         children::prepare_to_reap()?;
         let mut groups = Groups::new()?;
-        let mut guard = Guard::start()?;
+        let mut guard = Guard::start(groups.clone())?;
 
         let command = Pid::from_raw(command.process_group(0).spawn()?.id().cast_signed());
         guard.kill_at(command, deadline.into_std());
@@ -151,7 +151,6 @@ impl Job {
 
     fn terminate(&mut self) {
         if self.grace_ends.is_none() {
-            self.groups.add_descendants(getpid(), None);
             self.forward(SIGTERM);
         }
     }
@@ -203,6 +202,8 @@ impl Job {
     }
 
     fn forward(&mut self, signal: Signal) {
+        self.groups.retain_living();
+        self.groups.add_descendants(getpid(), None);
         self.groups.send(signal);
         if ENDING_SIGNALS.contains(&signal) {
             self.is_interrupted = true;

@@ -10,23 +10,32 @@ use nix::unistd::Pid;
 /// Further groups are added as earlier ones become empty.
 const GROUPS_MAX: usize = 256;
 
+#[derive(Clone)]
 pub(super) struct Groups {
     known: [Option<Pid>; GROUPS_MAX],
+    /// Those of children that `lock` has inherited through `exec`.
+    foreign: [Option<Pid>; GROUPS_MAX],
     /// The session and the process group of `lock`, which the guard has left.
     session: Pid,
     own_group: Pid,
 }
 
 impl Groups {
-    /// Call in the process of `lock`.
+    /// Call in the process of `lock`, before it starts the command.
     pub(super) fn new() -> nix::Result<Groups> {
+        let none = [None; GROUPS_MAX];
         let session = nix::unistd::getsid(None)?;
-        Ok(Groups { known: [None; GROUPS_MAX], session, own_group: nix::unistd::getpgrp() })
+        let mut earlier =
+            Groups { known: none, foreign: none, session, own_group: nix::unistd::getpgrp() };
+        earlier.add_descendants(nix::unistd::getpid(), None);
+        Ok(Groups { known: none, foreign: earlier.known, ..earlier })
     }
 
     /// Returns whether the group was added.
     pub(super) fn add(&mut self, group: Pid) -> bool {
-        let is_new = group != self.own_group && !self.known.contains(&Some(group));
+        let is_new = group != self.own_group
+            && !self.known.contains(&Some(group))
+            && !self.foreign.contains(&Some(group));
         let free = self.known.iter_mut().find(|place| place.is_none());
         is_new && free.is_some_and(|place| place.replace(group).is_none())
     }

@@ -16,6 +16,9 @@ use super::groups::Groups;
 /// The time between SIGTERM and SIGKILL once `lock` has died. It lets `sudo` or `docker run` pass the signal on.
 const ORPHAN_GRACE: Duration = Duration::from_secs(1);
 
+/// The pause between searches for the job's process groups. Once `lock` has died, those of orphans cannot be found.
+const SEARCH_PAUSE: Duration = Duration::from_millis(100);
+
 /// Which group to kill, and when. The time counts from an instant that both processes know.
 #[derive(Clone, Copy)]
 struct Order {
@@ -54,12 +57,11 @@ pub(super) struct Guard {
 }
 
 impl Guard {
-    pub(super) fn start() -> io::Result<Guard> {
+    pub(super) fn start(mut groups: Groups) -> io::Result<Guard> {
         let (orders, mut received) = UnixStream::pair()?;
         orders.set_nonblocking(true)?;
         let started = Instant::now();
         let lock = getpid();
-        let mut groups = Groups::new()?;
 
         let work = || {
             // SAFETY: this is the child's copy of the descriptor, which it never uses or drops.
@@ -67,9 +69,10 @@ impl Guard {
             // SIGKILL and SIGSTOP cannot be blocked, and are often sent to a whole process group.
             let _ = setsid();
 
-            let order = last_order(&mut received, started);
+            let order =
+                last_order(&mut received, started, |order| find_groups(order, lock, &mut groups));
             if order.group != Order::NONE.group {
-                stop(Pid::from_raw(order.group), lock, &mut groups, order.time_left(started));
+                stop(order, lock, &mut groups, order.time_left(started));
             }
         };
         // SAFETY: `work` only makes system calls, and keeps its data on the stack.
@@ -95,35 +98,40 @@ impl Guard {
     }
 }
 
-/// Receives orders until a deadline passes or the connection closes.
-fn last_order(orders: &mut UnixStream, started: Instant) -> Order {
+/// Receives orders until a deadline passes or the connection closes. Calls `search` regularly meanwhile.
+fn last_order(orders: &mut UnixStream, started: Instant, mut search: impl FnMut(Order)) -> Order {
     let mut order = Order::NONE;
     loop {
-        let timeout = PollTimeout::try_from(order.time_left(started)).unwrap_or(PollTimeout::MAX);
+        let timeout = order.time_left(started).min(SEARCH_PAUSE);
+        let timeout = PollTimeout::try_from(timeout).unwrap_or(PollTimeout::ZERO);
         if poll(&mut [PollFd::new(orders.as_fd(), PollFlags::POLLIN)], timeout) == Ok(1) {
             let Ok(next) = Order::read(orders) else { return order };
             order = next;
         } else if order.time_left(started).is_zero() {
             return order;
+        } else if order.group != Order::NONE.group {
+            search(order);
         }
     }
 }
 
-fn stop(command: Pid, lock: Pid, groups: &mut Groups, time_left: Duration) {
-    let find_all = |groups: &mut Groups| {
-        groups.add_descendants(command, None);
-        // While `lock` lives, it has adopted the command's orphans.
-        if getppid() == lock {
-            groups.add_descendants(lock, None);
-        }
-    };
-
+fn find_groups(order: Order, lock: Pid, groups: &mut Groups) {
+    let command = Pid::from_raw(order.group);
     groups.add(command);
-    find_all(groups);
+    groups.add_descendants(command, None);
+    // While `lock` lives, it has adopted the command's orphans.
+    if getppid() == lock {
+        groups.add_descendants(lock, None);
+    }
+    groups.retain_living();
+}
+
+fn stop(order: Order, lock: Pid, groups: &mut Groups, time_left: Duration) {
+    find_groups(order, lock, groups);
     if !time_left.is_zero() {
         groups.send(Signal::SIGTERM);
         std::thread::sleep(ORPHAN_GRACE.min(time_left));
-        find_all(groups);
+        find_groups(order, lock, groups);
     }
     groups.send(Signal::SIGKILL);
 }
