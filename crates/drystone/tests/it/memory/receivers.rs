@@ -115,18 +115,7 @@ impl Receiver {
                 post(path, "application/grpc-web-text", base64(&message).as_bytes())
             }
             Encoding::Json => post(json_path, "application/json", json.as_bytes()),
-            Encoding::WebSocket => {
-                let head = format!(
-                    "GET {json_path} HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\n\
-                     Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a\r\n\
-                     Cookie: token={token}\r\n\r\n"
-                );
-                // A text frame with a mask of zeros.
-                let start = [0x81, 0x80 | u8::try_from(json.len()).unwrap(), 0, 0, 0, 0];
-                let mut socket = flood::http1(address, &head, &start);
-                socket.write_all(json.as_bytes()).unwrap();
-                socket
-            }
+            Encoding::WebSocket => web_socket(address, json_path, token, json),
         };
 
         if is_http2 && pace != Pace::Stalled {
@@ -144,6 +133,19 @@ impl Receiver {
     }
 }
 
-fn base64(bytes: &[u8]) -> String {
+/// Opens a WebSocket, and sends one short request.
+pub(super) fn web_socket(address: &str, path: &str, token: &str, json: &str) -> TcpStream {
+    let head = format!(
+        "GET {path} HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a\r\nCookie: token={token}\r\n\r\n"
+    );
+    // A text frame with a mask of zeros.
+    let start = [0x81, 0x80 | u8::try_from(json.len()).unwrap(), 0, 0, 0, 0];
+    let mut socket = flood::http1(address, &head, &start);
+    socket.write_all(json.as_bytes()).unwrap();
+    socket
+}
+
+pub(super) fn base64(bytes: &[u8]) -> String {
     base64::Engine::encode(&base64::engine::general_purpose::STANDARD, bytes)
 }

@@ -1,6 +1,6 @@
 //! WebSockets, where each response is one frame and so is in memory as a whole.
 
-use super::receivers::{Asks, Encoding, KEY, Pace, Receiver};
+use super::receivers::{base64, web_socket};
 use drystone_cluster::process::{anonymous_bytes, raise_descriptors};
 use drystone_cluster::{Cluster, Launch};
 use std::io::{self, Read as _};
@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 const WATCHERS: u64 = 1_000;
+const GROUP_SIZE: u64 = 100;
 const WATCHER_BYTES_MAX: u64 = 64 << 10;
 const VALUE_BYTES: u64 = 1_000_000;
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -31,9 +32,9 @@ fn skip_response(mut socket: &TcpStream) -> u64 {
     io::copy(&mut socket.take(length), &mut io::sink()).unwrap()
 }
 
-fn watcher(address: &str) -> TcpStream {
-    let Receiver { socket, .. } =
-        Receiver::open(address, "", (Encoding::WebSocket, Asks::Watch, Pace::Gone));
+fn watcher(address: &str, key: &str) -> TcpStream {
+    let request = format!(r#"{{"create_request":{{"key":"{}"}}}}"#, base64(key.as_bytes()));
+    let socket = web_socket(address, "/v3/watch", "", &request);
     socket.set_nonblocking(false).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     skip_response(&socket);
@@ -57,15 +58,16 @@ async fn an_idle_websocket_watcher_keeps_no_buffer_of_its_largest_event() {
     let usage = || [anonymous_bytes(member.pid().unwrap()).unwrap(), counted_bytes(address)];
     let before = usage();
 
-    let watchers = Vec::from_iter((0..WATCHERS).map(|_| watcher(address)));
+    // In groups, because all events at once would exceed the memory limit, at which streams are ended.
     let kv = cluster.client().with_timeout(PATIENCE).kv();
-    kv.put(KEY, vec![7; usize::try_from(VALUE_BYTES).unwrap()]).await.unwrap();
-    // All read at once, because together they exceed the memory limit, at which stalled streams are ended.
-    std::thread::scope(|scope| {
-        for socket in &watchers {
-            scope.spawn(move || assert!(skip_response(socket) > VALUE_BYTES));
-        }
-    });
+    let mut watchers = Vec::new();
+    for group in 0..WATCHERS / GROUP_SIZE {
+        let key = format!("key{group}");
+        let sockets = Vec::from_iter((0..GROUP_SIZE).map(|_| watcher(address, &key)));
+        kv.put(&key, vec![7; usize::try_from(VALUE_BYTES).unwrap()]).await.unwrap();
+        assert!(sockets.iter().all(|socket| skip_response(socket) > VALUE_BYTES));
+        watchers.extend(sockets);
+    }
 
     // The allocator returns freed memory after a delay.
     let deadline = Instant::now() + PATIENCE;
