@@ -121,7 +121,7 @@ pub(super) fn advise_on_damage(error: StartError, config: &Config, layout: &Layo
     let wal_flag = config.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", shell_path(dir)));
     let export = format!(
         ", or save the store and the intact WAL entries with \
-         `drystone utl export --allow-incomplete --data-dir {}{} FILE` and restore from that file",
+         `drystone utl export --data-dir {}{} FILE` and restore from that file",
         shell_path(&config.data_dir),
         wal_flag.unwrap_or_default()
     );

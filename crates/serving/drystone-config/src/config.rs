@@ -2,6 +2,8 @@
 
 use super::{Bootstrap, Feature, LogFormat, LogOutput, LogRotation, TlsConfig, Tracing};
 use crate::backup::Backup;
+use crate::tls::is_exposed_without_tls;
+use crate::{UsageError, is_secure};
 use drystone_types::Quota;
 use drystone_types::auth::TokenSpec;
 use std::path::PathBuf;
@@ -198,6 +200,26 @@ pub struct Config {
 }
 
 impl Config {
+    /// Checks the settings of a member that is about to bootstrap a cluster. In an existing cluster that moves
+    /// to TLS, a member needs the peer CA before it listens on an https URL, to verify those that already do.
+    ///
+    /// # Errors
+    /// The peer CA would neither restrict a listener nor verify another member.
+    pub fn check_peer_ca_of_new_cluster(&self) -> Result<(), UsageError> {
+        let dials_tls =
+            self.initial_cluster.iter().flat_map(|(_, urls)| urls).any(|url| is_secure(url));
+        if self.tls.peer.trusted_ca.is_some()
+            && !dials_tls
+            && is_exposed_without_tls(&self.listen_peer_urls)
+        {
+            return Err(UsageError::config(
+                "--peer-trusted-ca-file would not protect the data, because no peer URL of the new \
+                 cluster uses TLS. Use https peer URLs, or remove the setting until you do",
+            ));
+        }
+        Ok(())
+    }
+
     /// Timeout of a request: five seconds and two election timeouts, as in etcd.
     #[must_use]
     pub fn request_timeout(&self) -> Duration {

@@ -2,7 +2,7 @@
 
 use super::file::CLIENT_ALLOWED_CN;
 use super::values::Values;
-use super::{Config, UsageError, is_secure};
+use super::{UsageError, is_secure};
 use drystone_tls::{Error, Pair, Settings};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -169,29 +169,7 @@ fn check_restrictions(values: &Values, config: &TlsConfig) -> Result<(), UsageEr
     Ok(())
 }
 
-impl Config {
-    /// Checks the settings of a member that is about to bootstrap a cluster. In an existing cluster that moves
-    /// to TLS, a member needs the peer CA before it listens on an https URL, to verify those that already do.
-    ///
-    /// # Errors
-    /// The peer CA would neither restrict a listener nor verify another member.
-    pub fn check_peer_ca_of_new_cluster(&self) -> Result<(), UsageError> {
-        let dials_tls =
-            self.initial_cluster.iter().flat_map(|(_, urls)| urls).any(|url| is_secure(url));
-        if self.tls.peer.trusted_ca.is_some()
-            && !dials_tls
-            && is_exposed_without_tls(&self.listen_peer_urls)
-        {
-            return Err(UsageError::config(
-                "--peer-trusted-ca-file would not protect the data, because no peer URL of the new \
-                 cluster uses TLS. Use https peer URLs, or remove the setting until you do",
-            ));
-        }
-        Ok(())
-    }
-}
-
-fn is_exposed_without_tls(urls: &[String]) -> bool {
+pub(crate) fn is_exposed_without_tls(urls: &[String]) -> bool {
     !urls.iter().any(|url| is_secure(url)) && !urls.iter().all(|url| is_local(url))
 }
 

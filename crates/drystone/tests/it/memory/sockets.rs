@@ -41,7 +41,7 @@ fn watcher(address: &str, key: &str) -> TcpStream {
     socket
 }
 
-fn counted_bytes(address: &str) -> u64 {
+fn counted_bytes(address: &str) -> f64 {
     let url = format!("http://{address}/metrics");
     let metrics = crate::stdout_of(Command::new("curl").args(["-sS", "--noproxy", "*", &url]));
     let value = metrics.lines().find_map(|line| line.strip_prefix("drystone_client_bytes "));
@@ -55,7 +55,7 @@ async fn an_idle_websocket_watcher_keeps_no_buffer_of_its_largest_event() {
     let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
     let member = &cluster.members()[0];
     let address = member.client_address();
-    let usage = || [anonymous_bytes(member.pid().unwrap()).unwrap(), counted_bytes(address)];
+    let usage = || [anonymous_bytes(member.pid().unwrap()).unwrap() as f64, counted_bytes(address)];
     let before = usage();
 
     // In groups, because all events at once would exceed the memory limit, at which streams are ended.
@@ -73,9 +73,9 @@ async fn an_idle_websocket_watcher_keeps_no_buffer_of_its_largest_event() {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let now = usage();
-        let [held, counted] = [0, 1].map(|it| now[it].saturating_sub(before[it]) / WATCHERS);
-        let figures = format!("each watcher holds {held} bytes, and counts as {counted}");
-        if held.max(counted) < WATCHER_BYTES_MAX {
+        let [held, counted] = [0, 1].map(|it| (now[it] - before[it]) / WATCHERS as f64);
+        let figures = format!("each watcher holds {held:.0} bytes, and counts as {counted:.0}");
+        if held.max(counted) < WATCHER_BYTES_MAX as f64 {
             return eprintln!("{figures}");
         }
         assert!(Instant::now() < deadline, "{figures}");
