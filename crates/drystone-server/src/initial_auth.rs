@@ -50,15 +50,32 @@ fn is_pending(auth: &Auth) -> bool {
         || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
 }
 
+/// The `--initial-auth-file` of a member.
+pub(crate) struct AuthFile {
+    pub(crate) path: String,
+    /// Whether the member has `--join`. It then never begins to apply the file.
+    pub(crate) has_joined: bool,
+}
+
 /// Returns once clients may be served: authentication is on, or an operator has turned it off. Otherwise returns why
 /// they may not. The member must have caught up, because its own data may be from before `auth enable`.
 pub(crate) async fn ensure(
     proposer: &Proposer,
     passwords: &Passwords,
-    path: &str,
+    file: &AuthFile,
 ) -> Result<(), String> {
+    let path = &file.path;
+    // The cluster that a member has joined may have clients that depend on running without authentication.
+    let applies =
+        |auth: &Auth| is_pending(auth) && (!file.has_joined || auth.user(SETUP_USER).is_some());
+
+    // After an offline restore, the members that bootstrapped the cluster are about to begin.
+    if file.has_joined && is_pending(&proposer.cluster.auth()) {
+        tokio::time::sleep(2 * proposer.cluster.config.election_timeout()).await;
+    }
+
     let mut logged = String::new();
-    while is_pending(&proposer.cluster.auth()) {
+    while applies(&proposer.cluster.auth()) {
         let Err(error) = apply(proposer, passwords, path).await else { continue };
 
         let reason = format!("{error:#}");
@@ -94,8 +111,8 @@ fn refusal(auth: &Auth, path: &str) -> String {
     };
     format!(
         "refusing to serve clients without authentication: it is off, and --initial-auth-file \
-         {path} does not apply because the cluster has already had users or roles. To enable \
-         authentication, block your clients, start the members without the initial-auth-file \
+         {path} does not apply because the cluster has already had users or roles, or because \
+         this member has joined it later. To enable authentication, block your clients, start the members without the initial-auth-file \
          setting, and run {steps}`drystone ctl auth enable`. To run without authentication, just \
          remove that setting"
     )

@@ -225,7 +225,10 @@ impl Server {
             clients,
             admission,
             recheck,
-            extra.initial_auth_file.clone(),
+            extra.initial_auth_file.clone().map(|path| crate::initial_auth::AuthFile {
+                path,
+                has_joined: extra.join.is_some(),
+            }),
             stop,
         );
         server.client_task = Some(tokio::spawn(serving));

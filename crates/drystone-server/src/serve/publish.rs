@@ -29,7 +29,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     mut listeners: Vec<Listener<A>>,
     admission: Arc<Admission>,
     recheck: Option<Recheck>,
-    initial_auth_file: Option<String>,
+    initial_auth_file: Option<initial_auth::AuthFile>,
     mut stop: watch::Receiver<bool>,
 ) {
     let prepared = async {
@@ -42,9 +42,9 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
             recheck.run(&services.reader).await;
         }
         crate::membership::version::decided(&services.proposer).await;
-        if let Some(path) = &initial_auth_file
+        if let Some(file) = &initial_auth_file
             && let Err(reason) =
-                initial_auth::ensure(&services.proposer, &services.authorizer.passwords, path).await
+                initial_auth::ensure(&services.proposer, &services.authorizer.passwords, file).await
         {
             services.cluster.lifecycle.refuse_clients(reason);
             return true;

@@ -93,7 +93,7 @@ pub use gates::Feature;
 pub use help::{ETCD_VERSION, arch};
 #[doc(hidden)]
 pub use join::JoinConfig;
-pub use listeners::{ClientTls, Listeners, certificates, is_secure};
+pub use listeners::{ClientTls, Listeners, certificates};
 pub use log::{LogFormat, LogOutput, LogRotation};
 pub use members::{MembersError, check_members, check_unique_urls, format_members, own_urls};
 #[doc(hidden)]
@@ -110,5 +110,5 @@ pub use secrets::{is_secret, without_secrets};
 pub use settings::{Extra, Settings};
 pub use spans::Tracing;
 pub use tls::TlsConfig;
-pub use urls::{bind_address, check_urls, parse_urls, split_host_port};
+pub use urls::{bind_address, check_urls, is_secure, parse_urls, split_host_port};
 pub use usage::{UsageError, write_text};

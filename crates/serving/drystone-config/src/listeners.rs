@@ -1,6 +1,7 @@
 //! The certificates that a configuration names for its listeners.
 
 use crate::config::Config;
+use crate::urls::is_secure;
 use anyhow::Context as _;
 use drystone_tls::{Acceptor, Expiry, Settings};
 use std::time::SystemTime;
@@ -80,10 +81,4 @@ pub fn certificates(config: &Config) -> anyhow::Result<Vec<(String, SystemTime)>
         (format!("{side} {}", expiry.of.replace('_', " ")), expiry.at)
     };
     Ok(expiries.map(named).collect())
-}
-
-/// Whether a URL uses TLS.
-#[must_use]
-pub fn is_secure(url: &str) -> bool {
-    url.starts_with("https:") || url.starts_with("unixs:")
 }

@@ -127,6 +127,12 @@ pub fn bind_address(url: &str) -> Result<SocketAddr, String> {
     Err(format!("expected IP in URL for binding ({url})"))
 }
 
+/// Whether a URL uses TLS.
+#[must_use]
+pub fn is_secure(url: &str) -> bool {
+    url.starts_with("https:") || url.starts_with("unixs:")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

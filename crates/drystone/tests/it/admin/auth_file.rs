@@ -135,3 +135,20 @@ fn a_member_with_the_file_does_not_join_a_cluster_without_authentication() {
     site.wait_for_voters(2);
     assert!(site.ok("ctl auth status").contains("Status: false"));
 }
+
+/// The same rule holds at every startup, and so also for a member that replaces another.
+#[test]
+fn a_member_that_has_joined_never_turns_authentication_on() {
+    let mut site = Site::started(1, WITHOUT_FILE);
+    site.ok(&format!("drystone init --join m2={}", site.address(2)));
+    site.start(2, WITHOUT_FILE);
+    site.wait_for_voters(2);
+
+    site.kill(2);
+    site.start(2, "");
+    assert!(site.auth_refusal(2).contains("has joined it later"));
+
+    site.start(2, WITHOUT_FILE);
+    site.wait_for_voters(2);
+    assert!(site.ok("ctl auth status").contains("Status: false"));
+}

@@ -202,6 +202,16 @@ impl Job {
     }
 
     fn forward(&mut self, signal: Signal) {
+        // These often ask a supervisor to reload, and would kill the workers that it keeps in other groups.
+        if matches!(signal, SIGHUP | SIGUSR1 | SIGUSR2 | SIGWINCH) && self.status.is_none() {
+            let _ = killpg(self.command, signal);
+            if signal == SIGHUP {
+                self.is_interrupted = true;
+                let _ = killpg(self.command, SIGCONT);
+            }
+            return;
+        }
+
         self.groups.retain_living();
         self.groups.add_descendants(getpid(), None);
         self.groups.send(signal);
