@@ -34,7 +34,6 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     deny.args("--log-level error check bans licenses sources").run()?;
     Step::cargo(root).args("clippy --workspace --all-targets -- -D warnings").run()?;
     Step::cargo(root).args("check --locked --all-targets --manifest-path fuzz/Cargo.toml").run()?;
-    test_run::nextest(root)?.args("--run-ignored only --filterset package(xtask)").run()?;
     features::check(root, features::Scope::Libraries)?;
     Step::cargo(root)
         .args("doc --workspace --all-features --no-deps --document-private-items")

@@ -81,7 +81,7 @@ fn browser_and_doc_tests(root: &Path) -> anyhow::Result<()> {
 
 /// Always the whole workspace: another selection of packages has other features of the crates that they
 /// share, and compiles them again. Benches and examples have no tests: clippy compiles them.
-pub(crate) fn nextest(root: &Path) -> anyhow::Result<Step> {
+fn nextest(root: &Path) -> anyhow::Result<Step> {
     let program = tools::ensure(root, tools::NEXTEST)?;
     Ok(Step::like_cargo(root, &program).args("nextest run --workspace --tests"))
 }
