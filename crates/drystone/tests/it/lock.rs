@@ -227,6 +227,30 @@ async fn a_command_that_fails_leaves_no_worker_beside_the_next_holder() {
     site.assert_no_overlap(waiter);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_killed_guard_ends_the_command() {
+    let site = Site::start(1).await;
+    let script = "echo $PPID > guard; timeout 600 sh worker; true";
+    let (holder, waiter) = site.holder_and_waiter(&["--ttl=60"], script).await;
+
+    stdout_of(site.command("kill").args(["-KILL", site.read("guard").trim()]));
+    assert_fails(holder, 1, "lock-guard, was killed");
+    site.assert_no_overlap(waiter);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_fails_spares_the_children_that_lock_has_inherited() {
+    let site = Site::start(1).await;
+    let script = "(until [ -e started ]; do sleep 0.05; done; timeout 600 sh worker) >&- 2>&- &
+        exec drystone ctl lock job -- sh -c 'touch started; until [ -e work ]; do sleep 0.05; done; exit 3'";
+    let log = site.dir.path().join("log");
+    let mut holder = Process::start(site.command("sh").args(["-c", script]), &log).unwrap();
+    assert_eq!(holder.wait_for_end().code(), Some(3));
+
+    fs::write(site.dir.path().join("work"), "").unwrap();
+    site.wait_for("work", "first");
+}
+
 /// An interactive shell on a terminal of its own.
 struct Terminal(Child);
 
@@ -307,4 +331,52 @@ async fn a_pager_gets_the_terminal_back_and_a_background_job_can_be_killed() {
     site.wait_for("screen", "Stopped");
     terminal.press("kill %%\n");
     site.wait_for("screen", "SIGTERM");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_script_can_read_the_terminal_while_its_command_runs() {
+    let site = Site::start(1).await;
+    let script = "drystone ctl lock job --ttl=60 -- sh -c 'read answer < /dev/tty; echo $answer; . ./worker' |
+        (read answer; echo $answer > state; read key < /dev/tty; echo $key > state)";
+    fs::write(site.dir.path().join("script"), script).unwrap();
+    let mut terminal = Terminal::open(&site);
+
+    terminal.press("bash script\nanswer\n");
+    site.wait_for("state", "answer");
+    terminal.press("quit\n");
+    site.wait_for("state", "quit");
+    assert!(!site.read("screen").contains("Stopped"), "{}", site.read("screen"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_a_terminal_each_signal_arrives_once_and_an_interrupted_command_leaves_no_worker() {
+    let site = Site::start(1).await;
+    let count = "for name in INT USR1 USR2; do trap \"echo $name >> signals\" $name; done
+        trap 'exit 0' QUIT; ps -o ppid= -p $PPID > lock; ps -o pgid= -p $$ > group
+        (trap '' USR1 USR2; . ./worker) & while [ -e worker ]; do wait; done";
+    fs::write(site.dir.path().join("count"), count).unwrap();
+    let mut terminal = Terminal::open(&site);
+    terminal.press("drystone ctl lock job --ttl=60 -- sh count\n");
+    site.wait_for("work", "first");
+
+    let lock = site.read("lock").trim().to_owned();
+    let group = format!("-{}", site.read("group").trim());
+    let mut expected = String::new();
+    for (name, target) in [("INT", None), ("USR1", Some(&group)), ("INT", Some(&lock))] {
+        match target {
+            Some(target) => drop(stdout_of(site.command("kill").args(["-s", name, "--", target]))),
+            None => terminal.press("\x03"),
+        }
+        expected += &format!("{name}\n");
+        site.wait_for("signals", &expected);
+
+        // A duplicate would arrive before this signal.
+        stdout_of(site.command("kill").args(["-USR2", &lock]));
+        expected += "USR2\n";
+        site.wait_for("signals", &expected);
+    }
+    assert_eq!(site.read("signals"), expected);
+
+    terminal.press("\x1c");
+    site.assert_no_overlap(site.lock("waiter", &["--ttl=60"], SECOND));
 }

@@ -6,15 +6,13 @@
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt as _;
-use std::os::unix::process::ExitStatusExt as _;
 use std::pin::pin;
 use std::process::{Command, ExitStatus, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use drystone_client::{LockGuard, Session};
-use tokio::time::{Instant, sleep_until};
 
-use super::job::{GRACE_MAX, Job};
+use super::job::{End, Job, Lease};
 use crate::exit::{Exit, Failure};
 use crate::go;
 
@@ -24,24 +22,6 @@ pub(super) enum Ending {
     Finished(Result<Exit, Failure>),
     /// It was stopped, because the lock is lost or may soon be.
     Lost(Failure),
-}
-
-/// When a command is stopped if no further renewal is confirmed.
-#[derive(Clone, Copy)]
-struct Deadlines {
-    lease_expires: Instant,
-    terminate: Instant,
-    kill: Instant,
-}
-
-impl Deadlines {
-    fn of(session: &Session) -> Deadlines {
-        let lease_expires = session.expires_at();
-        // The margin covers clocks that run at different rates, and a signal that is delivered late.
-        let kill = lease_expires - session.ttl() / 20;
-        let terminate = kill - GRACE_MAX.min(session.ttl() / 10);
-        Deadlines { lease_expires, terminate, kill }
-    }
 }
 
 /// The process for these words, with the lock's key and revision in its environment.
@@ -61,38 +41,40 @@ pub(super) fn prepare(words: Vec<Vec<u8>>, key: &[u8], revision: i64) -> Command
 }
 
 /// Runs the command, and returns when it has exited.
-pub(super) async fn run(mut command: Command, session: &Session, lock: &LockGuard) -> Ending {
-    let mut deadlines = Deadlines::of(session);
-    if Instant::now() >= deadlines.terminate {
-        return Ending::Lost(unconfirmed("not started", session.ttl()));
+pub(super) async fn run(command: Command, session: &Session, lock: &LockGuard) -> Ending {
+    let mut expires = session.expires_at();
+    let lease = Lease { ttl: session.ttl(), expires: expires.into_std() };
+    if Instant::now() >= lease.stop_at() {
+        return Ending::Lost(unconfirmed("not started", lease.ttl));
     }
-    let mut job = match Job::start(&mut command, deadlines.kill) {
+
+    let program = command.get_program().to_owned();
+    let not_started = |error| Ending::Finished(Err(not_run(&program, &error).into()));
+    let mut job = match Job::start(command, lease) {
         Ok(job) => job,
-        Err(error) => return Ending::Finished(Err(not_run(command.get_program(), &error).into())),
+        Err(error) => return not_started(error),
     };
 
     let mut lost = pin!(lock.lost());
     loop {
         tokio::select! {
             biased;
-            status = job.wait() => {
-                // While this process was suspended, the job's guard may have killed the command.
-                if status.signal().is_some() && Instant::now() >= deadlines.kill {
-                    return Ending::Lost(unconfirmed("stopped", session.ttl()));
-                }
-                return Ending::Finished(outcome(status));
-            }
-            () = session.renewed_beyond(deadlines.lease_expires) => {
-                deadlines = Deadlines::of(session);
-                job.kill_at(deadlines.kill);
-            }
-            () = sleep_until(deadlines.terminate) => {
-                job.stop(deadlines.kill).await;
-                return Ending::Lost(unconfirmed("stopped", session.ttl()));
+            end = job.wait() => return match end {
+                Ok(End::Exited(status)) => Ending::Finished(outcome(status)),
+                Ok(End::Expired) => Ending::Lost(unconfirmed("stopped", lease.ttl)),
+                Ok(End::Unguarded) => Ending::Lost(unguarded()),
+                Err(error) => not_started(error),
+            },
+            () = session.renewed_beyond(expires) => {
+                expires = session.expires_at();
+                job.renew(expires.into_std());
             }
             () = &mut lost => {
-                job.stop(Instant::now() + (deadlines.kill - deadlines.terminate)).await;
-                return Ending::Lost(taken_away());
+                // The session also reports the loss when it has given up on its renewals.
+                let is_overdue = Instant::now() >= expires.into_std();
+                job.stop().await;
+                let failure = if is_overdue { unconfirmed("stopped", lease.ttl) } else { taken_away() };
+                return Ending::Lost(failure);
             }
         }
     }
@@ -113,6 +95,12 @@ fn unconfirmed(fate: &str, ttl: Duration) -> Failure {
          To tolerate longer outages, increase --ttl",
         ttl.as_secs()
     );
+    Failure::new(Exit::ERROR, message)
+}
+
+fn unguarded() -> Failure {
+    let message = "the command was killed, because its parent process, lock-guard, was killed. \
+                   Check that none of the command's processes is still running";
     Failure::new(Exit::ERROR, message)
 }
 

@@ -1,137 +1,248 @@
-//! A process that kills a job on time, even if this process is suspended or killed.
+//! The command's parent, which stops the command before the lease can expire.
+//!
+//! The guard adopts the command's orphans and has no other children, so its descendants are exactly the command's
+//! processes. It is a fork of a process with several threads, so it must not allocate memory or take locks.
 #![expect(unsafe_code, reason = "there is no safe way to fork")]
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd as _, AsRawFd as _};
-use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::signal::Signal;
-use nix::unistd::{Pid, getpid, getppid, setsid};
+use nix::sys::select::{FdSet, pselect};
+use nix::sys::signal::Signal::{self, SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM};
+use nix::sys::signal::{SigSet, SigmaskHow};
+use nix::unistd::{ForkResult, Pid, fork, getpgid, getpgrp, getpid, setpgid, setsid};
+use rustix::process::{WaitOptions, wait};
 
-use super::fork::run_in_child;
-use super::groups::Groups;
+use super::channel::{Channel, Message};
+use super::processes::Processes;
+use super::witness::Witness;
 
-/// The time between SIGTERM and SIGKILL once `lock` has died. It lets `sudo` or `docker run` pass the signal on.
+/// The longest time between SIGTERM and SIGKILL. Docker allows the same.
+const GRACE_MAX: Duration = Duration::from_secs(10);
+/// That time once `lock` has died. It lets `sudo` or `docker run` pass the signal on.
 const ORPHAN_GRACE: Duration = Duration::from_secs(1);
+/// The pause between checks while the command is being stopped. No event reports the exit of a grandchild.
+const STOPPING_PAUSE: Duration = Duration::from_millis(10);
 
-/// The pause between searches for the job's process groups. Once `lock` has died, those of orphans cannot be found.
-const SEARCH_PAUSE: Duration = Duration::from_millis(100);
+/// After these, even a command that exits with 0 may have left its children at work.
+const INTERRUPTING: [Signal; 4] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM];
 
-/// Which group to kill, and when. The time counts from an instant that both processes know.
+/// The lock's lease, as of its last confirmed renewal.
 #[derive(Clone, Copy)]
-struct Order {
-    group: i32,
-    after_millis: u64,
+pub(in super::super) struct Lease {
+    pub(in super::super) ttl: Duration,
+    pub(in super::super) expires: Instant,
 }
 
-impl Order {
-    const NONE: Order = Order { group: 0, after_millis: u64::MAX };
-
-    fn time_left(self, started: Instant) -> Duration {
-        Duration::from_millis(self.after_millis).saturating_sub(started.elapsed())
+impl Lease {
+    /// When the command gets SIGTERM.
+    pub(in super::super) fn stop_at(self) -> Instant {
+        self.kill_at() - self.grace()
     }
 
-    fn write(self, socket: &mut UnixStream) -> io::Result<()> {
-        socket
-            .write_all(&[&self.group.to_ne_bytes()[..], &self.after_millis.to_ne_bytes()].concat())
+    /// The margin covers clocks that run at different rates, and a signal that is delivered late.
+    fn kill_at(self) -> Instant {
+        self.expires - self.ttl / 20
     }
 
-    fn read(socket: &mut UnixStream) -> io::Result<Order> {
-        let mut group = [0; size_of::<i32>()];
-        let mut after_millis = [0; size_of::<u64>()];
-        socket.read_exact(&mut group)?;
-        socket.read_exact(&mut after_millis)?;
-        Ok(Order {
-            group: i32::from_ne_bytes(group),
-            after_millis: u64::from_ne_bytes(after_millis),
-        })
+    fn grace(self) -> Duration {
+        GRACE_MAX.min(self.ttl / 10)
     }
 }
 
-/// The connection to the guard. When it closes, the guard stops the job without waiting for the deadline.
-pub(super) struct Guard {
-    orders: UnixStream,
-    started: Instant,
+/// Makes the process that `command` spawns become the guard, and run the program as its child. With a witness, the
+/// program stays in this process group. Returns the channel to the guard.
+pub(super) fn insert(
+    command: &mut Command,
+    lease: Lease,
+    witness: Option<Witness>,
+) -> io::Result<Channel> {
+    let [to_guard, to_lock] = Channel::pair()?;
+    to_lock.stop_blocking()?;
+    let end_of_lock = to_guard.as_fd().as_raw_fd();
+    let mut guard = Guard {
+        command: Pid::from_raw(0),
+        lock_group: getpgrp(),
+        channel: to_lock,
+        processes: Processes::new()?,
+        witness,
+        lease,
+        status: None,
+        kill_at: None,
+        has_sent_term: false,
+        is_interrupted: false,
+        is_lock_gone: false,
+    };
+
+    let split = move || {
+        // SAFETY: this is the child's copy of the descriptor, which it never uses or drops.
+        unsafe { nix::libc::close(end_of_lock) };
+        let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+        #[cfg(target_os = "linux")]
+        {
+            nix::sys::prctl::set_child_subreaper(true)?;
+            // With a name of its own, the guard is spared by `killall drystone`.
+            nix::sys::prctl::set_name(c"lock-guard")?;
+        }
+
+        // SAFETY: this process has only one thread.
+        let forked = unsafe { fork() }?;
+        if let ForkResult::Parent { child } = forked {
+            guard.command = child;
+        }
+        // Both processes do this, because either may run first. In the child, the ID is 0, which means itself.
+        if guard.witness.is_none() {
+            let _ = setpgid(guard.command, guard.command);
+        }
+        if forked.is_child() {
+            return Ok(mask.thread_set_mask()?);
+        }
+
+        guard.run();
+        // SAFETY: `_exit` has no preconditions. Unlike `exit`, it runs none of the parent's cleanup.
+        unsafe { nix::libc::_exit(0) }
+    };
+    // SAFETY: `split` only makes system calls, and uses memory that is already allocated.
+    unsafe { command.pre_exec(split) };
+    Ok(to_guard)
+}
+
+struct Guard {
+    command: Pid,
+    lock_group: Pid,
+    channel: Channel,
+    processes: Processes,
+    witness: Option<Witness>,
+    lease: Lease,
+    /// Set once the command has exited.
+    status: Option<ExitStatus>,
+    /// Set once the command is being stopped.
+    kill_at: Option<Instant>,
+    has_sent_term: bool,
+    is_interrupted: bool,
+    is_lock_gone: bool,
 }
 
 impl Guard {
-    pub(super) fn start(mut groups: Groups) -> io::Result<Guard> {
-        let (orders, mut received) = UnixStream::pair()?;
-        orders.set_nonblocking(true)?;
-        let started = Instant::now();
-        let lock = getpid();
+    fn run(&mut self) {
+        // SIGKILL and SIGSTOP cannot be blocked, and are often sent to the whole group of `lock`.
+        let _ = setsid();
+        self.channel.send(Message::Started(self.command));
 
-        let work = || {
-            // SAFETY: this is the child's copy of the descriptor, which it never uses or drops.
-            unsafe { nix::libc::close(orders.as_raw_fd()) };
-            // SIGKILL and SIGSTOP cannot be blocked, and are often sent to a whole process group.
-            let _ = setsid();
-
-            let order =
-                last_order(&mut received, started, |order| find_groups(order, lock, &mut groups));
-            if order.group != Order::NONE.group {
-                stop(order, lock, &mut groups, order.time_left(started));
+        let mut is_expired = false;
+        loop {
+            self.receive();
+            self.reap();
+            if let Some(status) = self.status {
+                // A command that succeeds may leave processes behind on purpose.
+                let is_success = status.success() && !self.was_interrupted();
+                // A signal that was sent proves nothing: the process may belong to another user, or wait for its disk.
+                if is_success || self.processes.find(getpid(), self.command).is_empty() {
+                    let end = if is_expired { Message::Expired } else { Message::Exited(status) };
+                    return self.channel.send(end);
+                }
+                self.stop(GRACE_MAX);
             }
-        };
-        // SAFETY: `work` only makes system calls, and keeps its data on the stack.
-        unsafe { run_in_child(c"lock-guard", work) }?;
-        Ok(Guard { orders, started })
-    }
 
-    /// Replaces the guard's order.
-    pub(super) fn kill_at(&mut self, group: Pid, deadline: Instant) {
-        let after = deadline.saturating_duration_since(self.started);
-        let after_millis = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
-        self.send(Order { group: group.as_raw(), after_millis });
-    }
-
-    /// Withdraws the guard's order.
-    pub(super) fn dismiss(&mut self) {
-        self.send(Order::NONE);
-    }
-
-    fn send(&mut self, order: Order) {
-        // If the guard is gone, this process still stops the job itself.
-        let _ = order.write(&mut self.orders);
-    }
-}
-
-/// Receives orders until a deadline passes or the connection closes. Calls `search` regularly meanwhile.
-fn last_order(orders: &mut UnixStream, started: Instant, mut search: impl FnMut(Order)) -> Order {
-    let mut order = Order::NONE;
-    loop {
-        let timeout = order.time_left(started).min(SEARCH_PAUSE);
-        let timeout = PollTimeout::try_from(timeout).unwrap_or(PollTimeout::ZERO);
-        if poll(&mut [PollFd::new(orders.as_fd(), PollFlags::POLLIN)], timeout) == Ok(1) {
-            let Ok(next) = Order::read(orders) else { return order };
-            order = next;
-        } else if order.time_left(started).is_zero() {
-            return order;
-        } else if order.group != Order::NONE.group {
-            search(order);
+            if Instant::now() >= self.lease.stop_at() {
+                is_expired = true;
+                self.stop(self.lease.kill_at().saturating_duration_since(Instant::now()));
+            }
+            if self.kill_at.is_some_and(|at| at <= Instant::now()) {
+                self.processes.find(getpid(), self.command).send(SIGKILL, |_| true);
+            }
+            self.sleep();
         }
     }
-}
 
-fn find_groups(order: Order, lock: Pid, groups: &mut Groups) {
-    let command = Pid::from_raw(order.group);
-    groups.add(command);
-    groups.add_descendants(command, None);
-    // While `lock` lives, it has adopted the command's orphans.
-    if getppid() == lock {
-        groups.add_descendants(lock, None);
+    fn receive(&mut self) {
+        while !self.is_lock_gone {
+            match self.channel.receive() {
+                Ok(Message::Renewed(expires)) => self.lease.expires = expires,
+                Ok(Message::Forward(signal)) => self.forward(signal),
+                Ok(Message::Stop) => self.stop(self.lease.grace()),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+                _ => {
+                    self.is_lock_gone = true;
+                    self.stop(ORPHAN_GRACE);
+                }
+            }
+        }
     }
-    groups.retain_living();
-}
 
-fn stop(order: Order, lock: Pid, groups: &mut Groups, time_left: Duration) {
-    find_groups(order, lock, groups);
-    if !time_left.is_zero() {
-        groups.send(Signal::SIGTERM);
-        std::thread::sleep(ORPHAN_GRACE.min(time_left));
-        find_groups(order, lock, groups);
+    fn reap(&mut self) {
+        while let Ok(Some((child, status))) = wait(WaitOptions::NOHANG) {
+            if child.as_raw_pid() == self.command.as_raw() {
+                self.status.get_or_insert(ExitStatus::from_raw(status.as_raw()));
+            }
+        }
     }
-    groups.send(Signal::SIGKILL);
+
+    /// Waits until a message arrives, a child exits, or a signal is due.
+    fn sleep(&self) {
+        let timeout = match self.kill_at {
+            Some(_) => STOPPING_PAUSE,
+            None => self.lease.stop_at().saturating_duration_since(Instant::now()),
+        };
+        let mut readable = FdSet::new();
+        if !self.is_lock_gone {
+            readable.insert(self.channel.as_fd());
+        }
+
+        let mut blocked = SigSet::all();
+        blocked.remove(SIGCHLD);
+        let _ = pselect(None, &mut readable, None, None, &timeout.into(), &blocked);
+    }
+
+    /// Sends SIGTERM, and schedules SIGKILL for no later than `grace` from now.
+    fn stop(&mut self, grace: Duration) {
+        // Many programs abort their cleanup at a second SIGTERM.
+        if !self.has_sent_term {
+            self.send(SIGTERM);
+        }
+        let at = Instant::now() + grace;
+        self.kill_at = Some(self.kill_at.map_or(at, |earlier| earlier.min(at)));
+    }
+
+    /// Passes on a signal that `lock` has received.
+    fn forward(&mut self, signal: Signal) {
+        if signal != SIGTERM || self.kill_at.is_none() {
+            self.send(signal);
+        }
+        if let Some(witness) = &mut self.witness {
+            witness.forget(signal);
+        }
+    }
+
+    fn send(&mut self, signal: Signal) {
+        self.is_interrupted |= INTERRUPTING.contains(&signal);
+        self.has_sent_term |= signal == SIGTERM;
+
+        // The other signals often ask a supervisor to reload, and would kill the workers that it keeps in other groups.
+        let is_for_all = matches!(signal, SIGINT | SIGQUIT | SIGTERM);
+        let command_group = getpgid(Some(self.command));
+        let is_duplicate = self.has_group_received(signal);
+        let found = self.processes.find(getpid(), self.command);
+        found.send(signal, |group| {
+            (is_for_all || command_group == Ok(group))
+                && !(is_duplicate && group == self.lock_group)
+        });
+
+        // A suspended process would not act on the signal.
+        if is_for_all {
+            found.send(SIGCONT, |_| true);
+        }
+    }
+
+    /// After Ctrl-C, the command may exit before `lock` has reported the signal.
+    fn was_interrupted(&self) -> bool {
+        self.is_interrupted || INTERRUPTING.into_iter().any(|it| self.has_group_received(it))
+    }
+
+    fn has_group_received(&self, signal: Signal) -> bool {
+        self.witness.as_ref().is_some_and(|witness| witness.has_received(signal))
+    }
 }
