@@ -106,9 +106,11 @@ async fn a_lost_quorum_stops_the_command_although_the_cluster_keeps_the_lease() 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_holder_that_is_cut_off_stops_its_command_before_the_lease_expires() {
     // `timeout` leaves the script's process group.
-    for script in
-        ["trap '' TERM; . ./worker", "timeout 600 sh -c \"trap '' TERM; . ./worker\"; true"]
-    {
+    for script in [
+        "trap '' TERM; . ./worker",
+        "timeout 600 sh -c \"trap '' TERM; . ./worker\"; true",
+        "drystone ctl lock inner --ttl=60 -- sh -c \"trap '' TERM; . ./worker\"",
+    ] {
         let site = Site::start(3).await;
         let member = (site.leader().await + 1) % 3;
         let endpoint = format!("--endpoints={}", site.cluster.endpoints()[member]);
@@ -379,4 +381,20 @@ async fn on_a_terminal_each_signal_arrives_once_and_an_interrupted_command_leave
 
     terminal.press("\x1c");
     site.assert_no_overlap(site.lock("waiter", &["--ttl=60"], SECOND));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_a_terminal_no_worker_outlives_a_killed_or_suspended_job() {
+    for keys in ["kill -KILL %%\n", "kill -KILL $!\n", "kill -STOP %%\n"] {
+        let site = Site::start(1).await;
+        let script =
+            "trap '' TERM; . ./worker & timeout 600 sh -c \"trap '' TERM; . ./worker\"; wait";
+        fs::write(site.dir.path().join("script"), script).unwrap();
+        let mut terminal = Terminal::open(&site);
+        terminal.press("drystone ctl lock job --ttl=6 -- sh script &\n");
+        site.wait_for("work", &"first\n".repeat(10));
+
+        terminal.press(keys);
+        site.assert_no_overlap(site.lock("waiter", &["--ttl=60"], SECOND));
+    }
 }

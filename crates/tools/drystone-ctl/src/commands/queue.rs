@@ -2,6 +2,7 @@
 
 mod command;
 mod job;
+mod lease;
 
 use std::time::Duration;
 

@@ -11,8 +11,10 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use drystone_client::{LockGuard, Session};
+use futures::FutureExt as _;
 
-use super::job::{End, Job, Lease};
+use super::job::{End, Job};
+use super::lease::Lease;
 use crate::exit::{Exit, Failure};
 use crate::go;
 
@@ -55,13 +57,14 @@ pub(super) async fn run(command: Command, session: &Session, lock: &LockGuard) -
         Err(error) => return not_started(error),
     };
 
-    let mut lost = pin!(lock.lost());
+    let mut lost = pin!(lock.lost().fuse());
     loop {
         tokio::select! {
             biased;
             end = job.wait() => return match end {
                 Ok(End::Exited(status)) => Ending::Finished(outcome(status)),
                 Ok(End::Expired) => Ending::Lost(unconfirmed("stopped", lease.ttl)),
+                Ok(End::Lost) => Ending::Lost(taken_away()),
                 Ok(End::Unguarded) => Ending::Lost(unguarded()),
                 Err(error) => not_started(error),
             },
@@ -69,13 +72,7 @@ pub(super) async fn run(command: Command, session: &Session, lock: &LockGuard) -
                 expires = session.expires_at();
                 job.renew(expires.into_std());
             }
-            () = &mut lost => {
-                // The session also reports the loss when it has given up on its renewals.
-                let is_overdue = Instant::now() >= expires.into_std();
-                job.stop().await;
-                let failure = if is_overdue { unconfirmed("stopped", lease.ttl) } else { taken_away() };
-                return Ending::Lost(failure);
-            }
+            () = &mut lost => job.lose(),
         }
     }
 }

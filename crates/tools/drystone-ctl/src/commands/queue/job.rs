@@ -28,8 +28,8 @@ use nix::unistd::Pid;
 use tokio::signal::unix::SignalKind;
 use tokio::task::{JoinHandle, spawn_blocking};
 
+use super::lease::Lease;
 use channel::{Channel, Message};
-pub(super) use guard::Lease;
 use processes::Processes;
 use witness::Witness;
 
@@ -38,6 +38,8 @@ pub(super) enum End {
     Exited(ExitStatus),
     /// The guard stopped the command, because the lease was about to expire.
     Expired,
+    /// The guard stopped the command after [`Job::lose`].
+    Lost,
     /// The guard was killed, and so was the command.
     Unguarded,
 }
@@ -79,10 +81,9 @@ impl Job {
         self.channel.send(Message::Renewed(expires));
     }
 
-    /// Stops the command, and waits until its processes are gone.
-    pub(super) async fn stop(&mut self) {
-        self.channel.send(Message::Stop);
-        let _ = self.wait().await;
+    /// Reports that the cluster no longer has the lock.
+    pub(super) fn lose(&mut self) {
+        self.channel.send(Message::Lost);
     }
 
     /// Forwards signals until the job has ended. Safe to drop and call again, as in `select!`.
@@ -90,13 +91,17 @@ impl Job {
         loop {
             tokio::select! {
                 Some(signal) = self.signals.next() => self.channel.send(Message::Forward(signal)),
-                exited = &mut self.guard => break exited??,
+                exited = &mut self.guard => return exited?.and_then(|_| self.end()),
             }
         }
+    }
 
+    /// Reads the last message of the guard, which has exited.
+    fn end(&mut self) -> io::Result<End> {
         match self.channel.receive() {
             Ok(Message::Exited(status)) => Ok(End::Exited(status)),
             Ok(Message::Expired) => Ok(End::Expired),
+            Ok(Message::Lost) => Ok(End::Lost),
             _ => {
                 if let Some(command) = self.command {
                     Processes::new()?.find(command, command).send(SIGKILL, |_| true);

@@ -15,8 +15,9 @@ pub(super) enum Message {
     // From `lock`.
     Renewed(Instant),
     Forward(Signal),
-    Stop,
-    // From the guard: first `Started`, and finally one of the others.
+    /// The cluster no longer has the lock. The guard sends this back once it has stopped the command.
+    Lost,
+    // From the guard: first `Started`, and finally how the command has ended.
     Started(Pid),
     Exited(ExitStatus),
     Expired,
@@ -45,7 +46,7 @@ impl Channel {
                 (0, i64::try_from(at.duration_since(self.epoch).as_millis()).unwrap_or(i64::MAX))
             }
             Message::Forward(signal) => (1, signal as i64),
-            Message::Stop => (2, 0),
+            Message::Lost => (2, 0),
             Message::Started(command) => (3, command.as_raw().into()),
             Message::Exited(status) => (4, status.into_raw().into()),
             Message::Expired => (5, 0),
@@ -66,7 +67,7 @@ impl Channel {
         Ok(match (kind, i32::try_from(number)) {
             (0, _) => Message::Renewed(self.epoch + Duration::from_millis(number.unsigned_abs())),
             (1, Ok(signal)) => Message::Forward(signal.try_into()?),
-            (2, _) => Message::Stop,
+            (2, _) => Message::Lost,
             (3, Ok(command)) => Message::Started(Pid::from_raw(command)),
             (4, Ok(status)) => Message::Exited(ExitStatus::from_raw(status)),
             (5, _) => Message::Expired,

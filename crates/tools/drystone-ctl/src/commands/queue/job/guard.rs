@@ -13,45 +13,22 @@ use std::time::{Duration, Instant};
 use nix::sys::select::{FdSet, pselect};
 use nix::sys::signal::Signal::{self, SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM};
 use nix::sys::signal::{SigSet, SigmaskHow};
+use nix::sys::time::TimeSpec;
 use nix::unistd::{ForkResult, Pid, fork, getpgid, getpgrp, getpid, setpgid, setsid};
 use rustix::process::{WaitOptions, wait};
 
 use super::channel::{Channel, Message};
 use super::processes::Processes;
 use super::witness::Witness;
+use crate::commands::queue::lease::{GRACE_MAX, Lease};
 
-/// The longest time between SIGTERM and SIGKILL. Docker allows the same.
-const GRACE_MAX: Duration = Duration::from_secs(10);
-/// That time once `lock` has died. It lets `sudo` or `docker run` pass the signal on.
+/// The time between SIGTERM and SIGKILL once `lock` has died. It lets `sudo` or `docker run` pass the signal on.
 const ORPHAN_GRACE: Duration = Duration::from_secs(1);
 /// The pause between checks while the command is being stopped. No event reports the exit of a grandchild.
 const STOPPING_PAUSE: Duration = Duration::from_millis(10);
 
 /// After these, even a command that exits with 0 may have left its children at work.
 const INTERRUPTING: [Signal; 4] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM];
-
-/// The lock's lease, as of its last confirmed renewal.
-#[derive(Clone, Copy)]
-pub(in super::super) struct Lease {
-    pub(in super::super) ttl: Duration,
-    pub(in super::super) expires: Instant,
-}
-
-impl Lease {
-    /// When the command gets SIGTERM.
-    pub(in super::super) fn stop_at(self) -> Instant {
-        self.kill_at() - self.grace()
-    }
-
-    /// The margin covers clocks that run at different rates, and a signal that is delivered late.
-    fn kill_at(self) -> Instant {
-        self.expires - self.ttl / 20
-    }
-
-    fn grace(self) -> Duration {
-        GRACE_MAX.min(self.ttl / 10)
-    }
-}
 
 /// Makes the process that `command` spawns become the guard, and run the program as its child. With a witness, the
 /// program stays in this process group. Returns the channel to the guard.
@@ -72,6 +49,7 @@ pub(super) fn insert(
         lease,
         status: None,
         kill_at: None,
+        cause: None,
         has_sent_term: false,
         is_interrupted: false,
         is_lock_gone: false,
@@ -121,6 +99,8 @@ struct Guard {
     status: Option<ExitStatus>,
     /// Set once the command is being stopped.
     kill_at: Option<Instant>,
+    /// Reported instead of the status, if the command was stopped because of the lock.
+    cause: Option<Message>,
     has_sent_term: bool,
     is_interrupted: bool,
     is_lock_gone: bool,
@@ -132,7 +112,6 @@ impl Guard {
         let _ = setsid();
         self.channel.send(Message::Started(self.command));
 
-        let mut is_expired = false;
         loop {
             self.receive();
             self.reap();
@@ -141,14 +120,13 @@ impl Guard {
                 let is_success = status.success() && !self.was_interrupted();
                 // A signal that was sent proves nothing: the process may belong to another user, or wait for its disk.
                 if is_success || self.processes.find(getpid(), self.command).is_empty() {
-                    let end = if is_expired { Message::Expired } else { Message::Exited(status) };
-                    return self.channel.send(end);
+                    return self.channel.send(self.cause.unwrap_or(Message::Exited(status)));
                 }
                 self.stop(GRACE_MAX);
             }
 
             if Instant::now() >= self.lease.stop_at() {
-                is_expired = true;
+                self.cause = Some(Message::Expired);
                 self.stop(self.lease.kill_at().saturating_duration_since(Instant::now()));
             }
             if self.kill_at.is_some_and(|at| at <= Instant::now()) {
@@ -163,7 +141,10 @@ impl Guard {
             match self.channel.receive() {
                 Ok(Message::Renewed(expires)) => self.lease.expires = expires,
                 Ok(Message::Forward(signal)) => self.forward(signal),
-                Ok(Message::Stop) => self.stop(self.lease.grace()),
+                Ok(Message::Lost) => {
+                    self.cause.get_or_insert(Message::Lost);
+                    self.stop(self.lease.grace());
+                }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return,
                 _ => {
                     self.is_lock_gone = true;
@@ -194,7 +175,7 @@ impl Guard {
 
         let mut blocked = SigSet::all();
         blocked.remove(SIGCHLD);
-        let _ = pselect(None, &mut readable, None, None, &timeout.into(), &blocked);
+        let _ = pselect(None, &mut readable, None, None, &TimeSpec::from(timeout), &blocked);
     }
 
     /// Sends SIGTERM, and schedules SIGKILL for no later than `grace` from now.
@@ -209,6 +190,7 @@ impl Guard {
 
     /// Passes on a signal that `lock` has received.
     fn forward(&mut self, signal: Signal) {
+        // The guard may have reacted to this SIGTERM already, if it went to the whole group.
         if signal != SIGTERM || self.kill_at.is_none() {
             self.send(signal);
         }

@@ -6,7 +6,7 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::{Pid, getpgid, getpgrp, getsid};
 
-/// A search finds no more than this. Later searches find the rest, once these are gone.
+/// A search finds no more than this.
 const PROCESSES_MAX: usize = 1 << 16;
 
 pub(super) struct Processes {
@@ -33,13 +33,17 @@ impl Processes {
     /// Finds the command, the group that it leads, and the descendants of `root`.
     pub(super) fn find(&mut self, root: Pid, command: Pid) -> &Processes {
         self.found.clear();
-        self.add(command, command);
-        for_each_child(root, |child| self.add(child, command));
+        self.add(command);
+        for_each_child(root, |child| self.add(child));
         let mut next = 0;
         while let Some(&parent) = self.found.get(next) {
-            for_each_child(parent, |child| self.add(child, command));
+            for_each_child(parent, |child| self.add(child));
             next += 1;
         }
+        // The search passes through other sessions, because the guard of a nested `lock` has one.
+        self.found.retain(|process| {
+            getsid(Some(*process)).is_ok_and(|it| it == self.session || it == command)
+        });
 
         self.groups.clear();
         if killpg(command, None) != Err(Errno::ESRCH) {
@@ -53,9 +57,8 @@ impl Processes {
         self
     }
 
-    fn add(&mut self, process: Pid, command: Pid) {
-        let is_daemon = !getsid(Some(process)).is_ok_and(|it| it == self.session || it == command);
-        if !is_daemon && self.found.len() < PROCESSES_MAX && !self.found.contains(&process) {
+    fn add(&mut self, process: Pid) {
+        if self.found.len() < PROCESSES_MAX && !self.found.contains(&process) {
             self.found.push(process);
         }
     }
