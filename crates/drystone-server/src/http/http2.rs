@@ -47,8 +47,10 @@ use wake::ReadyCalls;
 const CONNECTION_WINDOW_BYTES: u32 = (2 << 20) - (320 << 10);
 /// Size of the input buffer: two frames.
 const INPUT_BYTES: usize = 32 << 10;
-/// Size of the output. With the headers of its frames it fits into two of the kernel's largest
-/// packets, which have a little less than 64 KiB.
+/// The most that is written at once. It fits into two of the kernel's largest packets, which have a little less than
+/// 64 KiB. A third, small packet would cost almost as much as a full one.
+const BATCH_BYTES_MAX: usize = OUTPUT_BYTES + 512;
+/// Size of the output. Its last frame may exceed it, because a short message is never split.
 const OUTPUT_BYTES: usize = 127 << 10;
 /// How often a turn fills and writes the output. Each end of a turn may move the task to another
 /// worker, whose cache does not have its data.
@@ -383,8 +385,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             {
                 ready_steps += self.poll_call(stream);
             }
+            // What one batch leaves over goes out with the next output.
             if self.protocol.output_bytes() < self.output_bytes_max()
-                || self.poll_write(cx)?.is_pending()
+                || self.poll_write_batch(cx)?.is_pending()
             {
                 break;
             }
@@ -422,27 +425,39 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.protocol.output_bytes() > 0 {
+            ready!(self.poll_write_batch(cx))?;
+        }
+        Pin::new(&mut self.socket).poll_flush(cx)
+    }
+
+    /// Writes the first [`BATCH_BYTES_MAX`] of the output.
+    fn poll_write_batch(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut left = self.protocol.output_bytes().min(BATCH_BYTES_MAX);
+        while left > 0 {
             self.slow_upload.answered();
             let socket = Pin::new(&mut self.socket);
-            let first = self.protocol.output();
-            let written = if first.len() == self.protocol.output_bytes() {
-                socket.poll_write(cx, first)
+            let written = if let Some(batch) = self.protocol.output().get(..left) {
+                socket.poll_write(cx, batch)
             } else {
-                socket.poll_write_vectored(
-                    cx,
-                    &Vec::from_iter(self.protocol.output_slices().map(io::IoSlice::new)),
-                )
+                let slices = self.protocol.output_slices().scan(left, |room, slice| {
+                    let part = &slice[..slice.len().min(*room)];
+                    *room -= part.len();
+                    (!part.is_empty()).then(|| io::IoSlice::new(part))
+                });
+                socket.poll_write_vectored(cx, &Vec::from_iter(slices))
             };
+
             match ready!(written)? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 written => {
+                    left -= written;
                     self.protocol.consume_output(written);
                     self.backlog.transfer.moved(written);
                     self.frame_limit.sent(written);
                 }
             }
         }
-        Pin::new(&mut self.socket).poll_flush(cx)
+        Poll::Ready(Ok(()))
     }
 
     async fn close(&mut self, outcome: &Result<(), Error>) -> io::Result<()> {
