@@ -461,6 +461,12 @@ impl<R> Node<R> {
         self.replica.apply_conf_change(index, change)
     }
 
+    /// Whether so many entries wait to be applied that this member, as a follower, accepts no more.
+    #[must_use]
+    pub fn has_apply_backlog(&self) -> bool {
+        self.replica.has_apply_backlog()
+    }
+
     /// For what needs nothing else of the node.
     pub(crate) fn replica(&mut self) -> &mut Replica {
         &mut self.replica

@@ -298,6 +298,13 @@ impl World {
             return;
         }
 
+        // A follower with a full backlog acknowledges nothing, so it would be no part of a majority. Without the
+        // kills, this remains an ordinary faulty minority.
+        let hung = self.hosts[survivors[0]].process.as_ref();
+        if hung.is_some_and(|it| it.consensus.node().has_apply_backlog()) {
+            return;
+        }
+
         drill.writes_before_kill = Some(drill.writes.len());
         for &m in killed {
             self.crash(m, Crash::Kill);
