@@ -1,7 +1,7 @@
 //! `--initial-auth-file`: creates the first users, roles and tenants before any client is served.
 //!
-//! It uses ordinary entries, so it works as soon as a majority runs. All members propose them, in the name of a
-//! temporary user. While that user exists, the work is unfinished, and a restarted member repeats it. Deleting the user
+//! It uses ordinary entries, so it works as soon as a majority runs. All members without `--join` propose them, in the
+//! name of a temporary user. While that user exists, the work is unfinished, and a restarted member repeats it. Deleting the user
 //! comes last, and makes the cluster refuse the entries of slower members.
 
 mod commands;
@@ -44,16 +44,24 @@ pub fn load(path: &str, config: &Config) -> anyhow::Result<InitialAuth> {
     check().map_err(anyhow::Error::msg).with_context(|| format!("--initial-auth-file {path}"))
 }
 
+fn is_being_applied(auth: &Auth) -> bool {
+    auth.user(SETUP_USER).is_some()
+}
+
 /// The file applies only to a cluster that has never had a user or a role.
 fn is_pending(auth: &Auth) -> bool {
-    auth.user(SETUP_USER).is_some()
-        || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
+    is_being_applied(auth) || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
+}
+
+fn may_serve(auth: &Auth) -> bool {
+    !is_being_applied(auth) && (auth.is_enabled() || auth.was_disabled())
 }
 
 /// The `--initial-auth-file` of a member.
 pub(crate) struct AuthFile {
     pub(crate) path: String,
-    /// Whether the member has `--join`. It then never begins to apply the file.
+    /// Whether the member has `--join`. It then never applies the file, because the cluster that it has joined may
+    /// have clients that depend on running without authentication.
     pub(crate) has_joined: bool,
 }
 
@@ -64,18 +72,29 @@ pub(crate) async fn ensure(
     passwords: &Passwords,
     file: &AuthFile,
 ) -> Result<(), String> {
-    let path = &file.path;
-    // The cluster that a member has joined may have clients that depend on running without authentication.
-    let applies =
-        |auth: &Auth| is_pending(auth) && (!file.has_joined || auth.user(SETUP_USER).is_some());
-
-    // After an offline restore, the members that bootstrapped the cluster are about to begin.
-    if file.has_joined && is_pending(&proposer.cluster.auth()) {
-        tokio::time::sleep(2 * proposer.cluster.config.election_timeout()).await;
+    let cluster = &proposer.cluster;
+    if !file.has_joined {
+        apply_while_pending(proposer, passwords, &file.path).await;
     }
 
+    // The other members need this one for a quorum, either to apply their file or to reach the same conclusion.
+    if !may_serve(&cluster.auth()) && !cluster.is_only_voter() {
+        tokio::time::sleep(2 * cluster.config.election_timeout()).await;
+    }
+    if is_being_applied(&cluster.auth()) {
+        tracing::info!("waiting for a member without --join to finish creating the initial users");
+    }
+    while is_being_applied(&cluster.auth()) {
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+
+    let auth = cluster.auth();
+    if may_serve(&auth) { Ok(()) } else { Err(refusal(&auth, &file.path)) }
+}
+
+async fn apply_while_pending(proposer: &Proposer, passwords: &Passwords, path: &str) {
     let mut logged = String::new();
-    while applies(&proposer.cluster.auth()) {
+    while is_pending(&proposer.cluster.auth()) {
         let Err(error) = apply(proposer, passwords, path).await else { continue };
 
         let reason = format!("{error:#}");
@@ -90,17 +109,6 @@ pub(crate) async fn ensure(
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
-
-    let auth = proposer.cluster.auth();
-    if auth.is_enabled() || auth.was_disabled() {
-        return Ok(());
-    }
-
-    // The other members need a quorum to reach the same conclusion. Without one, they would wait and not say why.
-    if !proposer.cluster.is_only_voter() {
-        tokio::time::sleep(2 * proposer.cluster.config.election_timeout()).await;
-    }
-    Err(refusal(&auth, path))
 }
 
 fn refusal(auth: &Auth, path: &str) -> String {
@@ -109,12 +117,16 @@ fn refusal(auth: &Auth, path: &str) -> String {
         Some(root) if !root.has_role(ROOT) => "`drystone ctl user grant-role root root` and ",
         Some(_) => "",
     };
+    let cause = if is_pending(auth) {
+        "this member has --join"
+    } else {
+        "the cluster has already had users or roles"
+    };
     format!(
         "refusing to serve clients without authentication: it is off, and --initial-auth-file \
-         {path} does not apply because the cluster has already had users or roles, or because \
-         this member has joined it later. To enable authentication, block your clients, start the members without the initial-auth-file \
-         setting, and run {steps}`drystone ctl auth enable`. To run without authentication, just \
-         remove that setting"
+         {path} does not apply because {cause}. To enable authentication, block your clients, \
+         start the members without the initial-auth-file setting, and run {steps}`drystone ctl \
+         auth enable`. To run without authentication, remove that setting"
     )
 }
 

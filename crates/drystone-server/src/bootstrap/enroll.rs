@@ -28,7 +28,6 @@ const BUSY_MAX: Duration = Duration::from_secs(300);
 pub(super) async fn enroll(
     config: &mut Config,
     join: &JoinConfig,
-    has_auth_file: bool,
     layout: &Layout,
 ) -> anyhow::Result<Joining> {
     // An operator has already authorized a replacement, and the credentials for joining may have expired.
@@ -42,7 +41,7 @@ pub(super) async fn enroll(
     let mut logged = String::new();
 
     loop {
-        let error = match try_step(config, &client, has_auth_file, layout).await {
+        let error = match try_step(config, &client, layout).await {
             Ok(Some(joining)) => return Ok(joining),
             Ok(None) => continue,
             Err(error) => error,
@@ -107,7 +106,6 @@ fn connect(join: &JoinConfig) -> anyhow::Result<Client> {
 async fn try_step(
     config: &mut Config,
     client: &Client,
-    has_auth_file: bool,
     layout: &Layout,
 ) -> anyhow::Result<Option<Joining>> {
     let list = client.member_list(pb::MemberListRequest { linearizable: true }).await?;
@@ -135,12 +133,6 @@ async fn try_step(
         !joining.is_open_to_etcd,
         "the cluster runs etcd or is in mixed mode. Use `member add --learner`, as described in \
          the migration guide"
-    );
-    // The file would turn authentication on under the cluster's clients, or make this member exit after it has joined.
-    ensure!(
-        !has_auth_file || client.auth_status(pb::AuthStatusRequest {}).await?.enabled,
-        "this member has --initial-auth-file, but the cluster runs without authentication. Remove \
-         the initial-auth-file setting from this member, or enable authentication first"
     );
     layout.create()?;
 

@@ -87,10 +87,7 @@ pub(crate) async fn open(
             let check = crate::backup::check_archive(config.backup.clone());
             let mode = async {
                 match &extra.join {
-                    Some(join) => {
-                        let has_auth_file = extra.initial_auth_file.is_some();
-                        enroll(config, join, has_auth_file, layout).await.map(StartMode::Joiner)
-                    }
+                    Some(join) => enroll(config, join, layout).await.map(StartMode::Joiner),
                     None => start_mode(config, layout, peers, extra.has_settings_dir).await,
                 }
             };

@@ -122,15 +122,14 @@ fn a_joined_member_gets_the_file_unless_the_operator_has_removed_it() {
 
 /// Regression: the new member enabled authentication, which locked out the cluster's clients.
 #[test]
-fn a_member_with_the_file_does_not_join_a_cluster_without_authentication() {
+fn a_member_with_the_file_gets_no_vote_in_a_cluster_without_authentication() {
     let mut site = Site::started(1, WITHOUT_FILE);
     site.ok(&format!("drystone init --join m2={}", site.address(2)));
-    site.fails(
-        "timeout 60 drystone --settings-dir drystone-cluster/m2 --data-dir d2",
-        "Remove the initial-auth-file setting from this member",
-    );
-    assert_eq!(site.ok("first; ctl member list").lines().count(), 1);
+    site.start(2, "");
+    assert!(site.auth_refusal(2).contains("because this member has --join"));
 
+    // It never became a voter, so the first member still has a quorum.
+    site.ok("first; ctl put k v");
     site.start(2, WITHOUT_FILE);
     site.wait_for_voters(2);
     assert!(site.ok("ctl auth status").contains("Status: false"));
@@ -146,9 +145,36 @@ fn a_member_that_has_joined_never_turns_authentication_on() {
 
     site.kill(2);
     site.start(2, "");
-    assert!(site.auth_refusal(2).contains("has joined it later"));
+    assert!(site.auth_refusal(2).contains("because this member has --join"));
 
     site.start(2, WITHOUT_FILE);
     site.wait_for_voters(2);
     assert!(site.ok("ctl auth status").contains("Status: false"));
+}
+
+#[test]
+fn a_member_with_the_file_joins_after_auth_disable() {
+    let mut site = Site::started(1, "");
+    site.ok(&format!("ctl auth disable; drystone init --join m2={}", site.address(2)));
+
+    site.start(2, "");
+    site.wait_for_voters(2);
+    assert!(site.ok("ctl auth status").contains("Status: false"));
+}
+
+/// A joined member has a file with only `root`, which must not end the setup before the other users exist.
+#[test]
+fn after_an_offline_restore_only_the_first_members_file_counts() {
+    let mut site = Site::started(1, WITHOUT_FILE);
+    site.ok(&format!("ctl put k v; drystone init --join m2={}", site.address(2)));
+    site.start(2, WITHOUT_FILE);
+    site.wait_for_voters(2);
+    site.ok("first; ctl snapshot save s.db");
+    site.ok(r"printf 'users:\n  root: {}\n  a: {password: a}\n  z: {password: z}\n' > drystone-cluster/m1/auth.yaml");
+
+    site.restore_offline(2);
+    (1..=2).for_each(|n| site.start(n, ""));
+    site.wait_for_voters(2);
+    assert_eq!(site.ok("ctl user list").split_whitespace().collect::<Vec<_>>(), ["a", "root", "z"]);
+    site.assert_strangers_are_denied();
 }
