@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::path::Path;
 
-const ROOT: &str = "--user=root:pw";
+pub(crate) const ROOT: &str = "--user=root:pw";
 
 fn data(name: &str) -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(name)
@@ -21,10 +21,19 @@ pub(crate) fn unpack(name: &str, folder: &Path) {
 pub(crate) fn backup(folder: &Path, words: &str) -> Result<String, String> {
     let (verb, rest) = words.split_once(' ').unwrap_or((words, ""));
     let url = format!("file://{}/archive", folder.display());
-    let mut command = command(&["utl", "backup", verb, &url, "--key-file=key"]);
-    let output = command.args(rest.split_whitespace()).current_dir(folder).output().unwrap();
+    run(folder, &format!("utl backup {verb} {url} --key-file=key {rest}"))
+}
+
+/// Runs the program in a folder. Returns what it prints, or its error.
+pub(crate) fn run(folder: &Path, words: &str) -> Result<String, String> {
+    let words = Vec::from_iter(words.split_whitespace());
+    let output = command(&words).current_dir(folder).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+pub(crate) fn succeeds(folder: &Path, words: &str) -> String {
+    run(folder, words).unwrap_or_else(|error| panic!("{words}: {error}"))
 }
 
 /// What the data of a release holds.
@@ -46,9 +55,13 @@ impl Release {
 }
 
 fn start(folder: &Path) -> Server {
+    start_with(folder, &[])
+}
+
+fn start_with(folder: &Path, flags: &[&str]) -> Server {
     let urls = drystone_process::Urls::free();
     let cluster = format!("--initial-cluster=m1={}", urls.peer);
-    let mut server = Server::spawn(folder, urls, &["--name=m1", &cluster]);
+    let mut server = Server::spawn(folder, urls, &[&["--name=m1", &cluster], flags].concat());
     server.wait_until_ready();
     server
 }
@@ -170,6 +183,72 @@ fn the_deltas_and_the_previous_state_of_0_3_open_whole() {
 #[test]
 fn the_deltas_and_the_previous_state_of_0_4_open_whole() {
     opens_whole_and_rolls_back("dcd89fef", 512456654, "05eaa2e106099402");
+}
+
+#[test]
+fn the_deltas_and_the_previous_state_of_0_5_open_whole() {
+    opens_whole_and_rolls_back("21423735", 1284730959, "05eaa2fbcf1fde02");
+}
+
+#[test]
+fn the_native_snapshot_of_every_release_restores_and_has_its_tenants() {
+    for commit in ["ebe9da6", "9ffcc0a", "a53ac09a", "dcd89fef", "21423735"] {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path();
+        unpack(&format!("{commit}/data.tar.gz"), folder);
+        std::fs::remove_dir_all(folder.join("data")).unwrap();
+        succeeds(folder, "utl snapshot restore native.snapshot --data-dir data");
+
+        let server = start(folder);
+        let all: Value =
+            serde_json::from_reader(File::open(folder.join("all.json")).unwrap()).unwrap();
+        assert_eq!(server.ask_json(&["get", "", "--prefix", ROOT])["kvs"], all["kvs"], "{commit}");
+        if commit != "ebe9da6" {
+            let said =
+                succeeds(folder, "ctl tenant export shop shop.db --snapshot native.snapshot");
+            assert!(said.starts_with("Exported 1 key of tenant shop"), "{said}");
+        }
+    }
+}
+
+#[test]
+fn the_audit_log_of_every_release_is_searched_and_continued() {
+    for commit in ["9ffcc0a", "a53ac09a", "dcd89fef", "21423735"] {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path();
+        unpack(&format!("{commit}/data.tar.gz"), folder);
+        let path = folder.join("audit.log");
+        let released = std::fs::read_to_string(&path).unwrap();
+
+        let server = start_with(folder, &["--audit-log-path=audit.log"]);
+        server.ask(&["user", "add", "newcomer:pw", ROOT]);
+        let found = drystone_process::awaited(|| {
+            let found = server.ask(&["audit", "--operation=user_add", ROOT]);
+            if found.contains("newcomer") { Ok(found) } else { Err(found) }
+        });
+        let added = released.matches(r#""operation":"user_add""#).count();
+        assert!(added >= 2 && found.lines().count() == added + 1, "{commit}: {found}");
+        assert!(std::fs::read_to_string(&path).unwrap().starts_with(&released), "{commit}");
+    }
+}
+
+#[test]
+fn a_directory_in_mixed_mode_stays_in_it_until_the_migration_is_finished() {
+    let folder = tempfile::tempdir().unwrap();
+    unpack("21423735/mixed.tar.gz", folder.path());
+    let server = start(folder.path());
+    let level = || {
+        let (_, metrics) = crate::server::get(server.urls.client_address(), "/metrics").unwrap();
+        let level = metrics.lines().find_map(|it| it.strip_prefix("drystone_feature_level "));
+        level.unwrap().parse::<u32>().unwrap()
+    };
+
+    assert_eq!(server.ask(&["get", "by/", "--prefix"]), "by/drystone\n2\nby/etcd\n1\n");
+    assert_eq!(server.ask_json(&["endpoint", "hashkv"])[0]["HashKV"]["hash"], 2108307238_u32);
+    assert_eq!(level(), 3);
+
+    server.ask(&["migrate", "finish"]);
+    drystone_process::awaited(|| if level() > 10 { Ok(()) } else { Err(level().to_string()) });
 }
 
 fn opens_whole_and_rolls_back(commit: &'static str, hash: u32, lease: &'static str) {
