@@ -35,6 +35,7 @@ pub mod kubernetes;
 #[doc(hidden)]
 pub mod lease_rule;
 mod log;
+pub mod owned;
 #[cfg(feature = "pem")]
 pub mod pem;
 mod priority;

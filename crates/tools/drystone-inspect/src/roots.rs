@@ -7,9 +7,9 @@ use crate::error::Result;
 use crate::inspector::Inspector;
 use crate::view::View;
 use bytes::Bytes;
+use drystone_types::KeySelection;
 use drystone_types::kubernetes::{DEFAULT_ROOT, ObjectKey, root_of_prefix};
-use drystone_types::{KeyRange, KeySelection};
-use drystone_values::stored_as;
+use drystone_types::owned::{is_namespace, namespaces_of, owned, root_in_question};
 use std::collections::BTreeMap;
 
 const NAMESPACES: &[u8] = b"namespaces/";
@@ -73,6 +73,18 @@ impl Roots {
         Ok(candidates.into_iter().find(ObjectKey::is_namespace))
     }
 
+    /// Whether a running program owns this key even without a lease. `is_object` says whether its value is a
+    /// Kubernetes object.
+    pub(crate) async fn is_owned(&mut self, key: &[u8], is_object: bool) -> Result<bool> {
+        let mut is_root = false;
+        if let Some(root) = root_in_question(key) {
+            // The user may be unable to read the namespaces. In doubt, an object is left alone.
+            is_root = self.has_namespaces(root).await?
+                || is_object && self.parse(key).await?.is_none_or(|object| object.root == root);
+        }
+        Ok(owned(key, 0, |_| is_root).is_some())
+    }
+
     /// Whether a key is below a root that has namespaces, whatever its value is.
     pub(crate) async fn covers(&mut self, key: &[u8]) -> Result<bool> {
         for object in candidates(key) {
@@ -90,15 +102,11 @@ impl Roots {
 
         let mut has_any = false;
         for view in &self.views {
-            let pairs =
-                match view.page(KeyRange::prefix(&[root, NAMESPACES].concat()), 1, false).await {
-                    Err(error) if error.is_denied() => break,
-                    page => page?.pairs,
-                };
-            has_any |= pairs.iter().any(|pair| {
-                ObjectKey::below(root, &pair.key).is_some_and(|it| it.is_namespace())
-                    && stored_as(&pair.value).is_some()
-            });
+            let pairs = match view.page(namespaces_of(root), 1, false).await {
+                Err(error) if error.is_denied() => break,
+                page => page?.pairs,
+            };
+            has_any |= pairs.iter().any(|pair| is_namespace(root, &pair.key, &pair.value));
         }
 
         if self.probed.len() == PREFIXES_MAX {

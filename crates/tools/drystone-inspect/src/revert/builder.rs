@@ -85,6 +85,7 @@ impl PlanBuilder {
                 .into_iter()
                 .flatten()
                 .any(|it| stored_as(&it.value).is_some());
+            given.is_owned = self.roots.is_owned(&change.key, is_object).await?;
             if is_object && !given.is_newer {
                 self.examine_object(&change, &mut given).await?;
             }
@@ -117,12 +118,6 @@ impl PlanBuilder {
 
     async fn examine_object(&mut self, change: &Change, given: &mut Circumstances) -> Result<()> {
         let object = self.roots.parse(&change.key).await?;
-        given.is_lease_object = match object {
-            Some(object) => object.resource() == b"leases/",
-            // In doubt, a key is left alone.
-            None => change.key.rsplit(|byte| *byte == b'/').nth(2) == Some(b"leases"),
-        };
-
         let Some(wanted) = &change.after else { return Ok(()) };
         let is_unreadable = self.readers.is_unreadable(&change.key, object, &wanted.value).await?;
         given.is_unreadable = is_unreadable && !self.may_write_unreadable;

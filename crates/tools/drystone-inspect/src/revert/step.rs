@@ -6,7 +6,6 @@ use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUn
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp};
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::lease_rule::is_compactor_key;
 use drystone_values::{is_being_deleted, is_encrypted, stored_as};
 
 /// What happens to a key.
@@ -86,8 +85,8 @@ pub(super) struct Circumstances {
     /// Of the wanted state.
     pub(super) is_lease_gone: bool,
     pub(super) is_unreadable: bool,
-    /// Whether the key is that of a Kubernetes Lease.
-    pub(super) is_lease_object: bool,
+    /// Whether a running program owns the key if it exists, with or without a lease.
+    pub(super) is_owned: bool,
     pub(super) may_detach: bool,
     pub(super) may_write_owned: bool,
 }
@@ -124,10 +123,7 @@ impl Step {
     /// or gives it to a second one. Kubernetes uses objects of its own for the same.
     fn is_owned(&self, given: Circumstances) -> bool {
         let Some(current) = &self.current else { return self.lease() != 0 && !given.is_lease_gone };
-        current.lease != 0
-            || (self.lease() != 0 && !given.is_lease_gone)
-            || given.is_lease_object
-            || is_compactor_key(&self.key)
+        current.lease != 0 || (self.lease() != 0 && !given.is_lease_gone) || given.is_owned
     }
 
     /// Of the wanted state; 0 for none.
@@ -250,9 +246,8 @@ mod tests {
             ("/expired", None, pair("a", 1), true, Action::LeaseGone),
         ] {
             let change = Change { key: key.into(), before, after };
-            let is_lease_object = key.starts_with("/registry/leases/");
-            let given =
-                Circumstances { is_lease_gone, is_lease_object, ..Circumstances::default() };
+            let is_owned = drystone_types::owned::owned(key.as_bytes(), 0, |_| false).is_some();
+            let given = Circumstances { is_lease_gone, is_owned, ..Circumstances::default() };
             assert_eq!(Step::decide(change.clone(), given).unwrap().action, expected, "{change:?}");
             let asked = Step::decide(
                 change,
