@@ -386,6 +386,11 @@ pub const MUTANTS: &[Mutant] = &[
         "A tenant can be added with the prefix of another one.",
     ),
     mutant(
+        "machine.transfer_stops_for_space",
+        "transfers",
+        "The NOSPACE alarm stops a restore, an import or a move of a tenant.",
+    ),
+    mutant(
         "member.abandoned_hold_stays",
         "transfers",
         "The hold of a move that has died never ends.",
@@ -845,6 +850,11 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     mutant("raft.vote_given_unsynced", "raft", "A member votes before its vote is on its disk."),
     mutant(
+        "transfer.lease_object_restored",
+        "transfers",
+        "A tenant restore gives a Kubernetes Lease object its earlier holder.",
+    ),
+    mutant(
         "transfer.released_lock_restored",
         "transfers",
         "A restore brings back a key that the holder of its lease has deleted.",
@@ -853,6 +863,11 @@ pub const MUTANTS: &[Mutant] = &[
         "transfer.robbed_lease_lives_on",
         "transfers",
         "An import takes a key from a lease without revoking it.",
+    ),
+    mutant(
+        "transfer.writes_before_deleting",
+        "transfers",
+        "A transfer creates keys while others that it will delete still take up space.",
     ),
     mutant(
         "wal.segment_dropped_too_far",

@@ -16,6 +16,7 @@ use drystone_admin::restore::{Restore, prepare_rollback, switch};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::Switch;
 use drystone_api::drystonepb::{self as own, TenantName, tenancy_change::Change};
+use drystone_api::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 use drystone_api::transferpb::{Empty, Phase, Step, step::Action};
 use drystone_backend::Backend;
 use drystone_machine::tenancy;
@@ -53,6 +54,8 @@ struct Script<'a> {
     requests_left: Option<u32>,
     /// Steps that may reach their cluster again.
     sent: Vec<(usize, Step)>,
+    /// The latest restore or import that has created a key.
+    creating: Option<u64>,
     broken: Option<Broken>,
 }
 
@@ -61,6 +64,10 @@ pub(crate) fn run(clusters: [&mut World; 2]) -> Result<(), Broken> {
     let mut home = 0;
     for _ in 0..COMMANDS {
         let (command, snapshot) = script.borrow_mut().prepare(home)?;
+        let has_alarm = script.borrow_mut().random.percent(15);
+        if has_alarm {
+            script.borrow_mut().set_alarms(AlarmAction::Activate)?;
+        }
 
         for has_faults in [true, true, false] {
             let requests = if matches!(command, Command::Move) { 45 } else { 15 };
@@ -82,6 +89,9 @@ pub(crate) fn run(clusters: [&mut World; 2]) -> Result<(), Broken> {
         }
 
         let script = &mut *script.borrow_mut();
+        if has_alarm {
+            script.set_alarms(AlarmAction::Deactivate)?;
+        }
         home = script.clients.home.destination;
         equal(
             "a finished command leaves the tenant online",
@@ -90,6 +100,7 @@ pub(crate) fn run(clusters: [&mut World; 2]) -> Result<(), Broken> {
             Some(home),
         )?;
         script.restore_and_roll_back(home)?;
+        script.adopt_lease_object(home);
     }
 
     let mut script = script.into_inner();
@@ -156,6 +167,7 @@ impl<'a> Script<'a> {
             backups: Vec::new(),
             requests_left: None,
             sent: Vec::new(),
+            creating: None,
             broken: None,
         })
     }
@@ -180,6 +192,17 @@ impl<'a> Script<'a> {
             command,
             Snapshot { keys: self.saved.clone(), leases: found.leases, revision: found.revision },
         ))
+    }
+
+    /// Raises or clears a NOSPACE alarm in both clusters.
+    fn set_alarms(&mut self, action: AlarmAction) -> Result<(), Broken> {
+        let alarm = AlarmType::Nospace.into();
+        let request = AlarmRequest { action: action.into(), member_id: 1, alarm };
+        for at in 0..2 {
+            let command = drystone_machine::command::Command::Alarm(request);
+            self.on(at)?.command("root", command)?.map_err(failed)?;
+        }
+        Ok(())
     }
 
     fn pass_time(&mut self) -> Result<(), Broken> {

@@ -98,6 +98,7 @@ services! {
         Describe: Unary(86),
         Changes: Unary(87),
         Advance: Unary(88),
+        Check: Unary(88),
     }
     Election = "v3electionpb.Election" {
         Campaign: Unary(94),

@@ -47,9 +47,6 @@ pub struct Description {
     /// A key that root has attached to a lease that is not the tenant's, if there is one.
     #[prost(bytes = "bytes", tag = "9")]
     pub foreign_key: ::prost::bytes::Bytes,
-    /// On all members, a step may exceed --max-request-bytes by its own overhead.
-    #[prost(bool, tag = "11")]
-    pub has_request_slack: bool,
 }
 /// Everything that moves with a tenant besides its keys and leases.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -393,6 +390,25 @@ pub mod transfer_client {
                 .insert(GrpcMethod::new("transferpb.Transfer", "Advance"));
             self.inner.unary(req, path, codec).await
         }
+        /// Fails if a transfer could not begin with this step now. It changes nothing.
+        pub async fn check(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Step>,
+        ) -> std::result::Result<tonic::Response<super::Empty>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/transferpb.Transfer/Check");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("transferpb.Transfer", "Check"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -431,6 +447,11 @@ pub mod transfer_server {
             &self,
             request: tonic::Request<super::Step>,
         ) -> std::result::Result<tonic::Response<super::AdvanceResponse>, tonic::Status>;
+        /// Fails if a transfer could not begin with this step now. It changes nothing.
+        async fn check(
+            &self,
+            request: tonic::Request<super::Step>,
+        ) -> std::result::Result<tonic::Response<super::Empty>, tonic::Status>;
     }
     /// All methods need the role root, are linearizable, and can be retried. Keys and lease IDs are as the tenant sees them.
     #[derive(Debug)]
@@ -666,6 +687,49 @@ pub mod transfer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AdvanceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/transferpb.Transfer/Check" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckSvc<T: Transfer>(pub Arc<T>);
+                    impl<T: Transfer> tonic::server::UnaryService<super::Step>
+                    for CheckSvc<T> {
+                        type Response = super::Empty;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Step>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfer>::check(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

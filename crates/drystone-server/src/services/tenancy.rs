@@ -54,7 +54,7 @@ impl TenancyService {
     }
 
     /// Returns the change if it is possible. That can take a visit of all keys of a prefix.
-    async fn check(&self, authority: &Authority, change: Change) -> Result<Change, Status> {
+    async fn check_change(&self, authority: &Authority, change: Change) -> Result<Change, Status> {
         let snapshot = self.reader.snapshot(authority)?;
         let (membership, auth) = (self.cluster.membership(), self.cluster.auth());
         let work = move || check(&change, &membership, &auth, &snapshot).map(|()| change);
@@ -124,11 +124,12 @@ impl Tenancy for TenancyService {
             Change::AddTenant(settings) => {
                 settings.tenant.get_or_insert_default().id = rand::random_range(1..1 << 63);
             }
-            Change::ImportKeys(import) => self.check_room(import.encoded_len())?,
+            Change::BeginImport(import) => self.admit_beginning(&import.name).await?,
+            Change::ImportKeys(import) => self.check_room(import.encoded_len() as u64)?,
             _ => {}
         }
 
-        let command = Command::Tenancy(self.check(&authority, change).await?);
+        let command = Command::Tenancy(self.check_change(&authority, change).await?);
         let deleted = match self.proposer.propose(&authority, command).await? {
             Answer::DeleteRange(response) => response.deleted,
             _ => 0,

@@ -4,8 +4,11 @@
 //! itself, while the target serves nothing. That entry applies only if the target's sealed copy is equal. After it,
 //! the source serves nothing, and all that remains is to open the target. So any run can finish what another began.
 
+use crate::difference::Forecast;
+use crate::rules::Moving;
 use crate::site::{Error, Result, Site, Transfer, tenant_of};
-use crate::writer::{Choice, Writer};
+use crate::writer::Writer;
+use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{Description, Empty, Phase, step::Action};
 use drystone_probe::mark;
 use std::collections::BTreeMap;
@@ -69,6 +72,15 @@ impl<S: Site> Move<'_, S> {
         let name = self.source.name();
         let refuse = |why| Error::Failed(format!("cannot move tenant {name}: {why}"));
         Ok((decide(name, &source, &target).map_err(refuse)?, source, target))
+    }
+
+    /// What copying the described tenant would do to the target. It changes nothing.
+    ///
+    /// # Errors
+    /// If a cluster cannot be read.
+    pub async fn forecast(&self, source: &Description) -> Result<Forecast> {
+        let prefix = tenant_of(source).map_or("", |it| &it.prefix);
+        Forecast::of(self.source, self.target, prefix, &mut Moving(&source.leases)).await
     }
 
     /// Moves the tenant, or finishes an interrupted move.
@@ -154,7 +166,7 @@ impl<S: Site> Move<'_, S> {
     }
 
     async fn copy_all(&self, writer: &mut Writer<'_, S>, source: &Description) -> Result<()> {
-        writer.merge(self.source, |wanted, _| Choice::copy(wanted, &source.leases)).await?;
+        writer.merge(self.source, &mut Moving(&source.leases)).await?;
         writer.set_leases(&source.leases).await
     }
 
@@ -176,11 +188,20 @@ impl<S: Site> Move<'_, S> {
 
             count += newest.len();
             self.source.progress("catching up", count as u64);
-            for pair in newest.into_values() {
-                match until.leases.get(&pair.lease).copied() {
-                    None if pair.lease != 0 => writer.delete(pair).await?,
-                    ttl => writer.put(pair, ttl).await?,
-                }
+
+            // Deletions go first, because the target may need their space.
+            let is_gone = |it: &KeyValue| {
+                it.version == 0 || it.lease != 0 && !until.leases.contains_key(&it.lease)
+            };
+            let (gone, live): (Vec<_>, Vec<_>) = newest.into_values().partition(is_gone);
+            for pair in gone {
+                writer.delete(pair).await?;
+            }
+            writer.flush().await?;
+
+            for pair in live {
+                let ttl = until.leases.get(&pair.lease).copied();
+                writer.put(pair, ttl).await?;
             }
             writer.flush().await?;
         }
@@ -224,15 +245,6 @@ fn decide(
     source: &Description,
     target: &Description,
 ) -> std::result::Result<Plan, String> {
-    for (side, cluster) in [("source", source), ("target", target)] {
-        if !cluster.is_supported {
-            return Err(format!(
-                "the {side} cluster does not support moves. All of its members must be running a \
-                 release newer than Drystone 0.2, and any migration from etcd must be finished"
-            ));
-        }
-    }
-
     let Some(tenant) = tenant_of(source) else {
         return Err(
             "the source cluster has no such tenant. See `drystone ctl tenant list`".to_owned()

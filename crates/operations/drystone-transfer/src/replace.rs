@@ -4,14 +4,14 @@
 //! the same clients as before, so their leases keep exactly the keys that they have. An import serves the clients of
 //! the snapshot, so a lease that it would take a key from is revoked, and its holder notices.
 
-use crate::site::{Cursor, Error, Keys, Result, Site, Snapshot, Transfer};
-use crate::writer::{Choice, Writer};
+use crate::difference::Forecast;
+use crate::rules::{Importing, Restoring};
+use crate::site::{Cursor, Error, Keys, Result, Site, Snapshot, Transfer, tenant_of};
+use crate::writer::Writer;
 use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{Empty, step::Action};
 use drystone_probe::mutant;
-use drystone_types::LeaseId;
-use drystone_types::lease_rule::{LeasedKey, Verdict, is_compactor_key, queue_of};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Up to two passes write, and one verifies. The others absorb leases that were already expiring.
 const PASSES_MAX: usize = 6;
@@ -25,6 +25,31 @@ pub struct Replaced {
     pub spared_keys: u64,
     /// Leases that had keys, and were revoked.
     pub revoked_leases: usize,
+}
+
+/// What [`restore`] would do. It changes nothing.
+///
+/// # Errors
+/// If the cluster or the snapshot cannot be read.
+pub async fn forecast_restore(
+    site: &impl Site,
+    snapshot: &Snapshot<impl Keys>,
+) -> Result<Forecast> {
+    let before = site.describe(false).await?;
+    let prefix = tenant_of(&before).map_or("", |it| &it.prefix);
+    let mut rule = Restoring::new(site, snapshot, &before, 0);
+    let forecast = Forecast::of(&snapshot.keys, site, prefix, &mut rule).await?;
+    Ok(Forecast { lease_objects: rule.lease_objects, ..forecast })
+}
+
+/// What [`import`] would do. It changes nothing.
+///
+/// # Errors
+/// As [`forecast_restore`].
+pub async fn forecast_import(site: &impl Site, snapshot: &Snapshot<impl Keys>) -> Result<Forecast> {
+    let before = site.describe(false).await?;
+    let prefix = tenant_of(&before).map_or("", |it| &it.prefix);
+    Forecast::of(&snapshot.keys, site, prefix, &mut Importing(&snapshot.leases)).await
 }
 
 /// Returns a tenant with this version to its own past, above `min_revision`.
@@ -43,46 +68,12 @@ pub async fn restore<S: Site>(
     let mut writer = Writer::new(&transfer, &before);
     writer.raise(min_revision).await?;
 
-    let stand_in = |(number, id): (usize, &i64)| (*id, LeaseId::stand_in(transfer.id, number).0);
-    let stand_ins = BTreeMap::from_iter(snapshot.leases.keys().enumerate().map(stand_in));
-    let verdict = |pair: &KeyValue| {
-        let has_live_lease = before.leases.contains_key(&pair.lease);
-        LeasedKey { has_live_lease, is_lock: is_in_a_queue(pair), ..LeasedKey::default() }.verdict()
-    };
-    let choose = |wanted: Option<KeyValue>, present: Option<&KeyValue>| match wanted {
-        // The cluster enforces this too.
-        _ if present.is_some_and(|it| it.lease != 0) => Choice::Leave,
-        _ if present.is_some_and(|it| is_compactor_key(&it.key)) => Choice::Leave,
-        None => Choice::Delete,
-        // Watchers expect a key to be created before it is modified, so it gets its old numbers in the next pass.
-        Some(pair) if pair.lease == 0 && present.is_none() => {
-            Choice::Put(KeyValue { create_revision: 0, ..pair }, None)
-        }
-        Some(pair) if pair.lease == 0 => Choice::Put(pair, None),
-        _ if mutant!("transfer.released_lock_restored") => Choice::copy(wanted, &snapshot.leases),
-        Some(pair) if verdict(&pair) != Verdict::Revive => Choice::Leave,
-        Some(pair) => {
-            let ttl = snapshot.leases.get(&pair.lease).copied();
-            // The cluster ignores a create revision of 0 for a key that exists.
-            let create_revision = present.map_or(0, |_| pair.create_revision);
-            match stand_ins.get(&pair.lease) {
-                Some(&lease) => Choice::Put(KeyValue { lease, create_revision, ..pair }, ttl),
-                None => Choice::Delete,
-            }
-        }
-    };
-
+    let mut rule = Restoring::new(site, snapshot, &before, transfer.id);
     for _ in 0..PASSES_MAX {
-        let mut spared_keys = 0;
-        let counting = |wanted: Option<KeyValue>, present: Option<&KeyValue>| {
-            let differs = wanted.as_ref().map(|it| &it.value) != present.map(|it| &it.value);
-            let is_counted = differs && !present.is_some_and(|it| is_compactor_key(&it.key));
-            let choice = choose(wanted, present);
-            spared_keys += u64::from(is_counted && matches!(choice, Choice::Leave));
-            choice
-        };
-        if writer.merge(&snapshot.keys, counting).await? == 0 {
-            return Ok(Replaced { keys: finish(&transfer).await?, spared_keys, revoked_leases: 0 });
+        let pass = writer.merge(&snapshot.keys, &mut rule).await?;
+        if pass.changed == 0 {
+            let keys = finish(&transfer).await?;
+            return Ok(Replaced { keys, spared_keys: pass.spared, revoked_leases: 0 });
         }
     }
     Err(unsettled(site))
@@ -116,11 +107,7 @@ pub async fn import<S: Site>(
 
     for _ in 0..PASSES_MAX {
         let live = transfer.describe(false).await?.leases;
-        let choose = |wanted, present: Option<&KeyValue>| match wanted {
-            None if present.is_some_and(|it| is_compactor_key(&it.key)) => Choice::Leave,
-            _ => Choice::copy(wanted, &live),
-        };
-        if writer.merge(&snapshot.keys, choose).await? == 0 {
+        if writer.merge(&snapshot.keys, &mut Importing(&live)).await?.changed == 0 {
             return Ok(Replaced {
                 keys: finish(&transfer).await?,
                 spared_keys: 0,
@@ -172,10 +159,4 @@ fn unsettled(site: &impl Site) -> Error {
          prefix",
         site.name()
     ))
-}
-
-/// Whether this is the key of a lock or an election, which ends with its lease ID.
-#[must_use]
-pub fn is_in_a_queue(pair: &KeyValue) -> bool {
-    pair.lease != 0 && queue_of(&pair.key, pair.lease).is_some()
 }

@@ -1,10 +1,11 @@
 //! Brings the keys and leases of an offline tenant to a wanted state, by writing only what differs.
 
-use crate::site::{Cursor, Keys, Result, Site, Transfer};
+use crate::difference::{Choice, Pairs, Rule, is_current, is_growth};
+use crate::site::{Keys, Result, Site, Transfer};
 use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{Description, Leases, Write, step::Action};
+use drystone_probe::mutant;
 use prost::Message as _;
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 /// The most keys and leases in one entry. The writes of all other tenants wait for it.
@@ -13,23 +14,15 @@ const LEASE_BYTES: usize = 24;
 /// The revision is raised this much further than needed, so that most batches need no raise.
 const RAISE_MARGIN: i64 = 10_000;
 
-/// What to do with one key.
-pub(crate) enum Choice {
-    Leave,
-    Delete,
-    /// With the TTL of the pair's lease, if it has one.
-    Put(KeyValue, Option<i64>),
-}
-
-impl Choice {
-    /// Copies a pair, unless it is missing or its lease is not in `leases`.
-    pub(crate) fn copy(pair: Option<KeyValue>, leases: &BTreeMap<i64, i64>) -> Self {
-        let Some(pair) = pair else { return Self::Delete };
-        match leases.get(&pair.lease).copied() {
-            None if pair.lease != 0 => Self::Delete,
-            ttl => Self::Put(pair, ttl),
-        }
-    }
+/// What one comparison of all keys has found.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Pass {
+    /// Keys that it has written or deleted.
+    pub(crate) changed: u64,
+    /// Keys that differ from the wanted ones, and stay because of a lease or a lock.
+    pub(crate) spared: u64,
+    /// Keys that need more space, and wait for the next pass.
+    postponed: u64,
 }
 
 pub(crate) struct Writer<'a, S> {
@@ -54,46 +47,55 @@ impl<'a, S: Site> Writer<'a, S> {
         }
     }
 
-    /// Passes each key's wanted and present pair to `choose`. Returns how many keys it has changed.
-    pub(crate) async fn merge(
+    /// Makes the changes that `rule` chooses. Those that free space come first, so the tenant never needs more space
+    /// than it has at the start or at the end.
+    pub(crate) async fn merge(&mut self, wanted: &impl Keys, rule: &mut impl Rule) -> Result<Pass> {
+        let first = self.pass(wanted, rule, !mutant!("transfer.writes_before_deleting")).await?;
+        if first.postponed == 0 {
+            return Ok(first);
+        }
+
+        let second = self.pass(wanted, rule, false).await?;
+        Ok(Pass { changed: first.changed + second.changed, ..second })
+    }
+
+    async fn pass(
         &mut self,
         wanted: &impl Keys,
-        mut choose: impl FnMut(Option<KeyValue>, Option<&KeyValue>) -> Choice,
-    ) -> Result<u64> {
-        let mut wanted = Cursor::new(wanted);
-        let mut present = Cursor::new(self.transfer.site);
-        let mut next_wanted = wanted.next().await?;
-        let mut next_present = present.next().await?;
+        rule: &mut impl Rule,
+        postpones_growth: bool,
+    ) -> Result<Pass> {
+        let site = self.transfer.site;
+        let mut pairs = Pairs::new(wanted, site).await?;
+        let mut pass = Pass::default();
+        let mut compared = 0;
+        while let Some((new, old)) = pairs.next().await? {
+            site.progress("keys compared", compared);
+            compared += 1;
 
-        let mut changed = 0;
-        for compared in 0.. {
-            let order = match (&next_wanted, &next_present) {
-                (Some(wanted), Some(present)) => wanted.key.cmp(&present.key),
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (None, None) => break,
-            };
-            let mut new = None;
-            let mut old = None;
-            if order.is_le() {
-                new = std::mem::replace(&mut next_wanted, wanted.next().await?);
+            let differs = new.as_ref().map(|it| &it.value) != old.as_ref().map(|it| &it.value);
+            let must_wait = postpones_growth && pairs.has_more_present();
+            let choice = rule.choose(new, old.as_ref()).await?;
+            match (choice, old) {
+                (Choice::Leave, _) => pass.spared += u64::from(differs),
+                (Choice::Keep, _) | (Choice::Delete, None) => {}
+                (Choice::Put(new, _), old) if is_current(old.as_ref(), &new) => {}
+                (Choice::Put(new, _), old) if must_wait && is_growth(old.as_ref(), &new) => {
+                    pass.postponed += 1;
+                }
+                (Choice::Put(new, ttl), _) => {
+                    self.put(new, ttl).await?;
+                    pass.changed += 1;
+                }
+                (Choice::Delete, Some(old)) => {
+                    self.delete(old).await?;
+                    pass.changed += 1;
+                }
             }
-            if order.is_ge() {
-                old = std::mem::replace(&mut next_present, present.next().await?);
-            }
-
-            self.transfer.site.progress("keys compared", compared);
-            match (choose(new, old.as_ref()), old) {
-                (Choice::Leave, _) | (Choice::Delete, None) => continue,
-                (Choice::Put(new, _), Some(old)) if is_current(&old, &new) => continue,
-                (Choice::Put(new, ttl), _) => self.put(new, ttl).await?,
-                (Choice::Delete, Some(old)) => self.delete(old).await?,
-            }
-            changed += 1;
         }
 
         self.flush().await?;
-        Ok(changed)
+        Ok(pass)
     }
 
     /// Keys must ascend until the next [`Self::flush`].
@@ -167,12 +169,4 @@ impl<'a, S: Site> Writer<'a, S> {
         self.revision = self.revision.max(self.transfer.step(Action::Write(batch)).await?);
         Ok(())
     }
-}
-
-/// A stale copy may have the right value under a lower mod revision than clients have seen since.
-fn is_current(present: &KeyValue, wanted: &KeyValue) -> bool {
-    let numbers = |it: &KeyValue| (it.create_revision, it.version, it.lease);
-    numbers(present) == numbers(wanted)
-        && present.value == wanted.value
-        && present.mod_revision >= wanted.mod_revision
 }

@@ -9,4 +9,4 @@ mod tests;
 
 pub use grace::Grace;
 pub use holds::Holds;
-pub use space::{Reclaim, room_for_step};
+pub use space::{Fullness, Reclaim, growth_of_step, room_for_step};

@@ -1,11 +1,12 @@
 //! Quotas and tenants of a cluster, and a tenant's keys as a snapshot of etcd (`docs/operate/tenants.md`).
 
+mod check;
 mod contents;
 mod export;
 mod import;
-mod rewrite;
 mod site;
 
+pub use check::check_move;
 pub use contents::Contents;
 pub use drystone_machine::tenancy::Origin;
 pub use export::{Exported, Purpose, export};
@@ -70,25 +71,6 @@ impl Tenancy {
             )));
         }
         self.tenant(name)
-    }
-
-    /// Checks that the cluster has room for so many bytes in place of those in a prefix.
-    ///
-    /// # Errors
-    /// If it has not.
-    pub fn check_room(&self, prefix: &str, needed: u64) -> Result<()> {
-        let used_bytes = self.use_of(prefix.as_bytes()).used_bytes;
-        let pb::TenancyListResponse { cluster_quota_bytes: limit, cluster_used_bytes, .. } = self.0;
-        let free = limit.saturating_sub(cluster_used_bytes.saturating_sub(used_bytes));
-        if limit > 0 && needed > free {
-            return Err(Error::Invalid(format!(
-                "the keys need {}, but the cluster has only {} free. Compact the cluster's \
-                 history, or raise --quota-backend-bytes",
-                format_bytes(needed),
-                format_bytes(free)
-            )));
-        }
-        Ok(())
     }
 
     /// The use of exactly this prefix or folder.
@@ -181,14 +163,12 @@ impl Cluster {
         let list = self.client.read_with("tenancy", pb::TenancyListRequest {}, attempt).await;
         let list = list.map_err(explained)?;
 
-        // The list shows a tenant that another cluster serves as importing, and version 0.2 has none.
+        // The list shows a tenant that another cluster serves as importing.
         let mut statuses = BTreeMap::new();
         if list.tenants.iter().any(|it| it.importing) {
             let attempt = |to, request| async { site::service(to).statuses(request).await };
-            match self.client.read_with("tenancy", StatusesRequest {}, attempt).await {
-                Err(error) if error.code() == Code::Unimplemented => {}
-                response => statuses = response?.statuses,
-            }
+            statuses =
+                self.client.read_with("tenancy", StatusesRequest {}, attempt).await?.statuses;
         }
         Ok(Tenancy(list, statuses))
     }
@@ -212,21 +192,16 @@ impl Cluster {
     pub async fn purge_tenant(&self, name: &str, progress: &Progress) -> Result<()> {
         let import_id = new_id();
         let begin = pb::TenantImport { name: name.to_owned(), import_id, ..Default::default() };
-        self.change_tenancy(Change::BeginPurge(begin)).await?;
-        self.clear_tenant(name, import_id, progress).await?;
-        let purge = Change::PurgeTenant(pb::TenantName { name: name.to_owned() });
-        self.change_tenancy(purge).await.map(drop)
-    }
+        self.change_tenancy(Change::BeginPurge(begin.clone())).await?;
 
-    /// Deletes the keys of a tenant, for the import or purge with this id.
-    async fn clear_tenant(&self, name: &str, import_id: u64, progress: &Progress) -> Result<()> {
-        let clear = pb::TenantImport { name: name.to_owned(), import_id, ..Default::default() };
         let mut all = 0;
-        while let deleted @ 1.. = self.change_tenancy(Change::ClearTenant(clear.clone())).await? {
+        while let deleted @ 1.. = self.change_tenancy(Change::ClearTenant(begin.clone())).await? {
             all += deleted.cast_unsigned();
             progress.set("keys deleted", all);
         }
-        Ok(())
+
+        let purge = Change::PurgeTenant(pb::TenantName { name: name.to_owned() });
+        self.change_tenancy(purge).await.map(drop)
     }
 
     async fn leases_of(&self, name: &str) -> Result<BTreeMap<i64, i64>> {

@@ -23,6 +23,8 @@ use std::time::Duration;
 const TTL_SECONDS: u8 = 5;
 /// How long a client can rely on a lease, given that a member's clock may be fast.
 const PROMISED: Micros = TTL_SECONDS as Micros * SECOND * 9 / 10;
+/// The clients elect a leader through this key, as Kubernetes' controllers do.
+const LEASE_OBJECT: &str = "registry/leases/n/e";
 const OWNS: &str = "a client whose renewals succeed still has its keys";
 
 /// What the clients have been told.
@@ -78,11 +80,19 @@ impl Script<'_> {
         self.check(at)?;
         let lease = self.clients.promises.keys().copied().choose(&mut self.random);
         let number = self.random.random_range(0..3);
-        match (self.random.random_range(0..10), lease) {
+        match (self.random.random_range(0..11), lease) {
+            (10, _) => self.write(at, NAME, LEASE_OBJECT.to_owned(), 0),
             (0..3, _) => self.write(at, NAME, format!("p/{number}"), 0),
             (3, _) | (_, None) => self.grant(at),
             (4..6, Some(lease)) => self.write(at, NAME, format!("r/{number}"), lease),
             (_, Some(lease)) => self.write(at, NAME, format!("l/{lease:x}"), lease),
+        }
+    }
+
+    /// A restore of the cluster brings back a missing Lease object, which the rollback then leaves alone.
+    pub(super) fn adopt_lease_object(&mut self, at: usize) {
+        if let Some((key, pair)) = self.pairs(at).remove_entry(LEASE_OBJECT.as_bytes()) {
+            self.clients.pairs.entry(key).or_insert(pair);
         }
     }
 
@@ -193,10 +203,15 @@ impl Script<'_> {
             self.clients.promises.keys().try_for_each(|lease| self.check_owned(at, *lease))?;
             self.clients.pairs = self.pairs(at);
         }
+
+        let election = self.clients.pairs.remove_entry(LEASE_OBJECT.as_bytes());
         self.clients.pairs.retain(|_, pair| pair.lease != 0);
         self.clients
             .pairs
             .extend(self.saved.0.clone().into_iter().filter(|(_, pair)| pair.lease == 0));
+        if before == Phase::Restoring {
+            self.clients.pairs.extend(election);
+        }
         self.check(at)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{NAME, Script};
 use crate::random::Draw as _;
-use crate::rule::{Broken, equal};
+use crate::rule::{Broken, ensure, equal};
 use crate::world::script::Outcome;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
@@ -10,7 +10,7 @@ use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{ChangesResponse, Description, Phase, Step, step::Action};
 use drystone_machine::command::{Command, TenancyChange};
 use drystone_machine::tenancy::{changes_of, pairs_to_tenant};
-use drystone_member::tenants::room_for_step;
+use drystone_member::tenants::{Fullness, room_for_step};
 use drystone_mvcc::RangeQuery;
 use drystone_transfer::{Error, Keys, Page, Result, Site};
 use drystone_types::Quota;
@@ -88,6 +88,7 @@ impl Site for SimulatedSite<'_, '_> {
     async fn advance(&self, step: Step) -> Result<i64> {
         self.request(|script| {
             script.sent.push((self.at, step.clone()));
+            script.check_order(self.at, &step)?;
             script.make_room(self.at, &step)?;
             let outcome = script.apply_step(self.at, step)?;
             Ok(outcome.map(|_| script.clusters[self.at].revision()).map_err(refused))
@@ -123,6 +124,26 @@ impl Script<'_> {
         self.clusters[at].machine().describe(NAME, false).phase()
     }
 
+    /// A key that the snapshot lacks must be gone before its space is needed.
+    fn check_order(&mut self, at: usize, step: &Step) -> std::result::Result<(), Broken> {
+        let (Some(Action::Write(write)), Phase::Restoring | Phase::Importing) =
+            (&step.action, self.phase(at))
+        else {
+            return Ok(());
+        };
+
+        let present = self.pairs(at);
+        for pair in &write.pairs {
+            if pair.version == 0 && !self.saved.0.contains_key(&pair.key) {
+                let is_first = self.creating != Some(step.transfer_id);
+                ensure(is_first, "a transfer deletes before it writes", &pair.key)?;
+            } else if pair.version > 0 && !present.contains_key(&pair.key) {
+                self.creating = Some(step.transfer_id);
+            }
+        }
+        Ok(())
+    }
+
     /// Does what the server does before a step. Now and then, the cluster is exactly at its quota.
     fn make_room(&mut self, at: usize, step: &Step) -> std::result::Result<(), Broken> {
         let is_full = self.random.percent(10);
@@ -130,12 +151,19 @@ impl Script<'_> {
         let revision = cluster.revision();
         let bytes = cluster.machine().live_bytes();
         let quota = Quota { bytes: is_full.then_some(bytes), ..Quota::default() };
-        let room = room_for_step(step, cluster.machine().auth(), revision, quota, bytes);
+        let fullness = Fullness { quota, live_bytes: bytes, has_alarm: false };
+        let room = room_for_step(step, cluster.machine().auth(), revision, fullness);
 
-        let rule = "a transfer gives up its tenant's history only for a write that does not fit";
-        let adds = matches!(&step.action, Some(Action::Write(it)) if it.encoded_len() > 0);
-        equal(rule, step, room.is_some(), is_full && adds)?;
-        let Some((compaction, _)) = room else { return Ok(()) };
+        let rule = "a transfer gives up its tenant's history only in a full cluster";
+        let leaves_history = match &step.action {
+            Some(Action::Write(write)) => write.pairs.iter().any(|pair| pair.version > 0),
+            Some(Action::Finish(_)) => {
+                cluster.machine().describe(NAME, false).phase() == Phase::Restoring
+            }
+            _ => false,
+        };
+        equal(rule, step, room.is_some(), is_full && leaves_history)?;
+        let Some(compaction) = room else { return Ok(()) };
         cluster.change("root", TenancyChange::CompactTenant(compaction)).map(drop)
     }
 

@@ -1,5 +1,7 @@
 //! The life of a tenant, with the commands of an operator.
 
+mod owned;
+mod room;
 mod transfers;
 
 use super::{Site, drystone, programs};
@@ -246,9 +248,13 @@ async fn a_restore_that_cannot_begin_leaves_the_tenant_active_and_no_file() {
     let site = with_tenant(&["--quota-backend-bytes=500000"]).await;
     run(&site, "ada put a 1; ctl snapshot save all.db");
     fails(&site, "ctl tenant restore ada --to all.db -y --save-to all.db", "all.db already exists");
-    run(&site, "ada put a 2; test ! -e ada-restore.db; printf %0490000d 0 | ctl put large");
-    fails(&site, "printf %020000d 0 | ctl put more", "database space exceeded");
-    fails(&site, "ctl tenant restore ada --to all.db -y", "database space exceeded");
+    run(&site, "test ! -e ada-restore.db; printf %020000d 0 | ada put a; ctl snapshot save big.db");
+    run(
+        &site,
+        "ada del a; ctl compact $(ctl put b 1 -w fields | awk '/\"Revision\"/ {print $3}') --physical",
+    );
+    run(&site, "printf %0490000d 0 | ctl put large");
+    fails(&site, "ctl tenant restore ada --to big.db -y", "raise --quota-backend-bytes");
     run(&site, "ctl tenant list | grep 'ada  *active'; test ! -e ada-restore.db");
 }
 

@@ -29,7 +29,6 @@ impl Machine {
     pub fn describe(&self, name: &str, scan: bool) -> Description {
         let mut found = Description {
             is_supported: self.membership.feature_level() >= FeatureLevel::TENANT_TRANSFERS,
-            has_request_slack: self.has_safe_switch(),
             revision: self.store.revision(),
             ..Description::default()
         };

@@ -142,11 +142,14 @@ impl Machine {
             Command::Txn(txn) => txn_cost(txn) > 0,
             Command::Tenancy(TenancyChange::BeginImport(_) | TenancyChange::ImportKeys(_)) => true,
             Command::Transfer(step) => match step.action.as_ref()? {
+                // A transfer may be the cure, so the proposer decides by the bytes that each step adds.
                 Action::BeginRestore(_)
                 | Action::BeginImport(_)
                 | Action::Arrive(_)
                 | Action::Write(_)
-                | Action::Seal(_) => true,
+                | Action::Seal(_) => {
+                    !self.has_safe_defaults() || mutant!("machine.transfer_stops_for_space")
+                }
                 Action::Hold(_)
                 | Action::Release(_)
                 | Action::Raise(_)

@@ -6,13 +6,14 @@
 
 use super::grace::deferred_compactions;
 use drystone_api::drystonepb::TenantCompaction;
+use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{Step, step::Action};
 use drystone_machine::Auth;
 use drystone_machine::tenancy::Tenancy as _;
-use drystone_machine::tenancy::TenantState;
-use drystone_mvcc::Reader;
+use drystone_machine::tenancy::{Lifecycle, Phase, TenantState};
+use drystone_mvcc::{RangeQuery, Reader, Snapshot};
 use drystone_probe::{mark, mutant};
-use drystone_types::Quota;
+use drystone_types::{KeyRange, Quota};
 use prost::Message as _;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -68,11 +69,18 @@ impl Reclaim {
         store: &Reader,
         live_bytes: u64,
     ) -> VecDeque<TenantCompaction> {
-        // An export or a restore may be reading the history of an inactive tenant.
-        let active = auth.tenants().filter(|it| {
-            it.state == TenantState::Active || mutant!("member.frozen_tenant_reclaimed")
+        // An export may be reading the history of a frozen or removed tenant. A transfer that has begun to write reads
+        // from a file or another cluster, and the history that it leaves behind must not stop the other tenants.
+        let writing = auth.tenants().filter(|it| {
+            let is_in_transfer = matches!(
+                it.lifecycle(),
+                Lifecycle::Restoring | Lifecycle::Importing | Lifecycle::Arriving
+            );
+            it.state == TenantState::Active
+                || is_in_transfer
+                || mutant!("member.frozen_tenant_reclaimed")
         });
-        let mut histories = Vec::from_iter(active.filter_map(|tenant| {
+        let mut histories = Vec::from_iter(writing.filter_map(|tenant| {
             let used = store.prefix_use(tenant.prefix.as_bytes())?;
             let bytes = used.used_bytes.saturating_sub(used.live_bytes);
             (bytes > 0).then_some((bytes, tenant.id.cast_unsigned()))
@@ -104,21 +112,65 @@ impl Reclaim {
     }
 }
 
-/// If a transfer's step does not fit, returns the compaction to propose first, and the bytes that must fit after it.
-/// The tenant gives up its own history so that it does not stay offline.
+/// How full a cluster is.
+#[derive(Clone, Copy, Debug)]
+pub struct Fullness {
+    /// The quota of the member that proposes.
+    pub quota: Quota,
+    /// The bytes that count against the quota.
+    pub live_bytes: u64,
+    /// Whether any member has a NOSPACE alarm.
+    pub has_alarm: bool,
+}
+
+/// The compaction to propose before a transfer's step, if the cluster needs the room. The tenant gives up its own
+/// history, so that it does not stay offline and does not stop the others.
 pub fn room_for_step(
     step: &Step,
     auth: &Auth,
     revision: i64,
-    quota: Quota,
-    live_bytes: u64,
-) -> Option<(TenantCompaction, usize)> {
-    let Some(Action::Write(write)) = &step.action else { return None };
-    let bytes = write.encoded_len();
-    if quota.admits(live_bytes, bytes as u64) || mutant!("member.transfer_overfills_cluster") {
-        return None;
-    }
+    cluster: Fullness,
+) -> Option<TenantCompaction> {
+    let Fullness { quota, live_bytes, has_alarm } = cluster;
+    let tenant = auth.tenant(&step.name)?;
 
-    let tenant_id = auth.tenant(&step.name).map_or(0, |it| it.id.cast_unsigned());
-    Some((TenantCompaction { tenant_id, revision }, bytes))
+    // A client's write cannot reclaim less history than this, so it must find that much free.
+    let is_tight = |bytes: usize| {
+        !quota.admits(live_bytes, quota.share(HISTORY_PERCENT_MIN).saturating_add(bytes as u64))
+    };
+    let needs_room = match step.action.as_ref()? {
+        Action::Write(write) => {
+            write.pairs.iter().any(|pair| pair.version > 0) && is_tight(write.encoded_len())
+        }
+        // Imports and moves end with a compaction anyway.
+        Action::Finish(_) => tenant.phase() == Phase::Restoring && (has_alarm || is_tight(1)),
+        _ => false,
+    };
+
+    let compaction = TenantCompaction { tenant_id: tenant.id.cast_unsigned(), revision };
+    (needs_room && !mutant!("member.transfer_overfills_cluster")).then_some(compaction)
+}
+
+/// How many bytes a transfer's step adds to its tenant's live keys and values. The cluster needs room only for these,
+/// so a step that deletes, shrinks or renumbers keys is possible however full the cluster is.
+#[must_use]
+pub fn growth_of_step(step: &Step, auth: &Auth, keys: &Snapshot) -> u64 {
+    let (Some(Action::Write(write)), Some(tenant)) = (&step.action, auth.tenant(&step.name)) else {
+        return 0;
+    };
+
+    let mut added = 0_usize;
+    let mut freed = 0_usize;
+    for pair in &write.pairs {
+        let key = [tenant.prefix.as_bytes(), &pair.key].concat();
+        if pair.version > 0 {
+            added += key.len() + pair.value.len();
+        }
+
+        // A pair that cannot be read frees nothing, which errs toward refusing the step.
+        let found = keys.range(&RangeQuery::new(KeyRange::key(key)));
+        let present = found.into_iter().flat_map(|it| it.kvs).flat_map(KeyValue::decode);
+        freed += present.map(|it| it.key.len() + it.value.len()).sum::<usize>();
+    }
+    added.saturating_sub(freed) as u64
 }

@@ -1,5 +1,6 @@
 use super::*;
 use drystone_api::drystonepb::TenantCompaction;
+use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::{Step, Write, step::Action};
 use drystone_backend::{Backend as _, Batch, MemBackend};
 use drystone_machine::Auth;
@@ -91,17 +92,68 @@ fn a_hold_ends_at_the_deadline_that_the_leader_noted_as_a_follower() {
     assert_eq!(holds.pause(), None);
 }
 
-#[test]
-fn a_transfer_gives_up_its_own_history_only_for_a_write_that_does_not_fit() {
-    let (auth, _) = cluster();
-    let room = |action, live_bytes| {
-        let step = Step { name: "2".to_owned(), action: Some(action), ..Step::default() };
-        room_for_step(&step, &auth, 10, quota(), live_bytes)
-            .map(|(it, _)| (it.tenant_id, it.revision))
-    };
-    let write = Action::Write(Write { leases: [(1, 60)].into(), pairs: Vec::new() });
+/// Makes the second tenant one that is being restored.
+fn begin_restore(auth: &mut Auth) {
+    let transfer = Some(Transfer { id: 7, phase: Phase::Restoring });
+    let state = TenantState::Active.incomplete(7);
+    auth.set_tenant(&mut Batch::new(), Tenant { state, transfer, ..tenant(2) });
+}
 
-    assert_eq!(room(write.clone(), 99_000), None);
-    assert_eq!(room(write, 100_000), Some((2, 10)));
-    assert_eq!(room(Action::Finish(0), 100_000), None);
+fn step(action: Action) -> Step {
+    Step { name: "2".to_owned(), action: Some(action), ..Step::default() }
+}
+
+/// Writes values of these sizes, and deletes the keys that have none.
+fn write(pairs: &[(&'static str, Option<usize>)]) -> Step {
+    let pair = |&(key, size): &(&'static str, Option<usize>)| KeyValue {
+        key: key.into(),
+        value: vec![0; size.unwrap_or(0)].into(),
+        version: size.is_some().into(),
+        ..KeyValue::default()
+    };
+    step(Action::Write(Write { pairs: pairs.iter().map(pair).collect(), ..Write::default() }))
+}
+
+#[test]
+fn the_history_that_a_restore_leaves_behind_does_not_stop_other_tenants() {
+    let (mut auth, store) = cluster();
+    begin_restore(&mut auth);
+
+    let mut reclaim = Reclaim::new(quota(), 3_000);
+    let turns = [(); 2].map(|()| reclaim.turn(&auth, &store.reader(), 100_000));
+    assert_eq!(turns[1], Some(TenantCompaction { tenant_id: 2, revision: 10 }));
+}
+
+#[test]
+fn a_transfer_gives_up_its_own_history_only_in_a_full_cluster() {
+    let (mut auth, _) = cluster();
+    begin_restore(&mut auth);
+    let compaction = TenantCompaction { tenant_id: 2, revision: 10 };
+
+    for (step, live_bytes, has_alarm, compacts) in [
+        (write(&[("key", Some(500))]), 98_000, false, false),
+        (write(&[("key", Some(500))]), 98_600, false, true),
+        (write(&[("key", None)]), 200_000, true, false),
+        (step(Action::Finish(0)), 95_000, false, false),
+        (step(Action::Finish(0)), 95_000, true, true),
+        (step(Action::Finish(0)), 99_500, false, true),
+    ] {
+        let room =
+            room_for_step(&step, &auth, 10, Fullness { quota: quota(), live_bytes, has_alarm });
+        assert_eq!(room, compacts.then_some(compaction), "{step:?} at {live_bytes}");
+    }
+}
+
+#[test]
+fn a_step_needs_room_only_for_what_it_adds_to_the_live_keys() {
+    let (auth, store) = cluster();
+    for (step, expected) in [
+        (write(&[("key", None)]), 0),
+        (write(&[("key", Some(2_000))]), 0),
+        (write(&[("key", Some(2_100))]), 100),
+        (write(&[("new", Some(100))]), 105),
+        (write(&[("key", None), ("new", Some(2_500))]), 500),
+    ] {
+        assert_eq!(growth_of_step(&step, &auth, &store.reader().snapshot()), expected);
+    }
 }

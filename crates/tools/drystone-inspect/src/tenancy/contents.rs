@@ -8,11 +8,10 @@ use crate::progress::Progress;
 use crate::view::{Pages, Source, View};
 use bytes::Bytes;
 use drystone_api::leasepb::Lease;
-use drystone_api::mvccpb::KeyValue;
 use drystone_backend::Table;
 use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_machine::tenancy::Origin;
-use drystone_mvcc::{live_cost, put_cost};
+use drystone_mvcc::live_cost;
 use drystone_transfer::{Keys, Page, Snapshot};
 use drystone_types::KeyRange;
 use drystone_types::text::escape;
@@ -29,8 +28,8 @@ const KUBERNETES_KEY: &[u8] = b"namespaces/kube-system";
 /// The selected keys of a snapshot.
 #[derive(Debug)]
 pub(super) struct FileKeys {
-    pub(super) view: View,
-    pub(super) range: KeyRange,
+    view: View,
+    range: KeyRange,
     leases: BTreeSet<i64>,
 }
 
@@ -52,11 +51,8 @@ impl Keys for FileKeys {
 #[derive(Debug)]
 pub struct Contents {
     pub(super) snapshot: Snapshot<FileKeys>,
-    /// The quota that the keys need, exactly and by the estimate of version 0.2.
+    /// The quota that the keys need.
     pub(super) bytes: u64,
-    pub(super) estimated_bytes: u64,
-    /// The size of the largest key with its value, and that key.
-    pub(super) largest: (usize, Bytes),
     pub keys: u64,
     pub origin: Option<Origin>,
 }
@@ -87,8 +83,6 @@ impl Contents {
         let mut contents = Self {
             snapshot: Snapshot { keys, leases, revision: file.revision },
             bytes: 0,
-            estimated_bytes: 0,
-            largest: (0, Bytes::new()),
             keys: 0,
             origin: Origin::of(&file.records).map_err(read_failed(&file.name))?,
         };
@@ -103,7 +97,9 @@ impl Contents {
             for pair in pairs {
                 customers.iter_mut().try_for_each(|it| it.add(&pair.key))?;
                 used_leases.insert(pair.lease);
-                contents.add(pair, prefix.len());
+                contents.keys += 1;
+                contents.bytes +=
+                    live_cost(prefix.len() + pair.key.len(), prefix.len() + pair.encoded_len());
             }
             progress.set("keys measured", contents.keys);
         }
@@ -120,18 +116,6 @@ impl Contents {
             }
         }
         Ok(contents)
-    }
-
-    fn add(&mut self, pair: KeyValue, prefix_bytes: usize) {
-        let key_bytes = prefix_bytes + pair.key.len();
-        self.keys += 1;
-        self.bytes += live_cost(key_bytes, prefix_bytes + pair.encoded_len());
-        self.estimated_bytes += put_cost(key_bytes, pair.value.len());
-
-        let size = pair.key.len() + pair.value.len();
-        if size > self.largest.0 {
-            self.largest = (size, pair.key);
-        }
     }
 
     /// The revision of the snapshot.

@@ -1,16 +1,15 @@
 //! Checks that a tenant can take the keys of a snapshot, and chooses how they are written.
 
-use super::rewrite::Rewrite;
-use super::{Contents, ENTRY_OVERHEAD_BYTES, Tenancy, TenantSite, TenantState, new_id, state};
+use super::{Contents, Tenancy, TenantSite, TenantState, new_id, state};
 use crate::error::{Error, Result};
-use drystone_api::drystonepb::{self as pb, TenantImport, TenantName, tenancy_change::Change};
+use drystone_api::drystonepb as pb;
 use drystone_api::transferpb::{Empty, Phase, step::Action};
 use drystone_go::format_bytes;
 use drystone_machine::tenancy::Origin;
 use drystone_mvcc::RAISED_REVISION_MAX;
-use drystone_transfer::{Replaced, Site as _, Transfer, tenant_of};
-use drystone_types::text::escape;
+use drystone_transfer::{Forecast, Replaced, Site as _, Transfer, tenant_of};
 use futures::FutureExt as _;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// While the present keys are saved, writes are held. If the command dies, the hold ends after this time.
@@ -24,8 +23,6 @@ pub enum Method {
     Restore,
     /// The snapshot comes with its own clients and leases.
     Import,
-    /// The cluster supports neither, so all keys are deleted and written anew.
-    Rewrite,
 }
 
 /// An import that was found possible, and has changed nothing yet.
@@ -40,11 +37,16 @@ pub struct Import {
     /// The cluster that receives the import.
     pub cluster_id: u64,
     pub has_leases: bool,
+    /// The Kubernetes Lease objects that stay as they are.
+    pub lease_objects: u64,
+    /// Whether a restore may have to delete the tenant's history to make room.
+    pub is_nearly_full: bool,
     /// By how much it raises the revision of the cluster.
     pub raises_by: i64,
     min_revision: i64,
     was_active: bool,
-    hold_id: u64,
+    /// Each renewal of the hold has a new ID.
+    hold_id: AtomicU64,
 }
 
 impl Import {
@@ -69,25 +71,25 @@ impl Import {
         let is_own = contents.origin.as_ref().is_some_and(is_own);
         // After half an import, the leases are no longer those of the tenant's clients.
         let is_half_imported = tenant.importing && found.phase() != Phase::Restoring;
-        let method = match found.is_supported {
-            false => Method::Rewrite,
-            true if is_own && !is_half_imported => Method::Restore,
-            true => Method::Import,
-        };
+        let method = if is_own && !is_half_imported { Method::Restore } else { Method::Import };
+
+        // An interrupted run has passed this check, and must be able to finish during an upgrade.
+        if !tenant.importing {
+            site.check(tenant.version, Action::BeginImport(Empty {})).await?;
+        }
 
         let used = tenancy.use_of(tenant.prefix.as_bytes());
-        check_size(tenancy, &contents, found.has_request_slack)?;
-        let needed =
-            if method == Method::Rewrite { contents.estimated_bytes } else { contents.bytes };
         // A full tenant may have used the reserve for small updates.
         let reserve = if method == Method::Restore { used.quota_bytes / 10 } else { 0 };
-        if needed > used.quota_bytes.saturating_add(reserve) {
-            return Err(over_quota(tenant, used.quota_bytes, needed));
+        if contents.bytes > used.quota_bytes.saturating_add(reserve) {
+            return Err(over_quota(tenant, used.quota_bytes, contents.bytes));
         }
-        tenancy.check_room(&tenant.prefix, needed)?;
+        let forecast = check_fit(&site, &contents, method).await?;
 
         Ok(Self {
-            has_leases: !site.cluster.leases_of(site.name()).await?.is_empty(),
+            has_leases: !found.leases.is_empty(),
+            lease_objects: forecast.lease_objects,
+            is_nearly_full: tenancy.is_nearly_full_with(forecast.written_bytes),
             site,
             contents,
             method,
@@ -97,12 +99,12 @@ impl Import {
             raises_by: (min_revision - header.revision).max(0),
             min_revision,
             was_active: state(tenant) == TenantState::Active,
-            hold_id: new_id(),
+            hold_id: AtomicU64::new(new_id()),
         })
     }
 
     fn hold_transfer(&self) -> Transfer<'_, TenantSite> {
-        Transfer { site: &self.site, id: self.hold_id }
+        Transfer { site: &self.site, id: self.hold_id.load(Relaxed) }
     }
 
     /// Stops the tenant's writes, so that its keys can be saved. Returns its version then.
@@ -111,16 +113,10 @@ impl Import {
     /// If another command changes the tenant.
     pub async fn hold(&self) -> Result<u64> {
         let name = self.site.name();
-        let cluster = &self.site.cluster;
-        let mut tenant = cluster.tenancy().await?.tenant(name)?.clone();
+        let mut tenant = self.site.cluster.tenancy().await?.tenant(name)?.clone();
 
         let mut is_held = false;
-        if self.was_active && self.method == Method::Rewrite {
-            cluster
-                .change_tenancy(Change::FreezeTenant(TenantName { name: name.to_owned() }))
-                .await?;
-            tenant = cluster.tenancy().await?.tenant(name)?.clone();
-        } else if self.was_active {
+        if self.was_active {
             self.hold_transfer().step_from(tenant.version, Action::Hold(HOLD_SECONDS)).await?;
             let found = self.hold_transfer().describe(false).await?;
             is_held = found.phase() == Phase::Held;
@@ -139,18 +135,17 @@ impl Import {
     /// Runs `work`, and renews the hold of the tenant with this `version` for as long as that takes.
     ///
     /// A renewal that fails is not an error here: if the hold ends, the version changes and [`Self::run`] fails.
-    pub async fn while_held<T>(&mut self, version: &mut u64, work: impl Future<Output = T>) -> T {
+    pub async fn while_held<T>(&self, version: &mut u64, work: impl Future<Output = T>) -> T {
         let (working, mut done) = tokio::sync::oneshot::channel::<()>();
         let renewals = async {
-            let is_held = self.was_active && self.method != Method::Rewrite;
-            while is_held && tokio::time::timeout(HOLD_RENEWAL, &mut done).await.is_err() {
+            while self.was_active && tokio::time::timeout(HOLD_RENEWAL, &mut done).await.is_err() {
                 // The deadline belongs to the ID. The version proves that there was no gap between the holds.
                 let renewal = Transfer::new(&self.site);
                 if renewal.step_from(*version, Action::Hold(HOLD_SECONDS)).await.is_ok()
                     && let Ok(found) = renewal.describe(false).await
                     && let (Phase::Held, Some(tenant)) = (found.phase(), tenant_of(&found))
                 {
-                    self.hold_id = renewal.id;
+                    self.hold_id.store(renewal.id, Relaxed);
                     *version = tenant.version;
                 }
             }
@@ -159,24 +154,20 @@ impl Import {
         tokio::join!(work.inspect(|_| drop(working)), renewals).0
     }
 
-    /// Undoes [`Self::hold`]. Returns whether the tenant is known to have all its keys.
-    pub async fn release(&self, tenant_version: u64) -> bool {
-        let name = self.site.name();
-        let cluster = &self.site.cluster;
-        match self.method {
-            _ if !self.was_active => false,
-            Method::Rewrite => {
-                let import = TenantImport {
-                    name: name.to_owned(),
-                    tenant_version,
-                    ..TenantImport::default()
-                };
-                cluster.change_tenancy(Change::CancelImport(import)).await.is_ok()
-            }
-            Method::Restore | Method::Import => {
-                self.hold_transfer().step(Action::Release(Empty {})).await.is_ok()
-            }
+    /// Repeats the check for room, because clients have kept writing until the tenant was held.
+    ///
+    /// # Errors
+    /// If the keys no longer fit.
+    pub async fn confirm_room(&self) -> Result<()> {
+        if self.site.cluster.tenancy().await?.is_nearly_full_with(self.contents.bytes) {
+            check_fit(&self.site, &self.contents, self.method).await?;
         }
+        Ok(())
+    }
+
+    /// Undoes [`Self::hold`]. Returns whether the tenant is known to have all its keys.
+    pub async fn release(&self) -> bool {
+        self.was_active && self.hold_transfer().step(Action::Release(Empty {})).await.is_ok()
     }
 
     /// Replaces the tenant's keys, unless the tenant has changed since it had this version.
@@ -191,10 +182,6 @@ impl Import {
             }
             Method::Import => {
                 drystone_transfer::import(site, version, snapshot, *min_revision).await?
-            }
-            Method::Rewrite => {
-                let keys = Rewrite { site, snapshot }.run(version, *min_revision).await?;
-                Replaced { keys, ..Replaced::default() }
             }
         })
     }
@@ -212,17 +199,13 @@ fn raised_revision(current: i64, of_snapshot: i64, bump: i64) -> Result<i64> {
     Ok(min_revision)
 }
 
-fn check_size(tenancy: &Tenancy, contents: &Contents, has_slack: bool) -> Result<()> {
-    let (size, key) = &contents.largest;
-    let needed = (size + ENTRY_OVERHEAD_BYTES) as u64;
-    let limited = if has_slack { *size as u64 } else { needed };
-    if limited > tenancy.0.max_request_bytes {
-        return Err(Error::Invalid(format!(
-            "key {} is too large for this cluster. Raise --max-request-bytes to {needed} on the members",
-            escape(key)
-        )));
-    }
-    Ok(())
+async fn check_fit(site: &TenantSite, contents: &Contents, method: Method) -> Result<Forecast> {
+    let forecast = match method {
+        Method::Restore => drystone_transfer::forecast_restore(site, &contents.snapshot).await?,
+        Method::Import => drystone_transfer::forecast_import(site, &contents.snapshot).await?,
+    };
+    site.cluster.tenancy().await?.check_fit(&site.tenant.prefix, &forecast)?;
+    Ok(forecast)
 }
 
 fn over_quota(tenant: &pb::Tenant, quota_bytes: u64, needed: u64) -> Error {

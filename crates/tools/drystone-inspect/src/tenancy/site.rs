@@ -61,6 +61,24 @@ impl TenantSite {
             id_tag: None,
         }
     }
+
+    /// Asks the cluster whether a transfer could begin with this step, if the tenant has this version.
+    pub(super) async fn check(&self, tenant_version: u64, action: Action) -> crate::Result<()> {
+        let name = self.tenant.name.clone();
+        let step =
+            Step { name, transfer_id: super::new_id(), tenant_version, action: Some(action) };
+        let attempt = |to, request| async { service(to).check(request).await };
+        let send = || self.cluster.client.read_with("tenancy", step.clone(), attempt);
+        match persistently(send).await {
+            Err(Error::Call(error)) if error.code() == Code::Unimplemented => Err(Error::Invalid(
+                "the member that responded runs an older release, so the cluster's feature level \
+                 is too low for this command. Upgrade all members, or remove the older ones with \
+                 `drystone ctl member remove`"
+                    .to_owned(),
+            )),
+            outcome => outcome.map(drop),
+        }
+    }
 }
 
 pub(super) fn service(transport: Transport) -> TransferClient<Transport> {
@@ -140,6 +158,13 @@ impl Site for TenantSite {
                      {needed} on the target's members"
                 )))
             }
+            (Err(Error::Call(error)), Some(Action::Write(_))) if error.is(EtcdError::NoSpace) => {
+                Err(transfer::Error::Failed(format!(
+                    "{error}: other clients have used the space that tenant {} needs. Free up \
+                     space or raise --quota-backend-bytes, then run the command again",
+                    self.name()
+                )))
+            }
             (response, _) => Ok(response.map_err(to_transfer)?.revision),
         }
     }
@@ -162,7 +187,7 @@ impl Site for TenantSite {
 }
 
 impl Cluster {
-    /// Describes a tenant. The description is empty if the member is of version 0.2.
+    /// Describes a tenant.
     ///
     /// # Errors
     /// Those of the call.
@@ -171,11 +196,6 @@ impl Cluster {
         let request = DescribeRequest { name: name.to_owned(), scan };
         let attempt = |to, request| async { service(to).describe(request).await };
         let read = || self.client.read_with("tenancy", request.clone(), attempt);
-        match persistently(|| self.hedged(read)).await {
-            Err(Error::Call(error)) if error.code() == Code::Unimplemented => {
-                Ok(Description::default())
-            }
-            outcome => outcome,
-        }
+        persistently(|| self.hedged(read)).await
     }
 }

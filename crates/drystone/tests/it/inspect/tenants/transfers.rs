@@ -3,8 +3,6 @@
 use super::{Site, drystone, fails, run, with_tenant};
 use drystone_api::transferpb::transfer_client::TransferClient;
 use drystone_api::transferpb::{DescribeRequest, Empty, Step, step::Action};
-use drystone_inspect::tenancy::{Contents, Import, Method, TenantSite};
-use drystone_inspect::{Inspector, Progress};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -13,16 +11,16 @@ use tokio::net::{TcpListener, TcpStream};
 const REVISION: &str = "$(ctl get a -w fields | awk '/\"Revision\"/ {print $3}')";
 const GRANT: &str = "$(printf %x 0x$(ada lease grant 600 | cut -d' ' -f2))";
 /// Everything that a client can remember of the keys, except mod revisions.
-const PAIRS: &str =
+pub(super) const PAIRS: &str =
     "ada get '' --prefix -w fields | grep -E '\"(Key|CreateRevision|Version|Value|Lease)\"'";
 
-async fn without_tenant() -> Site {
+pub(super) async fn without_tenant() -> Site {
     let site = Site::start(&drystone(), &["--bcrypt-cost=4", "--max-request-bytes=9000"]).await;
     site.run("ctl user add root:pw; ctl user grant-role root root; ctl auth enable");
     site
 }
 
-fn move_to(target: &Site) -> String {
+pub(super) fn move_to(target: &Site) -> String {
     format!("ctl tenant move ada -y --to {}", target.cluster.endpoints()[0])
 }
 
@@ -43,6 +41,15 @@ fn root_client(site: &Site) -> drystone_client::Client {
     drystone_client::Client::new(config).unwrap()
 }
 
+/// Leaves the target with the incomplete copy of a move whose command has died.
+async fn abandon_move(source: &Site, target: &Site) {
+    let request = DescribeRequest { name: "ada".into(), scan: false };
+    let found = root_client(source)
+        .read_with("test", request, |to, it| async { TransferClient::new(to).describe(it).await })
+        .await;
+    abandon(target, Action::Arrive(found.unwrap().account.unwrap())).await;
+}
+
 /// Takes one step, like a command that dies afterwards.
 async fn abandon(site: &Site, action: Action) {
     let client = root_client(site);
@@ -50,7 +57,7 @@ async fn abandon(site: &Site, action: Action) {
     let found = client
         .read_with("test", request, |to, it| async { TransferClient::new(to).describe(it).await });
     let found = found.await.unwrap();
-    let tenant_version = found.account.unwrap().tenant.unwrap().version;
+    let tenant_version = found.account.and_then(|it| it.tenant).map_or(0, |it| it.version);
     let step = Step {
         name: "ada".into(),
         transfer_id: found.transfer_id,
@@ -83,7 +90,7 @@ async fn a_restore_keeps_numbers_history_watches_and_the_keys_of_live_leases() {
          see() {{ timeout 30 sh -c \"until grep -q $1 events; do sleep 0.1; done\"; }}
          see PUT; ctl tenant restore ada -y --to $(cat point) > /dev/null; ada put end 1 > /dev/null; see end; cat events"
     ));
-    assert_eq!(events, "PUT\nc\n1\nPUT\na\n2\nPUT\nb\n1\nDELETE\nc\n\nPUT\na\n2\nPUT\nend\n1\n");
+    assert_eq!(events, "PUT\nc\n1\nPUT\nb\n1\nDELETE\nc\n\nPUT\na\n2\nPUT\na\n2\nPUT\nend\n1\n");
     run(&site, "ada del end");
     fails(&site, "ctl tenant restore ada -y --to $(($(cat later) + 1))", "was being restored");
     assert_eq!(run(&site, PAIRS), plain + &leased);
@@ -268,6 +275,7 @@ async fn an_import_checks_whose_data_the_file_has_and_how_far_it_raises_the_revi
 async fn a_failed_move_leaves_the_source_serving_and_a_sealed_copy_is_not_purged_by_accident() {
     let old = with_tenant(&[]).await;
     let new = without_tenant().await;
+    abandon_move(&old, &new).await;
     for bytes in [10_000, 700_000] {
         run(&old, &format!("printf %0{bytes}d 0 | ada put big"));
         fails(&old, &move_to(&new), "key big is too large for the target");
@@ -283,6 +291,36 @@ async fn a_failed_move_leaves_the_source_serving_and_a_sealed_copy_is_not_purged
     run(&new, "ctl tenant resume ada");
     run(&old, &format!("ada put big small; {}", move_to(&new)));
     assert_eq!(run(&new, "ada get big"), "big\nsmall\n");
+}
+
+#[tokio::test]
+async fn a_dry_run_refuses_every_move_that_would_fail_and_neither_changes_the_target() {
+    let old = with_tenant(&[]).await;
+    run(&old, "for n in 1 2 3 4 5 6; do printf %08000d 0 | ada put $n; done");
+    let flags = ["--bcrypt-cost=4", "--max-request-bytes=9000", "--quota-backend-bytes=100000"];
+    let new = Site::start(&drystone(), &flags).await;
+    new.run("ctl user add root:pw; ctl user grant-role root root; ctl auth enable");
+
+    let large = "for n in $(seq 8); do printf %08000d 0 | ctl put large/$n; done";
+    let compact =
+        "ctl compact $(ctl put b 1 -w fields | awk '/\"Revision\"/ {print $3}') --physical";
+    for (site, obstacle, text, remedy) in [
+        (&new, "ctl auth disable", "tenants require authentication", "ctl auth enable"),
+        (&new, "ctl user add ada:x", "user ada already exists", "ctl user delete ada"),
+        (&new, "ctl role add ada", "role ada already exists", "ctl role delete ada"),
+        (&new, "ctl put /tenants/ada/a 1", "already exist", "ctl del /tenants/ada/a"),
+        (&new, "ctl quota set /tenants/ 1MiB", "overlap", "ctl quota remove /tenants/"),
+        (&new, large, "raise --quota-backend-bytes", &format!("ctl del large --prefix; {compact}")),
+        (&old, "printf %010000d 0 | ada put big", "key big is too large", "ada del big"),
+    ] {
+        run(site, obstacle);
+        for mode in ["--dry-run", ""] {
+            fails(&old, &format!("{} {mode}", move_to(&new)), text);
+        }
+        run(site, remedy);
+        assert!(!run(&new, "ctl tenant list").contains("ada"), "{obstacle}");
+    }
+    run(&old, &format!("{0} --dry-run; {0}", move_to(&new)));
 }
 
 #[tokio::test]
@@ -316,43 +354,13 @@ async fn after_an_export_only_clients_that_ran_elsewhere_must_list_again() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_import_for_members_of_version_0_2_keeps_leases_and_the_order_of_locks() {
-    let site = with_tenant(&[]).await;
-    run(
-        &site,
-        &format!(
-            "a={GRANT}; b={GRANT}; ada put plain 0; ada put lock/$b 1 --lease $b; ada put lock/$a 2 --lease $a"
-        ),
-    );
-    let list = "ada get '' --prefix --sort-by CREATE -w fields | grep -E '\"(Key|Value|Lease)\"'";
-    let exported = run(&site, list);
-    run(&site, "ctl tenant export ada out.db; ada del lock/ --prefix; ada put later 1");
-
-    let progress = Progress::default();
-    let inspector = Inspector::of_cluster(root_client(&site), None, progress.clone());
-    let cluster = inspector.cluster().unwrap();
-    let tenancy = cluster.tenancy().await.unwrap();
-    let tenant = tenancy.tenant("ada").unwrap();
-    let file = site.dir.path().join("out.db");
-    let contents = Contents::read(&file, None, &tenant.prefix, &progress).await.unwrap();
-    let target = TenantSite::new(cluster, &tenancy, tenant, &progress);
-    let mut import = Import::plan(target, &tenancy, contents, 0).await.unwrap();
-    import.method = Method::Rewrite;
-
-    assert!(import.release(import.hold().await.unwrap()).await);
-    run(&site, "ada put later 2");
-    assert_eq!(import.run(import.hold().await.unwrap()).await.unwrap().keys, 3);
-    assert_eq!(run(&site, list), exported);
-}
-
 #[tokio::test]
 async fn a_cluster_restore_never_changes_where_a_tenant_is_served() {
     let old = with_tenant(&[]).await;
     let new = without_tenant().await;
     let state = |site| run(site, "ctl tenant list | awk '$1 == \"ada\" {printf $2}'");
     run(&old, "ada put a old; ctl snapshot save before.db; printf %020000d 0 | ada put big");
-    fails(&old, &move_to(&new), "too large");
+    abandon_move(&old, &new).await;
     run(&new, "ctl put other 1; ctl snapshot save during.db");
     run(
         &old,

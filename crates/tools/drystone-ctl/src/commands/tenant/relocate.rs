@@ -1,7 +1,7 @@
 //! `tenant move`.
 
 use drystone_admin::revisions::is_bounded_by_clock;
-use drystone_inspect::tenancy::TenantSite;
+use drystone_inspect::tenancy::{TenantSite, check_move};
 use drystone_inspect::{Inspector, now_ms};
 use drystone_transfer::{Move, Moved, Plan};
 
@@ -54,8 +54,9 @@ pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure>
             return Err(Failure::new(Exit::ERROR, text));
         }
         Plan::Copy => {
-            let live_bytes = here.use_of(tenant.prefix.as_bytes()).live_bytes;
-            there.check_room(&tenant.prefix, live_bytes).map_err(|it| of_target(it.into()))?;
+            let sites = Move { source: &old, target: &new };
+            waiter.wait(Box::pin(check_move(&sites, &from, &onto))).await?;
+            progress.clear();
             format!(
                 "Move tenant {name} with {} to {to}, and raise the target cluster's revision to \
                  at least {}",

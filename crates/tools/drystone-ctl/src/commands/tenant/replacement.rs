@@ -49,7 +49,7 @@ impl Replacement {
         source: &str,
         bump: Option<i64>,
     ) -> Result<Exit, Failure> {
-        let (tenant, mut import) = self.plan(context, file, bump).await?;
+        let (tenant, import) = self.plan(context, file, bump).await?;
         self.inspector.progress().clear();
 
         // An exported tenant is resumed first. `--bump-revision` never lowers that bump, but can lift the clock's limit.
@@ -68,11 +68,14 @@ impl Replacement {
         }
 
         let replaced = async {
-            let saved = if tenant.importing {
-                None
-            } else {
-                import.while_held(&mut version, self.save(context, &tenant)).await?
-            };
+            let mut saved = None;
+            if !tenant.importing {
+                let prepare = async {
+                    self.waiter.wait(Box::pin(import.confirm_room())).await?;
+                    self.save(context, &tenant).await
+                };
+                saved = import.while_held(&mut version, prepare).await?;
+            }
             let mut version = version;
             if let Some(seen) = seen_elsewhere {
                 version = self.waiter.wait(reclaim(&import.site, version, seen)).await?;
@@ -83,18 +86,12 @@ impl Replacement {
         match replaced.await {
             Ok((saved, replaced)) => self.report(context, &import, replaced, source, saved),
             Err(failure) => {
-                let is_released = import.release(version).await;
+                let is_released = import.release().await;
                 self.has_begun &= !is_released;
                 if self.has_begun {
                     context.err(format!(
                         "Tenant {} may have only some of its keys. If so, the tenant stays offline \
                          until you run this command again.",
-                        self.name
-                    ));
-                }
-                if !is_released && import.method == Method::Rewrite && !tenant.frozen {
-                    context.err(format!(
-                        "If the tenant is left frozen, run `drystone ctl tenant resume {}`.",
                         self.name
                     ));
                 }
@@ -127,7 +124,10 @@ impl Replacement {
             waiter.wait(Contents::read(file, folder, &tenant.prefix, inspector.progress())).await?;
         let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
         let bump = bump.unwrap_or(limited_bump(contents.revision(), USUAL_BUMP, now_ms()));
-        Ok((tenant.clone(), waiter.wait(Import::plan(site, &tenancy, contents, bump)).await?))
+        Ok((
+            tenant.clone(),
+            waiter.wait(Box::pin(Import::plan(site, &tenancy, contents, bump))).await?,
+        ))
     }
 
     /// The number of the tenant's keys, and the view that has them.
@@ -154,8 +154,19 @@ impl Replacement {
             Method::Import if import.has_leases => {
                 ", revoke any lease that loses a key, and delete the tenant's history"
             }
-            Method::Import | Method::Rewrite => ", and delete the tenant's history",
+            Method::Import => ", and delete the tenant's history",
         };
+        if import.lease_objects > 0 {
+            context.err(format!(
+                "Kubernetes Lease objects that stay as they are: {}.",
+                import.lease_objects
+            ));
+        }
+        if import.method == Method::Restore && import.is_nearly_full {
+            context
+                .err("The cluster is nearly full, so the restore may delete the tenant's history.");
+        }
+
         let question =
             format!("Replace {old} of tenant {} with {new} from {source}{rest}?", self.name);
         self.waiter.wait(context.confirm(&question)).await
@@ -284,15 +295,8 @@ async fn check_risks(
         }
     }
 
-    match import.method {
-        Method::Restore if import.phase == Phase::Exported => risks.push(exported_warning(name)),
-        Method::Rewrite if import.has_leases => risks.push(
-            "some members of this cluster run version 0.2, so all keys will be rewritten and a \
-             lock could end up with two holders. Finish the upgrade first, or stop the tenant's \
-             clients."
-                .to_owned(),
-        ),
-        _ => {}
+    if import.method == Method::Restore && import.phase == Phase::Exported {
+        risks.push(exported_warning(name));
     }
     accept_risks(context, &risks).await
 }

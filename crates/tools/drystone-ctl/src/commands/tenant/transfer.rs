@@ -79,9 +79,9 @@ async fn site_if_frozen(
                 return Ok(Some((site, tenant.version)));
             }
             context.err(format!(
-                "Warning: some members of this cluster run version 0.2, so the cluster keeps \
-                 renewing the leases of tenant {name}. Run `drystone ctl tenant remove {name}` \
-                 before you import the file elsewhere."
+                "Warning: some members have not started since this cluster was restored, so it \
+                 keeps renewing the leases of tenant {name}. Run `drystone ctl tenant remove \
+                 {name}` before you import the file elsewhere."
             ));
         }
         TenantState::Importing { .. } | TenantState::Removed { .. } => {}
