@@ -18,13 +18,17 @@ macro_rules! require {
 
 mod census;
 mod chain;
+mod election;
+mod etcd_view;
 mod home;
 mod ledger;
 mod lock;
 mod mod_revisions;
 
-pub use census::{Account, Census};
+pub use census::{Access, Account, Accounts, Census};
 pub use chain::{LIVE_BYTES, WriteId};
+pub use election::Election;
+pub use etcd_view::EtcdView;
 pub use home::Home;
 pub use ledger::Ledger;
 pub use lock::Lock;
@@ -40,7 +44,7 @@ pub enum Promise {
     WritesStay,
     /// A key's mod revision never decreases, and it increases whenever the value changes.
     ModRevisionsRise,
-    /// At most one client whose renewals succeed holds a lock.
+    /// At most one client whose renewals succeed holds a lock, or leads through a Lease object.
     OneLockHolder,
     /// Processes with one cluster ID never accept writes to two histories.
     OneHistory,
@@ -50,10 +54,16 @@ pub enum Promise {
     OneTenantHome,
     /// A command that exits with 0 did what it said.
     HonestCommands,
-    /// A tenant can read only the keys that were written for its own account.
+    /// A tenant's credential reads only the keys that were written for its own account.
     TenantsApart,
     /// A key that a running client relies on does not vanish.
     OwnedKeysStay,
+    /// No revoked password or permission works again, unless the operator has restored the accounts.
+    RevokedStaysRevoked,
+    /// etcd finds the keys, revisions and versions in a snapshot that the cluster has served.
+    EtcdAgrees,
+    /// After a command that replaces keys, a watch stream either delivers later changes or ends.
+    StreamsEnd,
 }
 
 impl Promise {
@@ -76,6 +86,9 @@ impl Promise {
             Self::HonestCommands => "honest-commands",
             Self::TenantsApart => "tenants-apart",
             Self::OwnedKeysStay => "owned-keys-stay",
+            Self::RevokedStaysRevoked => "revoked-stays-revoked",
+            Self::EtcdAgrees => "etcd-agrees",
+            Self::StreamsEnd => "streams-end",
         }
     }
 }

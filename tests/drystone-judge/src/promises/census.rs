@@ -1,73 +1,98 @@
-//! The accounts of a cluster, and what the printed plan of a restore or a rollback promises about them.
+//! What each credential can do in a cluster, and how a restore or a rollback may change that.
 
-use super::Promise::{HonestCommands, TenantsApart};
+use super::Promise::{HonestCommands, RevokedStaysRevoked, TenantsApart};
 use crate::Violation;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Phrases with which a plan says that it leaves all accounts as they are.
-const KEEPS_ACCOUNTS: [&str; 2] = ["tenants are kept", "tenants are not changed"];
 
 /// One tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
     /// Tells it from earlier and later tenants with the same name.
     pub id: u64,
-    /// The IDs of the accounts that wrote the keys that it can read.
+    /// The IDs of the accounts that wrote the keys that a certificate with its name can read.
     pub authors: BTreeSet<u64>,
 }
 
-/// All accounts of a cluster at one moment.
+/// Something that a user has tried with success.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    /// Logging in with this password.
+    Password(&'static str),
+    /// Reading this key.
+    Key(&'static str),
+}
+
+/// What the operator has asked a restore or a rollback to do with the accounts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Accounts {
+    /// The default.
+    Kept,
+    /// The earlier accounts return.
+    Restored,
+}
+
+/// All accounts of a cluster at one moment. The checks compare it with the census `after` a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Census {
     /// By name.
     pub tenants: BTreeMap<String, Account>,
-    /// The names of all users.
-    pub users: BTreeSet<String>,
+    /// By name.
+    pub users: BTreeMap<String, BTreeSet<Access>>,
 }
 
 impl Census {
-    /// Checks that each tenant has only its own keys.
-    pub fn check(&self) -> Result<(), Violation> {
-        for (name, Account { id, authors }) in &self.tenants {
-            let is_own = authors.iter().all(|author| author == id);
-            require!(is_own, TenantsApart, "tenant {name} ({id}) can read keys of {authors:?}");
-        }
-        Ok(())
-    }
-
-    /// Checks that a command, which printed this `plan`, has led from these accounts to those `after` it.
-    pub fn check_plan(&self, plan: &str, after: &Census) -> Result<(), Violation> {
-        let keeps_accounts = KEEPS_ACCOUNTS.iter().any(|phrase| plan.contains(phrase));
-        let (old, new) = (&self.users, &after.users);
-        require!(!keeps_accounts || old == new, HonestCommands, "users {old:?} became {new:?}");
-
-        for name in self.tenants.keys().chain(after.tenants.keys()) {
-            let (old, new) = (self.tenants.get(name), after.tenants.get(name));
-            let is_same = old.map(|it| it.id) == new.map(|it| it.id);
-            let is_kept = |effect: &str| match effect {
-                _ if effect.starts_with("will be deleted") => !is_same,
-                _ if effect.starts_with("will be restored") => new.is_some(),
-                _ if effect.starts_with("will lose") => new.is_some_and(|it| it.authors.is_empty()),
-                _ if effect.starts_with("keep their") => old == new,
-                _ => true,
-            };
-
-            let effects = Vec::from_iter(effects_on(name, plan));
-            let is_announced = is_same || !keeps_accounts && !effects.is_empty();
+    /// Checks that each tenant's certificate reads only that tenant's keys. A certificate has only a name, so it stays
+    /// with the customer who had that name before the command.
+    pub fn check_tenants(&self, after: &Census) -> Result<(), Violation> {
+        for (name, account @ Account { authors, .. }) in &after.tenants {
+            let holder = self.tenants.get(name).unwrap_or(account).id;
             require!(
-                is_announced && effects.iter().copied().all(is_kept),
-                HonestCommands,
-                "the plan says {effects:?} of tenant {name}, but {old:?} became {new:?}"
+                authors.iter().all(|author| *author == holder),
+                TenantsApart,
+                "the certificate of tenant {name} ({holder}) reads keys of {authors:?}"
             );
         }
         Ok(())
     }
-}
 
-/// The effects of the lines "Tenants that EFFECT: NAME, NAME." that list this name.
-fn effects_on<'a>(name: &'a str, plan: &'a str) -> impl Iterator<Item = &'a str> {
-    plan.lines().filter_map(move |line| {
-        let (effect, names) = line.strip_prefix("Tenants that ")?.rsplit_once(": ")?;
-        names.trim_end_matches('.').split(", ").any(|it| it == name).then_some(effect)
-    })
+    /// Checks that no password or permission has returned, unless the operator asked for that.
+    pub fn check_access(&self, after: &Census, accounts: Accounts) -> Result<(), Violation> {
+        let gains = self.gains(after);
+        let is_allowed = gains.is_empty() || accounts == Accounts::Restored;
+        require!(is_allowed, RevokedStaysRevoked, "this works again: {gains:?}");
+        Ok(())
+    }
+
+    /// Checks that kept accounts are unchanged. Otherwise, every tenant must stay, and the `plan` that the command has
+    /// printed must name everyone who gains access.
+    pub fn check_plan(
+        &self,
+        after: &Census,
+        accounts: Accounts,
+        plan: &str,
+    ) -> Result<(), Violation> {
+        if accounts == Accounts::Kept {
+            require!(self == after, HonestCommands, "the kept accounts {self:?} became {after:?}");
+        }
+        for (name, old) in &self.tenants {
+            let new = after.tenants.get(name);
+            require!(new == Some(old), HonestCommands, "tenant {name}, {old:?}, became {new:?}");
+        }
+
+        let users = self.gains(after).into_iter().map(|(name, _)| name);
+        let tenants = after.tenants.iter().filter(|(_, account)| !account.authors.is_empty());
+        let returned = tenants.map(|(name, _)| name).filter(|it| !self.tenants.contains_key(*it));
+        for name in users.chain(returned) {
+            let is_named = plan.contains(name.as_str());
+            require!(is_named, HonestCommands, "{name} gains access, but the plan is: {plan}");
+        }
+        Ok(())
+    }
+
+    fn gains<'a>(&self, after: &'a Census) -> Vec<(&'a String, Access)> {
+        let had =
+            |name: &String, access| self.users.get(name).is_some_and(|it| it.contains(&access));
+        let all = after.users.iter().flat_map(|(name, all)| all.iter().map(move |it| (name, *it)));
+        all.filter(|(name, access)| !had(name, *access)).collect()
+    }
 }

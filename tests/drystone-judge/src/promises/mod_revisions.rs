@@ -11,8 +11,8 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 /// Checks that a client can tell from a key's mod revision whether it has changed. Keys may be seen in any order.
 #[derive(Debug, Default)]
 pub struct ModRevisions {
-    /// Whether a changed key may be older than a read of its previous value, as after a restore that changes more
-    /// than 32 MiB.
+    /// Whether a changed key may be older than a read of its previous value, as after a restore at an earlier
+    /// feature level.
     pub may_lag: bool,
     /// For each key, its mod revision and the hash of its value at each revision at which it was seen.
     pub(super) keys: BTreeMap<Bytes, BTreeMap<i64, (i64, Option<u64>)>>,

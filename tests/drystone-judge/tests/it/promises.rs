@@ -4,7 +4,9 @@ use bytes::Bytes;
 use drystone_api::etcdserverpb::{self as pb, request_op::Request};
 use drystone_api::mvccpb::KeyValue;
 use drystone_judge::Violation;
-use drystone_judge::promises::{Account, Census, Home, Ledger, Lock};
+use drystone_judge::promises::{
+    Access, Account, Accounts, Census, Election, EtcdView, Home, Ledger, Lock,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -136,29 +138,109 @@ fn shop(id: u64, authors: &[u64]) -> Census {
     Census { tenants: [("shop".to_owned(), account)].into(), ..Census::default() }
 }
 
-#[test]
-fn a_tenant_does_not_get_the_keys_of_its_namesake() {
-    assert_eq!(
-        [shop(2, &[2]), shop(2, &[1])].map(|it| rule(it.check())),
-        ["kept", "tenants-apart"]
-    );
+fn alice(access: &[Access]) -> Census {
+    let users = [("alice".to_owned(), access.iter().copied().collect())].into();
+    Census { users, ..Census::default() }
 }
 
 #[test]
-fn a_plan_says_what_happens_to_each_account() {
-    let loses = "Tenants that will lose their keys, because they did not exist: bank, shop.";
-    let swaps = "Tenants that will be deleted: shop.\nTenants that will be restored: shop.";
-    let keeps = "The current users, roles and tenants are kept.";
-    let with_user = Census { users: ["alice".to_owned()].into(), ..shop(2, &[2]) };
-    for (plan, kept, broken) in [
-        (loses, shop(2, &[]), shop(2, &[1])),
-        (swaps, shop(1, &[1]), shop(2, &[2])),
-        ("Tenants that keep their current keys: shop.", shop(2, &[2]), shop(2, &[])),
-        ("", shop(2, &[]), Census::default()),
-        (keeps, shop(2, &[]), with_user),
+fn a_certificate_does_not_read_the_keys_of_its_namesake() {
+    let checked = |before: Census, after| rule(before.check_tenants(&after));
+    assert_eq!(checked(shop(2, &[2]), shop(2, &[2])), "kept");
+    assert_eq!(checked(shop(2, &[2]), shop(2, &[1])), "tenants-apart");
+    assert_eq!(checked(shop(2, &[2]), shop(1, &[1])), "tenants-apart");
+    assert_eq!(checked(Census::default(), shop(1, &[1])), "kept");
+    assert_eq!(checked(Census::default(), shop(1, &[2])), "tenants-apart");
+}
+
+#[test]
+fn revoked_access_returns_only_with_the_accounts() {
+    let current = Access::Password("new");
+    for before in [Census::default(), alice(&[current])] {
+        assert_eq!(rule(before.check_access(&alice(&[]), Accounts::Kept)), "kept");
+
+        for revoked in [Access::Password("old"), Access::Key("secret")] {
+            let checked = [Accounts::Kept, Accounts::Restored]
+                .map(|accounts| rule(before.check_access(&alice(&[revoked]), accounts)));
+            assert_eq!(checked, ["revoked-stays-revoked", "kept"]);
+        }
+    }
+}
+
+#[test]
+fn kept_accounts_do_not_change_and_no_restore_takes_a_tenant_away() {
+    let before = shop(2, &[2]);
+    let with_user = Census { users: alice(&[]).users, ..before.clone() };
+    for (after, expected) in [
+        (before.clone(), ["kept", "kept"]),
+        (with_user, ["honest-commands", "kept"]),
+        (shop(2, &[]), ["honest-commands"; 2]),
+        (Census::default(), ["honest-commands"; 2]),
     ] {
-        let checked = [kept, broken].map(|after| rule(shop(2, &[2]).check_plan(plan, &after)));
-        assert_eq!(checked, ["kept", "honest-commands"], "{plan}");
+        let checked = [Accounts::Kept, Accounts::Restored]
+            .map(|accounts| rule(before.check_plan(&after, accounts, "shop")));
+        assert_eq!(checked, expected, "{after:?}");
+    }
+}
+
+#[test]
+fn a_plan_names_everyone_who_gains_access() {
+    for after in [shop(1, &[1]), alice(&[Access::Key("secret")])] {
+        let checked = ["alice and shop return", "the accounts return"]
+            .map(|plan| rule(Census::default().check_plan(&after, Accounts::Restored, plan)));
+        assert_eq!(checked, ["kept", "honest-commands"], "{after:?}");
+    }
+}
+
+fn record(create_revision: i64, mod_revision: i64, version: i64) -> KeyValue {
+    KeyValue { key: "k".into(), create_revision, mod_revision, version, ..Default::default() }
+}
+
+#[test]
+fn etcd_counts_versions_from_the_first_record_of_a_key() {
+    for (is_deleted, next, expected) in [
+        (false, record(2, 9, 6), "kept"),
+        (false, record(2, 9, 3), "etcd-agrees"),
+        (false, record(3, 9, 6), "etcd-agrees"),
+        (true, record(9, 9, 1), "kept"),
+        (true, record(2, 9, 5), "etcd-agrees"),
+    ] {
+        let mut view = EtcdView::default();
+        view.put(7, record(2, 7, 5));
+        if is_deleted {
+            view.delete("k".into());
+        }
+        view.put(9, next.clone());
+        assert_eq!(rule(view.check()), expected, "{next:?}");
+    }
+}
+
+#[test]
+fn etcd_serves_the_keys_that_the_cluster_served() {
+    let mut view = EtcdView::default();
+    view.put(7, record(2, 7, 5));
+    let served = [&[record(2, 7, 5)][..], &[record(2, 8, 5)], &[]];
+    assert_eq!(served.map(|it| rule(view.compare(it))), ["kept", "etcd-agrees", "etcd-agrees"]);
+
+    view.delete("k".into());
+    assert_eq!(served.map(|it| rule(view.compare(it))), ["etcd-agrees", "etcd-agrees", "kept"]);
+}
+
+#[test]
+fn a_standby_leads_only_after_the_term_of_the_leader() {
+    type Event = fn(&mut Election);
+    let at = Duration::from_secs;
+    let cases: [(Event, u64, &str); 4] = [
+        (|_| {}, 5, "kept"),
+        (|_| {}, 4, "one-lock-holder"),
+        (|election| election.resign(0), 4, "kept"),
+        (Election::announce_loss, 4, "kept"),
+    ];
+    for (meanwhile, start, expected) in cases {
+        let mut election = Election::default();
+        election.lead(0, at(1)..at(5)).unwrap();
+        meanwhile(&mut election);
+        assert_eq!(rule(election.lead(1, at(start)..at(9))), expected);
     }
 }
 
