@@ -52,7 +52,11 @@ impl Operator {
         let endpoint = self.endpoints(&self.members()).remove(0);
         self.expect_success(&["ctl", "snapshot", "save", &file, "--endpoints", &endpoint]).await?;
         if self.setup.load.saves_snapshots {
-            self.clients.check_snapshot("snapshots", std::fs::read(&file)?, oldest)?;
+            let saved = self.clients.check_snapshot("snapshots", std::fs::read(&file)?, oldest)?;
+            let n = self.members()[0];
+            let compare = async |it: &mut Operator| it.clients.compare_snapshot(n, &saved).await;
+            self.until("the keys of the snapshot", compare).await?;
+
             // The archive may have begun later, or been the victim of a mistake. A wrong state is noted.
             let _ = self.check_archive(self.backup.oldest).await;
         }
@@ -140,6 +144,7 @@ impl Operator {
             self.note(format!("the snapshot is used, as the archive refuses: {reason}"));
             source = Source::Snapshot;
         }
+        self.has_skipped_revisions |= source != Source::Snapshot;
         Ok(source)
     }
 

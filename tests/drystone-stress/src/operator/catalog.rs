@@ -83,6 +83,10 @@ impl Catalog {
         (2..=3).find_map(|words| self.commands.get_key_value(&args.get(..words)?.join(" ")))
     }
 
+    pub(super) fn is_generated(&self, args: &[&str]) -> bool {
+        self.find(args).is_some()
+    }
+
     /// The flags that may be added to this command line.
     pub(super) fn optional_flags(&self, args: &[&str]) -> Vec<(String, Option<Value>)> {
         let flags = self.find(args).into_iter().flat_map(|(_, flags)| flags);

@@ -1,11 +1,16 @@
 //! The clients of one keyspace. They run all the time, and the judge checks each response at once.
 
 mod compactor;
+mod election;
 mod lock;
+mod logins;
 pub(super) mod recorded;
 mod segments;
 mod snapshots;
+mod streams;
 mod watcher;
+
+pub(super) use streams::Streams;
 
 use crate::members::with_timeout;
 use anyhow::{Context as _, ensure};
@@ -13,7 +18,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::KeyValue;
 use drystone_client::{Client, Config, Error, TlsSettings};
 use drystone_judge::Violation;
-use drystone_judge::promises::{Home, Ledger, Lock};
+use drystone_judge::promises::{Election, Home, Ledger, Lock};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -42,6 +47,7 @@ pub(super) struct Load {
     pub(super) pause: Duration,
     /// So many writes are made first, without a pause.
     pub(super) first_writes: u64,
+    /// Whether clients contend for a lock, and for a Lease object.
     pub(super) locks: bool,
     /// Whether each contender for the lock keeps asking for the same lease ID.
     pub(super) reuses_lease_ids: bool,
@@ -69,6 +75,7 @@ pub(super) struct Endpoint {
 pub(super) struct State {
     pub(super) ledger: Ledger,
     pub(super) lock: Lock,
+    pub(super) election: Election,
     pub(super) home: Home,
     /// Members have the numbers that they were added in.
     pub(super) endpoints: Vec<Endpoint>,
@@ -125,6 +132,10 @@ impl Clients {
     /// The numbers of all members, including those that were removed.
     fn all(&self) -> Vec<usize> {
         (0..self.state().endpoints.len()).collect()
+    }
+
+    fn members_of(&self, cluster: usize) -> Vec<usize> {
+        self.all().into_iter().filter(|n| self.state().endpoints[*n].cluster == cluster).collect()
     }
 
     pub(super) fn answers(&self, member: usize) -> u64 {
@@ -209,8 +220,10 @@ impl Clients {
             }
         }
         if load.locks {
-            tasks.spawn(self.clone().contend(0, load.reuses_lease_ids));
-            tasks.spawn(self.clone().contend(1, load.reuses_lease_ids));
+            for number in 0..2 {
+                tasks.spawn(self.clone().contend(number, load.reuses_lease_ids));
+                tasks.spawn(self.clone().campaign(number));
+            }
         }
         if load.watches {
             tasks.spawn(self.clone().watch_on());

@@ -9,7 +9,7 @@ use super::node::{Data, Membership, Node, free_address};
 use super::patience;
 use super::plan::{Mistake, Options, Order, Overlap, Security, Source, Who};
 use super::property::Property;
-use super::security::{Certificates, ROOT, SERVER_FILES};
+use super::security::{CHEAP_PASSWORDS, Certificates, ROOT, SERVER_FILES};
 use super::tasks::Tenant;
 use crate::members::leader;
 use crate::tools;
@@ -36,12 +36,15 @@ const RESTART_PAUSE_MAX: Duration = Duration::from_secs(10);
 const TIMING: [&str; 2] = ["--heartbeat-interval=", "--election-timeout="];
 pub(super) const VOLUME_BYTES: u64 = 512 << 20;
 /// Breaking these does not confuse the clients, so the run continues, and one bug does not hide the next.
-const SURVIVABLE: [Promise; 5] = [
+const SURVIVABLE: [Promise; 8] = [
     Promise::ModRevisionsRise,
     Promise::OneLockHolder,
     Promise::HonestCommands,
     Promise::TenantsApart,
     Promise::OwnedKeysStay,
+    Promise::RevokedStaysRevoked,
+    Promise::EtcdAgrees,
+    Promise::StreamsEnd,
 ];
 
 /// The cluster that a run begins with.
@@ -148,7 +151,7 @@ pub(super) struct Operator {
     pub(super) history: u32,
     /// The member whose file was damaged by the last step that changed anything.
     pub(super) just_damaged: Option<usize>,
-    /// Whether an online restore or `utl recover` was run, so that history may be compacted and other states kept.
+    /// Whether a command may have compacted the history, or kept other states.
     pub(super) has_skipped_revisions: bool,
     pub(super) has_purged_tenant: bool,
     /// The current task. The next three fields are from it, and the last two are for its main command.
@@ -325,6 +328,7 @@ impl Operator {
         let archive = format!("--backup-url={}", self.archive_url());
         let key = format!("--backup-key-file={}", self.path("key"));
         let choices = [
+            (options.security == Security::Tenants, CHEAP_PASSWORDS),
             (options.has_short_log, "--snapshot-catchup-entries=10"),
             (options.scans, "--damage-scan-interval=4s"),
             (options.checks_hashes, "--corrupt-check-time=1h"),
@@ -467,7 +471,7 @@ impl Operator {
         if has_intact_majority && !has_excuse {
             return Err(Property::Quorum.broken_by(anyhow!("though intact, {exit}")));
         }
-        // Only an online restore compacts, so other stores do not shrink by much. `--auto-join` removes
+        // A store that no command has compacted does not shrink by much. `--auto-join` removes
         // what is left once the cluster has replaced the member.
         let before = node.store_bytes;
         let kept = files::kept_bytes(&node.data_dir());

@@ -122,8 +122,10 @@ impl Operator {
 
         // A client that is stuck would never see anything wrong.
         let mut jobs = vec![(self.clients.clone(), "events")];
-        jobs.extend(self.setup.load.locks.then(|| (self.clients.clone(), "locks")));
-        jobs.extend(self.tenant.as_ref().map(|it| (it.clients.clone(), "locks")));
+        for what in ["locks", "terms"] {
+            jobs.extend(self.setup.load.locks.then(|| (self.clients.clone(), what)));
+            jobs.extend(self.tenant.as_ref().map(|it| (it.clients.clone(), what)));
+        }
         let counts = Vec::from_iter(jobs.iter().map(|(clients, what)| clients.count(what)));
 
         if let Some(second) = &mut self.second {
@@ -255,6 +257,10 @@ impl Operator {
     pub(super) async fn give_up_cluster(&mut self) -> anyhow::Result<()> {
         self.load.shutdown().await;
         self.supervise()?;
+        for clients in [Some(self.clients.clone()), self.resident_tenant()].into_iter().flatten() {
+            clients.state().election.announce_loss();
+        }
+
         for n in self.members() {
             self.nodes[n].stop(Stop::Kill).await?;
             self.clients.set_restored_from(n, Some(0));
@@ -330,6 +336,15 @@ impl Operator {
         let source = self.restore(&self.members(), source).await?;
 
         self.start_restored(self.backup.revisions(source)).await?;
+        if source != Source::Snapshot {
+            let seen = self.clients.newest();
+            let revision =
+                self.status(self.members()[0]).await?.header.unwrap_or_default().revision;
+            ensure!(
+                revision > seen,
+                "the restore is at revision {revision}, but clients saw {seen}"
+            );
+        }
         self.begin_history().await
     }
 

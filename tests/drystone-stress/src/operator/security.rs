@@ -7,6 +7,12 @@ use std::path::{Path, PathBuf};
 
 pub(super) const ROOT: &str = "root";
 pub(super) const TENANT: &str = "shop";
+/// The names of accounts that come and go. A server knows a certificate only by its name, so one per name stands for
+/// those of all customers who get that name.
+pub(super) const POOL_TENANTS: [&str; 2] = ["bank", "farm"];
+pub(super) const POOL_USERS: [&str; 2] = ["alice", "bob"];
+/// Each restore is surrounded by many logins.
+pub(super) const CHEAP_PASSWORDS: &str = "--bcrypt-cost=4";
 
 pub(super) const SERVER_FILES: &[(&str, &str)] = &[
     ("trusted-ca-file", "ca.crt"),
@@ -34,7 +40,7 @@ impl Certificates {
     pub(super) fn create(dir: &Path) -> Certificates {
         let authority = Authority::new("authority 0");
         write(&dir.join("ca.crt"), authority.pem.as_bytes());
-        for name in ["member", ROOT, TENANT] {
+        for name in ["member", ROOT, TENANT].into_iter().chain(POOL_TENANTS).chain(POOL_USERS) {
             issue(&authority, name, dir);
         }
         Certificates(Some(dir.to_owned()))

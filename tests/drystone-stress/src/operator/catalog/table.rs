@@ -63,7 +63,7 @@ pub(super) const EXCUSED_FLAGS: &[(&str, &str)] = &[
     ("--backup-timeline", "each lineage of a run has an archive of its own"),
     (
         "--to-user, --interactive, --new-user-password",
-        "users log in with certificates instead of passwords",
+        "commands log in with certificates, and `user add` gets its password with the name",
     ),
     ("ctl defrag --data-dir", "it is `utl defrag`"),
     (

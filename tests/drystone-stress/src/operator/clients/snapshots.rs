@@ -1,13 +1,14 @@
 //! A backup job for each member, and the check of the files that it saves.
 
 use super::{CALL_MAX, Clients, RETRY_PAUSE};
+use crate::members::everything;
 use anyhow::Context as _;
 use bytes::Buf as _;
+use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::KeyValue;
 use drystone_bolt::Database;
-use drystone_judge::promises::Promise;
+use drystone_judge::promises::{EtcdView, Promise};
 use prost::Message as _;
-use std::collections::BTreeMap;
 use std::io::Cursor;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -17,6 +18,14 @@ const PAUSE: Duration = Duration::from_secs(12);
 const EAGER_SAVES: u32 = 200;
 /// A member that lacks so many revisions is catching up.
 const LAG: i64 = 20;
+/// A record's key is two revisions with a separator. A tombstone's has one more byte.
+const RECORD_KEY_BYTES: usize = 17;
+
+/// What etcd would start with.
+pub(in crate::operator) struct Contents {
+    revision: i64,
+    view: EtcdView,
+}
 
 impl Clients {
     pub(super) async fn save_snapshots(self, member: usize) {
@@ -46,42 +55,72 @@ impl Clients {
         timeout(CALL_MAX, stream.write_to(&mut file)).await??;
 
         self.ensure_current(member)?;
-        self.check_snapshot("snapshots", file, 1)
+        Ok(self.check_snapshot("snapshots", file, 1)?.revision)
     }
 
-    /// Returns the file's revision, which must be at least `oldest`.
+    /// The file's revision must be at least `oldest`.
     pub(in crate::operator) fn check_snapshot(
         &self,
         what: &'static str,
         file: Vec<u8>,
         oldest: i64,
-    ) -> anyhow::Result<i64> {
-        let contents = contents(file, &format!("{}/", self.user));
-        self.judge(what, |state| {
-            let broken = |text| Promise::RealBackups.violation(text);
-            let (revision, pairs) = contents.map_err(|error| broken(format!("{error:#}")))?;
-            match state.ledger.read(revision, &pairs, oldest) {
-                Err(it) if it.rule == Promise::WritesStay.rule() => Err(broken(it.text)),
-                checked => checked.map(|()| revision),
+    ) -> anyhow::Result<Contents> {
+        let contents = self.load_as_etcd(file)?;
+        let prefix = format!("{}/", self.user);
+        let own = contents.view.pairs().filter(|pair| pair.key.starts_with(prefix.as_bytes()));
+        let own = Vec::from_iter(own.cloned());
+
+        self.judge(what, |state| match state.ledger.read(contents.revision, &own, oldest) {
+            Err(it) if it.rule == Promise::WritesStay.rule() => {
+                Err(Promise::RealBackups.violation(it.text))
             }
-        })
+            checked => checked,
+        })?;
+        Ok(contents)
+    }
+
+    /// Reads a snapshot or an export, and checks that etcd would number its keys as they are stored.
+    pub(in crate::operator) fn load_as_etcd(&self, file: Vec<u8>) -> anyhow::Result<Contents> {
+        let unreadable = |error| Promise::RealBackups.violation(format!("{error:#}"));
+        let contents = Contents::read(file).map_err(unreadable);
+        let contents = self.judge("files", |_| contents)?;
+
+        // The run's verdict will have the violation.
+        let _ = self.judge("numberings", |_| contents.view.check());
+        Ok(contents)
+    }
+
+    /// Compares all keys of a snapshot with a member's. Fails only if the member does not serve that revision.
+    pub(in crate::operator) async fn compare_snapshot(
+        &self,
+        member: usize,
+        contents: &Contents,
+    ) -> anyhow::Result<()> {
+        let request = pb::RangeRequest { revision: contents.revision, ..everything() };
+        let served = self.of(member).range(request).await?.kvs;
+        let _ = self.judge("whole snapshots", |_| contents.view.compare(&served));
+        Ok(())
     }
 }
 
-/// The revision that etcd would start at, and the keys of a prefix. None of those is ever deleted.
-fn contents(file: Vec<u8>, prefix: &str) -> anyhow::Result<(i64, Vec<KeyValue>)> {
-    let database = Database::open(Cursor::new(file))?;
-    let meta = database.bucket(b"meta")?.context("no metadata")?;
-    let mut revision = meta.get(b"finishedCompactRev")?.map_or(0, |it| it.as_slice().get_i64());
+impl Contents {
+    fn read(file: Vec<u8>) -> anyhow::Result<Contents> {
+        let database = Database::open(Cursor::new(file))?;
+        let meta = database.bucket(b"meta")?.context("no metadata")?;
+        let compacted = meta.get(b"finishedCompactRev")?.map_or(0, |it| it.as_slice().get_i64());
 
-    let mut pairs = BTreeMap::new();
-    for entry in database.bucket(b"key")?.context("no keys")?.iter_from(b"") {
-        let (key, value) = entry?;
-        revision = revision.max(key.as_slice().get_i64());
-        let pair = KeyValue::decode(value.as_slice())?;
-        if pair.key.starts_with(prefix.as_bytes()) {
-            pairs.insert(pair.key.clone(), pair);
+        let mut contents = Contents { revision: compacted, view: EtcdView::default() };
+        for entry in database.bucket(b"key")?.context("no keys")?.iter_from(b"") {
+            let (key, value) = entry?;
+            let revision = key.as_slice().get_i64();
+            let pair = KeyValue::decode(value.as_slice())?;
+            contents.revision = contents.revision.max(revision);
+            if key.len() > RECORD_KEY_BYTES {
+                contents.view.delete(pair.key);
+            } else {
+                contents.view.put(revision, pair);
+            }
         }
+        Ok(contents)
     }
-    Ok((revision, pairs.into_values().collect()))
 }

@@ -40,7 +40,7 @@ impl Draw {
         let recovery = Recovery { survivors_lag: self.random.random(), runs_everywhere: false };
         let how = Move { backs_up: false, purges_source: false };
 
-        // A purged tenant may rule out `--keep-users`, and faults do not reach the second cluster. So the tenants
+        // A purged tenant may rule out `--restore-users`, and faults do not reach the second cluster. So the tenants
         // are replaced after the restores, and the move comes last.
         let rounds: [&[Task]; 9] = [
             &[Task::Revert, Task::Defragment, Task::SuspendTenant("freeze")],

@@ -143,7 +143,9 @@ async fn wait_for(operator: &mut Operator, url: &str, revision: i64) -> anyhow::
 async fn restore(operator: &Operator, url: &str, revision: i64) -> anyhow::Result<String> {
     let [dir, file] = ["restored", "restored.db"].map(|name| operator.path(name));
     let to = format!("--to-revision={revision}");
-    operator.command(&["utl", "backup", "restore", url, &to, "--data-dir", &dir]).await?;
+    // The hash covers the history, which a jump would compact.
+    let restore = ["utl", "backup", "restore", url, &to, "--bump-revision=0", "--data-dir", &dir];
+    operator.command(&restore).await?;
     operator.command(&["utl", "export", &file, "--data-dir", &dir]).await?;
     let found = operator.command(&["utl", "hashkv", &file]).await?;
     std::fs::remove_dir_all(&dir)?;

@@ -2,22 +2,40 @@
 //! in earlier states.
 
 use crate::operator::cluster::Operator;
+use crate::operator::security::{POOL_TENANTS, POOL_USERS};
 use anyhow::Context as _;
 use drystone_api::etcdserverpb as pb;
-use drystone_judge::promises::{Account, Census};
+use drystone_judge::promises::{Access, Account, Census};
 use rand::Rng as _;
+use std::collections::BTreeSet;
 
-const TENANTS: [&str; 2] = ["bank", "farm"];
 const PREFIXES: [&str; 2] = ["/pool/a/", "/pool/b/"];
-const USERS: [&str; 2] = ["alice", "bob"];
 /// The key below its prefix in which a tenant keeps the ID of its account. That ID is its lease limit.
 const SECRET: &str = "secret";
+/// All pool users log in with their certificates. This one also has a password.
+const PASSWORD_USER: &str = POOL_USERS[0];
+const PASSWORDS: [&str; 2] = ["first", "second"];
+/// The role of all pool users. It may read one of the shared keys.
+const ROLE: &str = "reader";
+const SHARED_KEYS: [&str; 2] = ["shared/a", "shared/b"];
 
 /// A command, and the error with which it says that an earlier run has done its work.
 type Change = (Vec<String>, Option<&'static str>);
 
 fn change(line: &str, has_done: Option<&'static str>) -> Change {
     (line.split(' ').map(str::to_owned).collect(), has_done)
+}
+
+fn new_user(name: &str, password: &str) -> [Change; 2] {
+    let account = if name == PASSWORD_USER {
+        format!("{name}:{password}")
+    } else {
+        format!("{name} --no-password")
+    };
+    [
+        change(&format!("ctl user add {account}"), Some("already exists")),
+        change(&format!("ctl user grant-role {name} {ROLE}"), None),
+    ]
 }
 
 impl Operator {
@@ -33,35 +51,81 @@ impl Operator {
         rows.with_context(|| format!("cannot parse {listed}"))
     }
 
+    /// Lists the accounts, and tries the credentials of those from the pools.
     pub(super) async fn census(&mut self) -> anyhow::Result<Census> {
         let mut census = Census::default();
-        for (name, prefix, id) in self.list_tenants().await? {
-            let key = prefix + SECRET;
-            let get = async |it: &mut Operator| Ok(it.clients.of(0).kv().get(&key).await?);
-            let secret = self.until("a tenant's key", get).await?;
-            let authors =
-                secret.map(|it| String::from_utf8_lossy(&it.value).parse()).transpose()?;
-            census.tenants.insert(name, Account { id, authors: authors.into_iter().collect() });
+        for (name, _, id) in self.list_tenants().await? {
+            let mut authors = BTreeSet::new();
+            if POOL_TENANTS.contains(&name.as_str()) {
+                authors = self.until("a tenant's key", async |it| it.authors(&name).await).await?;
+            }
+            census.tenants.insert(name, Account { id, authors });
         }
 
         let list = async |it: &mut Operator| {
             Ok(it.clients.of(0).user_list(pb::AuthUserListRequest {}).await?)
         };
-        census.users.extend(self.until("the users", list).await?.users);
+        let users = self.until("the users", list).await?.users;
+        census.users.extend(users.into_iter().map(|name| (name, BTreeSet::new())));
+
+        // Also those that are not listed, because their credentials must not work.
+        if self.tenant.is_some() {
+            for name in POOL_USERS {
+                let access =
+                    self.until("a user's access", async |it| it.access(name).await).await?;
+                census.users.entry(name.to_owned()).or_default().extend(access);
+            }
+        }
         Ok(census)
     }
 
-    pub(super) async fn add_pool_tenants(&mut self) -> anyhow::Result<()> {
-        for (name, prefix) in TENANTS.into_iter().zip(PREFIXES) {
+    async fn authors(&self, tenant: &str) -> anyhow::Result<BTreeSet<u64>> {
+        let login = self.clients.with_certificate(self.certificates.of(tenant));
+        let secret = login.read(SECRET).await?;
+        secret.iter().map(|it| Ok(String::from_utf8_lossy(&it.value).parse()?)).collect()
+    }
+
+    async fn access(&self, user: &str) -> anyhow::Result<BTreeSet<Access>> {
+        let mut access = BTreeSet::new();
+        let login = self.clients.with_certificate(self.certificates.of(user));
+        for key in SHARED_KEYS {
+            access.extend(login.read(key).await?.map(|_| Access::Key(key)));
+        }
+
+        for password in PASSWORDS {
+            if user == PASSWORD_USER && self.clients.accepts_password(user, password).await? {
+                access.insert(Access::Password(password));
+            }
+        }
+        Ok(access)
+    }
+
+    pub(super) async fn add_pool_accounts(&mut self) -> anyhow::Result<()> {
+        for (name, prefix) in POOL_TENANTS.into_iter().zip(PREFIXES) {
             let changes = self.new_tenant(name, prefix);
             self.make_changes(changes).await?;
         }
+
+        let mut changes = vec![
+            change(&format!("ctl role add {ROLE}"), Some("already exists")),
+            change(&format!("ctl role grant-permission {ROLE} read {}", SHARED_KEYS[0]), None),
+        ];
+        changes.extend(SHARED_KEYS.map(|key| change(&format!("ctl put {key} value"), None)));
+        changes.extend(POOL_USERS.into_iter().flat_map(|name| new_user(name, PASSWORDS[0])));
+        self.make_changes(changes).await?;
+
+        // A credential that never works could not be seen to return.
+        let census = self.census().await?;
+        let expected = [Access::Password(PASSWORDS[0]), Access::Key(SHARED_KEYS[0])].into();
+        let is_working = census.users[PASSWORD_USER] == expected
+            && POOL_TENANTS.iter().all(|name| !census.tenants[*name].authors.is_empty());
+        anyhow::ensure!(is_working, "the new accounts do not work: {census:?}");
         Ok(())
     }
 
     /// Purges the tenants that have one name or one prefix, and mostly adds a new tenant with both.
     pub(super) async fn replace_tenant(&mut self) -> anyhow::Result<()> {
-        let (name, prefix) = (self.choose(&TENANTS), self.choose(&PREFIXES));
+        let (name, prefix) = (self.choose(&POOL_TENANTS), self.choose(&PREFIXES));
         let mut changes = Vec::new();
         for (old, old_prefix, _) in self.list_tenants().await? {
             if old == name || old_prefix == prefix {
@@ -81,40 +145,52 @@ impl Operator {
         let id = self.dice.random_range(10_001..1_000_000);
         let add = format!("ctl tenant add {name} --quota=1MiB --prefix={prefix} --max-leases=1");
         vec![
-            // A restore may have brought back keys without their tenant.
-            change(&format!("ctl del {prefix} --prefix"), None),
-            change(&add, Some("already")),
+            change(&add, Some("choose a different name")),
             change(&format!("ctl tenant update {name} --max-leases={id}"), None),
             change(&format!("ctl put {prefix}{SECRET} {id}"), None),
         ]
     }
 
-    /// Adds or deletes a user, and sets or removes a quota.
+    /// Deletes the users, and may add them again with another password and another permission. Sets or removes a quota.
     pub(super) async fn change_accounts(&mut self) -> anyhow::Result<()> {
-        let user = self.choose(&USERS);
-        let mut changes = vec![
-            change(&format!("ctl user add {user} --no-password"), Some("already exists")),
-            change("ctl quota set mistake/ 64KiB", None),
-        ];
+        let mut changes = vec![change("ctl quota set mistake/ 64KiB", None)];
         if self.coin() {
-            changes.push(change(&format!("ctl user delete {user}"), Some("not found")));
             changes.push(change("ctl quota remove mistake/", Some("no quota")));
         }
+
+        for name in POOL_USERS {
+            changes.push(change(&format!("ctl user delete {name}"), Some("not found")));
+            if self.coin() {
+                changes.extend(new_user(name, self.choose(&PASSWORDS)));
+            }
+        }
+
+        let [one, other] = SHARED_KEYS;
+        let (revoked, granted) = self.choose(&[(one, other), (other, one)]);
+        let revoke = format!("ctl role revoke-permission {ROLE} {revoked}");
+        changes.push(change(&revoke, Some("not granted")));
+        changes.push(change(&format!("ctl role grant-permission {ROLE} read {granted}"), None));
         self.make_changes(changes).await
     }
 
     /// Any of the generated commands may be the one that meets the task's circumstances.
     async fn make_changes(&mut self, changes: Vec<Change>) -> anyhow::Result<()> {
-        let is_generated = |at: &usize| !["del", "put"].contains(&changes[*at].0[1].as_str());
-        let main = self.choose(&Vec::from_iter((0..changes.len()).filter(is_generated)));
-
-        for (at, (args, has_done)) in changes.iter().enumerate() {
+        let mut lines = Vec::new();
+        for (args, has_done) in &changes {
             let line = self.draw(&Vec::from_iter(args.iter().map(String::as_str))).await?;
-            if is_generated(&at) {
+            lines.push((line, *has_done));
+        }
+        let catalog = &self.setup.coverage.catalog;
+        let generated = (0..lines.len()).filter(|at| catalog.is_generated(&lines[*at].0.args()));
+        let generated = Vec::from_iter(generated);
+        let main = self.choose(&generated);
+
+        for (at, (line, has_done)) in lines.iter().enumerate() {
+            if generated.contains(&at) {
                 self.arm(at == main);
                 self.accomplish(&line.args(), *has_done).await?;
             } else {
-                self.expect_success(&line.args()).await?;
+                self.invoke_until(&line.args(), |outcome| outcome.is_done(*has_done)).await?;
             }
         }
         Ok(())

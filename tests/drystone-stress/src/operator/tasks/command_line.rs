@@ -5,6 +5,9 @@ use crate::operator::cluster::Operator;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 
+pub(super) const KEEP_USERS: &str = "--keep-users";
+pub(super) const RESTORE_USERS: &str = "--restore-users";
+
 /// A command line that owns its words.
 #[derive(Clone, Debug)]
 pub(super) struct CommandLine(Vec<String>);
@@ -27,11 +30,8 @@ impl CommandLine {
         self.0.iter_mut().filter(|arg| arg.starts_with("--save-to=")).for_each(|arg| arg.push('_'));
     }
 
-    /// Removes a switch, or adds it if it is missing.
-    pub(super) fn toggle(&mut self, switch: &str) {
-        if self.0.extract_if(.., |arg| arg == switch).count() == 0 {
-            self.extend([switch]);
-        }
+    pub(super) fn remove(&mut self, switch: &str) {
+        self.0.retain(|arg| arg != switch);
     }
 }
 
@@ -51,6 +51,10 @@ impl Operator {
                 Some(Value::NewFile) => format!("={:x}.db", self.dice.random::<u64>()),
             };
             line.extend([flag + &value]);
+        }
+
+        if line.has(KEEP_USERS) && line.has(RESTORE_USERS) {
+            line.remove(self.choose(&[KEEP_USERS, RESTORE_USERS]));
         }
         Ok(line)
     }

@@ -64,6 +64,11 @@ impl Outcome {
         (!self.status.success()).then_some(error)
     }
 
+    /// Whether it has succeeded, or its error shows that an earlier run `has_done` the work.
+    pub(super) fn is_done(&self, has_done: Option<&str>) -> bool {
+        self.status.success() || has_done.is_some_and(|text| self.stderr.contains(text))
+    }
+
     pub(super) fn json(&self) -> anyhow::Result<serde_json::Value> {
         serde_json::from_str(&self.stdout).with_context(|| format!("invalid JSON from {self}"))
     }
@@ -226,19 +231,16 @@ impl Operator {
         self.outcome(running).await
     }
 
-    /// The same, but reruns the command until it succeeds, or its error shows that an earlier run `has_done` it.
+    /// The same, but reruns the command until it [is done](Outcome::is_done).
     pub(super) async fn accomplish(
         &mut self,
         args: &[&str],
         has_done: Option<&str>,
     ) -> anyhow::Result<()> {
-        let is_done = |it: &Outcome| {
-            it.status.success() || has_done.is_some_and(|text| it.stderr.contains(text))
-        };
         let begun = Instant::now();
         loop {
             let outcome = self.execute(args).await?;
-            if is_done(&outcome) {
+            if outcome.is_done(has_done) {
                 return self.end_tightness();
             }
             self.pause_after(&outcome, begun).await?;

@@ -257,6 +257,7 @@ impl Operator {
         for clients in keyspaces.iter().flatten() {
             clients.announce(applied..=clients.newest().max(applied));
             clients.state().lock.announce_expiry();
+            clients.state().election.announce_loss();
         }
 
         self.has_skipped_revisions = true;

@@ -1,6 +1,6 @@
 //! Dry runs, the refusals that a run may cause, and the tight disks behind some of them.
 
-use super::command_line::CommandLine;
+use super::command_line::{CommandLine, KEEP_USERS, RESTORE_USERS};
 use super::invocation::Outcome;
 use crate::operator::cluster::Operator;
 use crate::operator::files;
@@ -25,6 +25,9 @@ fn checks_room(args: &[&str]) -> bool {
 enum Refusal {
     NoRoom,
     NeedsForce,
+    /// The operator must say which accounts are meant.
+    NeedsChoice,
+    /// The earlier accounts cannot return, because a name or a prefix has a new owner.
     TenantsCollide,
 }
 
@@ -33,20 +36,17 @@ impl Refusal {
         match self {
             Refusal::NoRoom => "disk space",
             Refusal::NeedsForce => "--force",
-            Refusal::TenantsCollide => ": tenant ",
+            Refusal::NeedsChoice => RESTORE_USERS,
+            Refusal::TenantsCollide => "cannot restore the users",
         }
     }
 }
 
 impl Operator {
     /// Repeats the dry run of a command until it passes, and returns the plan. After a refusal, it changes the
-    /// command line or the disks as an operator would. Returns `None` if nothing helps.
-    pub(super) async fn rehearse(
-        &mut self,
-        line: &mut CommandLine,
-    ) -> anyhow::Result<Option<String>> {
+    /// command line or the disks as an operator would.
+    pub(super) async fn rehearse(&mut self, line: &mut CommandLine) -> anyhow::Result<String> {
         self.tighten_disks(&line.args())?;
-        let mut may_toggle = true;
         loop {
             let refusals = self.possible_refusals(line);
             let refusal = |outcome: &Outcome| {
@@ -58,7 +58,7 @@ impl Operator {
             let is_final = |it: &Outcome| it.status.success() || refusal(it).is_some();
             let plan = self.invoke_until(&args, is_final).await?;
             self.expect_metadata(&before, &args).await?;
-            let Some(refusal) = refusal(&plan) else { return Ok(Some(plan.stderr + &plan.stdout)) };
+            let Some(refusal) = refusal(&plan) else { return Ok(plan.stderr + &plan.stdout) };
 
             // Free space changes by itself, so the command need not agree with its dry run about that.
             self.note(format!("refused: {plan}"));
@@ -78,26 +78,33 @@ impl Operator {
                 }
                 Refusal::NoRoom => self.end_tightness()?,
                 Refusal::NeedsForce => line.extend(["--force"]),
-                Refusal::TenantsCollide if std::mem::take(&mut may_toggle) => {
-                    line.toggle("--keep-users");
+                Refusal::NeedsChoice => line.extend([self.choose(&[KEEP_USERS, RESTORE_USERS])]),
+                Refusal::TenantsCollide => {
+                    line.remove(RESTORE_USERS);
+                    line.extend([KEEP_USERS]);
                 }
-                Refusal::TenantsCollide => return Ok(None),
             }
         }
     }
 
     /// A demand for `--backup-cluster` is not among them, because tasks come before the mistakes that share an archive.
     fn possible_refusals(&self, line: &CommandLine) -> Vec<Refusal> {
-        let is_switch = line.args().starts_with(&["ctl", "cluster"]);
         let is_move = line.args().starts_with(&["ctl", "tenant", "move"]);
+        let may_need_choice = match line.args()[..] {
+            // After a recovery, earlier backups count as another cluster's.
+            ["ctl", "cluster", "restore", ..] => self.history > 0 && self.tenant.is_some(),
+            ["ctl", "cluster", "rollback", ..] => self.has_purged_tenant,
+            _ => false,
+        };
+        let has_chosen = line.has(KEEP_USERS) || line.has(RESTORE_USERS);
+
         let causes = [
             (Refusal::NoRoom, self.nodes.iter().any(|node| node.is_full)),
-            (Refusal::NeedsForce, is_move && self.has_skipped_revisions),
-            (Refusal::TenantsCollide, is_switch && self.has_purged_tenant),
+            (Refusal::NeedsForce, is_move && self.has_skipped_revisions && !line.has("--force")),
+            (Refusal::NeedsChoice, may_need_choice && !has_chosen),
+            (Refusal::TenantsCollide, line.has(RESTORE_USERS) && self.has_purged_tenant),
         ];
-        let possible =
-            causes.into_iter().filter(|(it, has_cause)| *has_cause && !line.has(it.text()));
-        possible.map(|(refusal, _)| refusal).collect()
+        causes.into_iter().filter(|(_, has_cause)| *has_cause).map(|(it, _)| it).collect()
     }
 
     /// Takes the free space away if the task's order says so.

@@ -3,7 +3,8 @@
 //! Before each run, the judge is told which state may come back. Afterward the cluster says what has
 //! happened, and that is compared with what was asked for and with what the clients saw.
 
-use super::command_line::CommandLine;
+use super::command_line::{CommandLine, RESTORE_USERS};
+use crate::operator::clients::{Clients, Streams};
 use crate::operator::cluster::{Backup, Operator};
 use crate::operator::plan::{Dropped, Overlap, Source};
 use crate::operator::{files, patience};
@@ -13,7 +14,7 @@ use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{DescribeRestoresRequest, Empty, RestoreStep, Restores, Switched};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Watch, WatchOptions};
-use drystone_judge::promises::{Census, Promise};
+use drystone_judge::promises::{Accounts, Census, Promise};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -45,23 +46,17 @@ impl Operator {
         self.until("the state of restores", async |it| describe(&it.clients.of(n)).await).await
     }
 
-    /// Draws the flags, and rehearses the command. Returns `None` if it is refused.
+    /// Draws the flags, and rehearses the command.
     async fn attempt(
         &mut self,
         verb: &str,
         more: &[String],
         sources: RangeInclusive<i64>,
-    ) -> anyhow::Result<Option<Attempt>> {
+    ) -> anyhow::Result<Attempt> {
         let mut line = self.draw(&["ctl", "cluster", verb, "--yes"]).await?;
         line.extend(more);
         let plan = self.rehearse(&mut line).await?;
-        Ok(plan.map(|plan| Attempt {
-            line,
-            sources,
-            plan,
-            has_switched: false,
-            is_complete: false,
-        }))
+        Ok(Attempt { line, sources, plan, has_switched: false, is_complete: false })
     }
 
     /// The archive may lack the moment of the backup. If an offline restore finds it, an online one must too.
@@ -120,35 +115,32 @@ impl Operator {
 
     pub(super) async fn abandon_restore(&mut self) -> anyhow::Result<()> {
         let (args, sources) = ([self.path("snapshot.db")], self.backup.revisions(Source::Snapshot));
-        let Some(mut attempt) = self.attempt("restore", &args, sources).await? else {
-            return Ok(());
-        };
+        let mut attempt = self.attempt("restore", &args, sources).await?;
         self.run_attempt(&mut attempt).await?;
-        self.complete(attempt.has_switched.then_some(attempt)).await.map(drop)
+        if attempt.has_switched {
+            self.complete(attempt).await?;
+        }
+        Ok(())
     }
 
     /// Undoes the last restore. After a rollback, goes to the oldest state that is kept.
     pub(super) async fn roll_back_online(&mut self) -> anyhow::Result<()> {
         let state = self.restores().await?;
-        let (Some(last), Some(oldest)) = (&state.last, state.kept.first()) else {
-            self.note("left out: the restore was refused");
-            return Ok(());
-        };
+        let (last, oldest) =
+            state.last.as_ref().zip(state.kept.first()).context("no state is kept")?;
         let is_default = last.source.is_some() && kept(&state).contains(&last.kept_revision);
         let target = if is_default { last.kept_revision } else { oldest.revision };
         let args = if is_default { Vec::new() } else { vec![target.to_string()] };
 
         let attempt = self.attempt("rollback", &args, target..=target).await?;
-        match self.complete(attempt).await? {
-            // Repeating a rollback must not undo it.
-            Some(mut attempt) => self.run_attempt(&mut attempt).await,
-            None => Ok(()),
-        }
+        let mut attempt = self.complete(attempt).await?;
+
+        // Repeating a rollback must not undo it.
+        self.run_attempt(&mut attempt).await
     }
 
-    /// Runs the command until it has reported its switch. Returns `None` if it is refused.
-    async fn complete(&mut self, attempt: Option<Attempt>) -> anyhow::Result<Option<Attempt>> {
-        let Some(mut attempt) = attempt else { return Ok(None) };
+    /// Runs the command until it has reported its switch.
+    async fn complete(&mut self, mut attempt: Attempt) -> anyhow::Result<Attempt> {
         let mut runs = 0..=FAILURES_MAX;
         while !attempt.is_complete {
             let text = || format!("it keeps failing, although its dry run says: {}", attempt.plan);
@@ -156,8 +148,7 @@ impl Operator {
             self.run_attempt(&mut attempt).await?;
 
             if !attempt.has_switched {
-                let Some(plan) = self.rehearse(&mut attempt.line).await? else { return Ok(None) };
-                attempt.plan = plan;
+                attempt.plan = self.rehearse(&mut attempt.line).await?;
             }
         }
 
@@ -165,7 +156,7 @@ impl Operator {
         if self.restores().await?.kept.len() == KEPT_MAX {
             self.drop_states(Dropped::Oldest).await?;
         }
-        Ok(Some(attempt))
+        Ok(attempt)
     }
 
     /// Runs the command once, and checks what it has done.
@@ -177,6 +168,11 @@ impl Operator {
         self.clients.announce(attempt.sources.clone());
         let keyspaces =
             [Some((self.clients.clone(), true)), self.announce_to_tenant(&attempt.sources)];
+        let mut streams = Vec::new();
+        for (clients, _) in keyspaces.iter().flatten() {
+            streams.push(self.open_streams(clients, self.number).await?);
+        }
+
         self.has_skipped_revisions = true;
         let overlap = self.overlap;
         let outcome = self.execute(&attempt.line.args()).await?;
@@ -197,8 +193,12 @@ impl Operator {
             ensure!(!attempt.has_switched, "a rerun has switched the cluster again");
             attempt.has_switched = true;
             self.check_switch(last, &attempt.sources).await?;
-            self.check_accounts(&accounts, &attempt.plan).await?;
+            self.check_accounts(&accounts, attempt).await?;
             expect_compaction(watch).await?;
+            for streams in streams {
+                self.check_streams(streams).await?;
+            }
+
             expected.retain(|state| *state != last.rolled_back_to);
             // The slower of two simultaneous restores may begin after the other has finished.
             let is_doubled = overlap == Some(Overlap::Twice)
@@ -246,12 +246,28 @@ impl Operator {
         Ok(())
     }
 
-    async fn check_accounts(&mut self, before: &Census, plan: &str) -> anyhow::Result<()> {
+    async fn check_accounts(&mut self, before: &Census, attempt: &Attempt) -> anyhow::Result<()> {
         let after = self.census().await?;
+        let accounts =
+            if attempt.line.has(RESTORE_USERS) { Accounts::Restored } else { Accounts::Kept };
+
         // The run's verdict will have the violations.
-        let _ = self.clients.judge("censuses", |_| after.check());
-        let _ = self.clients.judge("plans", |_| before.check_plan(plan, &after));
+        let _ = self.clients.judge("tenant censuses", |_| before.check_tenants(&after));
+        let _ = self.clients.judge("user censuses", |_| before.check_access(&after, accounts));
+        let _ = self.clients.judge("plans", |_| before.check_plan(&after, accounts, &attempt.plan));
         Ok(())
+    }
+
+    pub(super) async fn open_streams(
+        &mut self,
+        clients: &Clients,
+        cluster: usize,
+    ) -> anyhow::Result<Streams> {
+        self.until("watch streams", async |_| clients.open_streams(cluster).await).await
+    }
+
+    pub(super) async fn check_streams(&mut self, mut streams: Streams) -> anyhow::Result<()> {
+        self.until("a write for the watch streams", async |_| streams.check().await).await
     }
 
     /// Watches a key that nobody writes. Such a watcher is up to date, so a plain compaction would miss it.
@@ -276,10 +292,7 @@ impl Operator {
             Dropped::Oldest => 1,
             Dropped::All => expected.kept.len(),
         };
-        let Some(oldest) = expected.kept.first().map(|it| it.revision.to_string()) else {
-            self.note("left out: the restore was refused");
-            return Ok(());
-        };
+        let oldest = expected.kept.first().context("no state is kept")?.revision.to_string();
         let argument = match dropped {
             Dropped::Staged => "staged",
             Dropped::Oldest => oldest.as_str(),

@@ -4,7 +4,7 @@ use super::{EXISTS, TASK_LEVEL};
 use crate::operator::clients::Clients;
 use crate::operator::cluster::{Operator, Setup};
 use crate::operator::plan::{Move, Options, Order, Overlap, Security, TenantSource};
-use crate::operator::security::{TARGET_FILES, TENANT};
+use crate::operator::security::{CHEAP_PASSWORDS, TARGET_FILES, TENANT};
 use anyhow::Context as _;
 use drystone_judge::promises::{Ledger, Promise};
 use std::ops::RangeInclusive;
@@ -32,6 +32,7 @@ impl Operator {
         setup.load.first_writes = FIRST_WRITES;
         setup.load.records_segments &= self.setup.load.records_segments;
         setup.volume_bytes = self.setup.volume_bytes;
+        setup.flags.push(CHEAP_PASSWORDS.to_owned());
         setup.coverage = self.setup.coverage.clone();
         let mut second = Operator::found(
             setup,
@@ -49,10 +50,10 @@ impl Operator {
             cluster
                 .accomplish(&["ctl", "tenant", "add", "neighbor", "--quota=1MiB"], EXISTS)
                 .await?;
-            cluster.add_pool_tenants().await?;
             clients.state().endpoints.extend_from_slice(&cluster.clients.state().endpoints);
             let stays = Vec::from_iter((cluster.number == 0).then_some(0..=i64::MAX));
             cluster.tenant = Some(Tenant { clients: clients.clone(), stays, settled_at: 0 });
+            cluster.add_pool_accounts().await?;
         }
         second.take_first_backup().await?;
         second.setup.options.has_similar_values = self.setup.options.has_similar_values;
@@ -181,10 +182,7 @@ impl Operator {
         *stay = *stay.start()..=left_at;
 
         for verb in ["remove", "purge"].into_iter().filter(|_| how.purges_source) {
-            let cluster = self.cluster(source);
-            cluster.has_purged_tenant = true;
-            cluster.clients.state().ledger.mod_revisions.may_lag =
-                cluster.setup.options.has_similar_values;
+            self.cluster(source).has_purged_tenant = true;
             let args = ["ctl", "tenant", verb, TENANT, "--endpoints", &from, "--yes"];
             self.accomplish(&args, Some("not found")).await?;
         }
@@ -208,6 +206,7 @@ impl Operator {
             }
             TenantSource::Export => {
                 self.expect_success(&[tenant("export"), vec![&file]].concat()).await?;
+                clients.load_as_etcd(std::fs::read(&file)?)?;
                 [tenant("import"), vec!["--yes", &file]]
             }
         };
@@ -219,6 +218,8 @@ impl Operator {
         if source == TenantSource::History && home == 0 {
             self.offer_archive(&mut line).await?;
         }
+
+        let streams = self.open_streams(&clients, home).await?;
 
         // A run that was interrupted may have finished, and then the next one restores again.
         self.has_skipped_revisions = true;
@@ -232,7 +233,8 @@ impl Operator {
             outcome = self.execute(&line.args()).await?;
         }
         self.until_tenant_is_served().await?;
-        clients.conclude(1..=restores_max)
+        clients.conclude(1..=restores_max)?;
+        self.check_streams(streams).await
     }
 
     pub(super) async fn suspend_tenant(&mut self, verb: &str) -> anyhow::Result<()> {
