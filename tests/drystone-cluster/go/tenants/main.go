@@ -8,6 +8,7 @@
 //
 //	patroni    restores and moves Patroni's tenant, with kills; needs patroni and PostgreSQL
 //	apiserver  does the same for a kube-apiserver, and fills its quota
+//	leaders    restores and rolls back under Patroni and controller managers, and then kills their leaders
 //	move       measures how long a move holds writes
 //	neighbors  measures a tenant's latency beside another tenant's loads
 //	soak       serves Patroni and a kube-apiserver through faults and operator commands, with the backup on
@@ -45,6 +46,7 @@ var trials = map[string]func(){
 	"":          runShared,
 	"patroni":   runPatroni,
 	"apiserver": runAPIServer,
+	"leaders":   runLeaders,
 	"move":      measureMove,
 	"neighbors": measureNeighbors,
 	"soak":      runSoak,
@@ -66,7 +68,7 @@ func main() {
 	if flag.NArg() > 0 {
 		must.Do(flag.CommandLine.Parse(flag.Args()[1:]))
 	}
-	must.Hold(trial != nil && flag.NArg() == 0, "usage: tenants [patroni|apiserver|move|neighbors|soak] [flags]")
+	must.Hold(trial != nil && flag.NArg() == 0, "usage: tenants [patroni|apiserver|leaders|move|neighbors|soak] [flags]")
 	must.Hold(*only == "" || *only == "memory" || *only == "floods" || *only == "kubernetes",
 		"-only takes memory, floods or kubernetes")
 	must.Hold(*writePause > 0, "-write-pause must be above zero")

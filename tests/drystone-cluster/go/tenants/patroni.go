@@ -121,6 +121,14 @@ func (d *database) switchOver() {
 	d.check("a switchover")
 }
 
+// failOver kills the primary, and starts it again when the replica has taken over.
+func (d *database) failOver() {
+	d.primary.stop()
+	process.Await(d.replica.checkPrimary)
+	d.primary.start()
+	d.check("a failover")
+}
+
 // settle waits until both nodes have acted on the store's current state, and replication is running.
 func (d *database) settle() {
 	nextLoop := time.Now().Add(time.Second)

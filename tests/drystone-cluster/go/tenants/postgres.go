@@ -83,8 +83,12 @@ func startPostgres(name string, c cluster, tenant string) *postgres {
 		must.Get(process.Output("chown", "-R", fmt.Sprintf("%d:%d", nobody, nobody), p.home))
 	}
 
-	p.patroni = process.Start(name, "setpriv", p.unprivileged(must.Get(exec.LookPath("patroni")), "patroni.yml")...)
+	p.start()
 	return p
+}
+
+func (p *postgres) start() {
+	p.patroni = process.Start(p.name, "setpriv", p.unprivileged(must.Get(exec.LookPath("patroni")), "patroni.yml")...)
 }
 
 // unprivileged returns setpriv's arguments for a command. With SIGTERM, Patroni also stops PostgreSQL
@@ -97,10 +101,11 @@ func (p *postgres) unprivileged(command ...string) []string {
 	return slices.Concat(args, []string{"/usr/bin/env", "-i", "-C", p.home, "HOME=" + p.home, "PATH=/usr/bin:/bin"}, command)
 }
 
+// stop kills Patroni, so that its keys stay until they expire. PostgreSQL first sends its last commits to the replica.
 func (p *postgres) stop() {
 	p.patroni.Kill()
 	// This fails if the server is not running.
-	_, _ = process.Output("setpriv", p.unprivileged(p.bin+"/pg_ctl", "stop", "-D", "data", "-m", "immediate")...)
+	_, _ = process.Output("setpriv", p.unprivileged(p.bin+"/pg_ctl", "stop", "-D", "data", "-m", "fast")...)
 }
 
 func (p *postgres) query(statement string) (string, error) {
