@@ -232,6 +232,12 @@ jobs:
           python3 -m venv "$RUNNER_TEMP/patroni"
           "$RUNNER_TEMP/patroni/bin/pip" install 'patroni[etcd3]==4.1.6' psycopg2-binary
           PATH="$RUNNER_TEMP/patroni/bin:$PATH" go run -C tests/drystone-cluster/go ./tenants patroni
+      - name: Restore and roll back under Patroni and controller managers
+        # Unlike later releases, Debian 12's Patroni ignores the message that cancels a watch.
+        run: |
+          python3 -m venv "$RUNNER_TEMP/old-patroni"
+          "$RUNNER_TEMP/old-patroni/bin/pip" install 'patroni[etcd3]==3.0.2' 'urllib3<2' psycopg2-binary
+          PATH="$RUNNER_TEMP/old-patroni/bin:$PATH" go run -C tests/drystone-cluster/go ./tenants leaders
       - name: Use a cluster from `drystone init` with grpcio, an API server and Patroni
         run: |
           "$RUNNER_TEMP/patroni/bin/pip" install grpcio idna

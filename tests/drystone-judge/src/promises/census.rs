@@ -4,6 +4,9 @@ use super::Promise::{HonestCommands, RevokedStaysRevoked, TenantsApart};
 use crate::Violation;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The words by which a plan announces that an account or its access comes back.
+const RETURNS: [&str; 2] = ["return", "will be restored"];
+
 /// One tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
@@ -82,9 +85,20 @@ impl Census {
         let users = self.gains(after).into_iter().map(|(name, _)| name);
         let tenants = after.tenants.iter().filter(|(_, account)| !account.authors.is_empty());
         let returned = tenants.map(|(name, _)| name).filter(|it| !self.tenants.contains_key(*it));
+        let lines = plan.lines().filter(|line| RETURNS.iter().any(|words| line.contains(words)));
         for name in users.chain(returned) {
-            let is_named = plan.contains(name.as_str());
+            let is_named = lines.clone().any(|line| line.contains(name.as_str()));
             require!(is_named, HonestCommands, "{name} gains access, but the plan is: {plan}");
+        }
+        Ok(())
+    }
+
+    /// Checks a rollback to the `earlier` accounts that was given neither flag. It uses up that state, so it must not
+    /// have had the only copy of a tenant's keys.
+    pub fn check_unasked_rollback(&self, earlier: &Census) -> Result<(), Violation> {
+        for (name, old) in earlier.tenants.iter().filter(|(_, it)| !it.authors.is_empty()) {
+            let exists = self.tenants.get(name).is_some_and(|now| now.id == old.id);
+            require!(exists, HonestCommands, "a rollback discards tenant {name} without asking");
         }
         Ok(())
     }

@@ -33,9 +33,4 @@ impl Election {
     pub fn resign(&mut self, candidate: usize) {
         self.terms.remove(&candidate);
     }
-
-    /// Call this before a recovery or an offline restore, which cannot know the last leader.
-    pub fn announce_loss(&mut self) {
-        self.terms.clear();
-    }
 }

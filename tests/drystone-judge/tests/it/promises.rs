@@ -186,10 +186,17 @@ fn kept_accounts_do_not_change_and_no_restore_takes_a_tenant_away() {
 #[test]
 fn a_plan_names_everyone_who_gains_access() {
     for after in [shop(1, &[1]), alice(&[Access::Key("secret")])] {
-        let checked = ["alice and shop return", "the accounts return"]
+        let checked = ["alice and shop return", "the accounts return\nalice and shop are deleted"]
             .map(|plan| rule(Census::default().check_plan(&after, Accounts::Restored, plan)));
         assert_eq!(checked, ["kept", "honest-commands"], "{after:?}");
     }
+}
+
+#[test]
+fn a_rollback_asks_before_it_discards_a_purged_tenant() {
+    let checked = [shop(1, &[1]), shop(2, &[2]), Census::default()]
+        .map(|now| rule(now.check_unasked_rollback(&shop(1, &[1]))));
+    assert_eq!(checked, ["kept", "honest-commands", "honest-commands"]);
 }
 
 fn record(create_revision: i64, mod_revision: i64, version: i64) -> KeyValue {
@@ -228,18 +235,14 @@ fn etcd_serves_the_keys_that_the_cluster_served() {
 
 #[test]
 fn a_standby_leads_only_after_the_term_of_the_leader() {
-    type Event = fn(&mut Election);
     let at = Duration::from_secs;
-    let cases: [(Event, u64, &str); 4] = [
-        (|_| {}, 5, "kept"),
-        (|_| {}, 4, "one-lock-holder"),
-        (|election| election.resign(0), 4, "kept"),
-        (Election::announce_loss, 4, "kept"),
-    ];
-    for (meanwhile, start, expected) in cases {
+    let cases = [(false, 5, "kept"), (false, 4, "one-lock-holder"), (true, 4, "kept")];
+    for (has_resigned, start, expected) in cases {
         let mut election = Election::default();
         election.lead(0, at(1)..at(5)).unwrap();
-        meanwhile(&mut election);
+        if has_resigned {
+            election.resign(0);
+        }
         assert_eq!(rule(election.lead(1, at(start)..at(9))), expected);
     }
 }

@@ -53,7 +53,8 @@ pub(super) struct Load {
     pub(super) reuses_lease_ids: bool,
     pub(super) watches: bool,
     pub(super) saves_snapshots: bool,
-    pub(super) compacts: bool,
+    /// Whether a compactor and another election run, whose keys the first backup lacks.
+    pub(super) has_control_plane: bool,
     pub(super) records_segments: bool,
 }
 
@@ -75,7 +76,8 @@ pub(super) struct Endpoint {
 pub(super) struct State {
     pub(super) ledger: Ledger,
     pub(super) lock: Lock,
-    pub(super) election: Election,
+    /// By the key of the Lease object.
+    elections: BTreeMap<&'static str, Election>,
     pub(super) home: Home,
     /// Members have the numbers that they were added in.
     pub(super) endpoints: Vec<Endpoint>,
@@ -92,6 +94,10 @@ pub(super) struct State {
 }
 
 impl State {
+    fn election(&mut self, key: &'static str) -> &mut Election {
+        self.elections.entry(key).or_default()
+    }
+
     pub(super) fn count(&mut self, what: &'static str, times: u64) {
         *self.counts.entry(what).or_default() += times;
     }
@@ -222,14 +228,17 @@ impl Clients {
         if load.locks {
             for number in 0..2 {
                 tasks.spawn(self.clone().contend(number, load.reuses_lease_ids));
-                tasks.spawn(self.clone().campaign(number));
+                tasks.spawn(self.clone().campaign(election::OLD_LEASE, number));
             }
         }
         if load.watches {
             tasks.spawn(self.clone().watch_on());
         }
-        if load.compacts {
+        if load.has_control_plane {
             tasks.spawn(self.clone().compact_on());
+            for number in 0..2 {
+                tasks.spawn(self.clone().campaign(election::NEW_LEASE, number));
+            }
         }
         if load.records_segments {
             tasks.spawn(self.clone().record_segments());

@@ -17,10 +17,10 @@ use crate::volume::{PROGRAMS, Volume};
 use anyhow::{Context as _, anyhow};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, describe};
-use drystone_judge::promises::{LIVE_BYTES, Promise};
+use drystone_judge::promises::{Census, LIVE_BYTES, Promise};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::ExitStatus;
@@ -154,6 +154,8 @@ pub(super) struct Operator {
     /// Whether a command may have compacted the history, or kept other states.
     pub(super) has_skipped_revisions: bool,
     pub(super) has_purged_tenant: bool,
+    /// The accounts of each previous state, by its revision.
+    pub(super) kept_accounts: BTreeMap<i64, Census>,
     /// The current task. The next three fields are from it, and the last two are for its main command.
     pub(super) order: Option<Order>,
     pub(super) dice: SmallRng,
@@ -190,6 +192,7 @@ impl Operator {
             just_damaged: None,
             has_skipped_revisions: false,
             has_purged_tenant: false,
+            kept_accounts: BTreeMap::new(),
             order: None,
             dice: SmallRng::seed_from_u64(number as u64),
             overlap: None,

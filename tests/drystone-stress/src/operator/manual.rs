@@ -258,7 +258,7 @@ impl Operator {
         self.load.shutdown().await;
         self.supervise()?;
         for clients in [Some(self.clients.clone()), self.resident_tenant()].into_iter().flatten() {
-            clients.state().election.announce_loss();
+            clients.forget_leaders();
         }
 
         for n in self.members() {

@@ -57,6 +57,9 @@ impl Operator {
             self.until_feature_level(TASK_LEVEL).await?;
             self.add_similar_values().await?;
         }
+        if options.has_compactor {
+            self.until("a Namespace object", async |it| it.clients.add_namespace().await).await?;
+        }
         self.take_first_backup().await?;
 
         let revision = self.clients.newest();

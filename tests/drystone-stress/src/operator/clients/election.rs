@@ -10,7 +10,11 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::sleep;
 
-const KEY: &str = "/registry/leases/kube-system/vip";
+/// Every backup has this Lease, with one of the candidates' names.
+pub(super) const OLD_LEASE: &str = "/registry/leases/kube-system/vip";
+/// The first backup lacks this Lease. Only a Namespace object shows that its prefix is an API server's.
+pub(super) const NEW_LEASE: &str = "/k8s/leases/kube-system/vip";
+const NAMESPACE: &str = "/k8s/namespaces/kube-system";
 /// A standby takes over when it has seen the same record for this long.
 const LEASE_DURATION: Duration = Duration::from_secs(6);
 /// A leader stops when its last renewal is this old.
@@ -20,14 +24,26 @@ const RETRY_PERIOD: Duration = Duration::from_millis(700);
 const RESIGN_ODDS: u32 = 8;
 
 struct Candidate {
+    key: &'static str,
     number: usize,
     /// The last record that it has read, and when it first saw that record.
     observed: (Bytes, Duration),
 }
 
 impl Clients {
-    pub(super) async fn campaign(self, number: usize) {
-        let mut candidate = Candidate { number, observed: Default::default() };
+    pub(in crate::operator) async fn add_namespace(&self) -> anyhow::Result<()> {
+        let object = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "kube-system" } });
+        self.of(0).kv().put(NAMESPACE, object.to_string()).await?;
+        Ok(())
+    }
+
+    /// Call this before a recovery or an offline restore, which cannot know the last leaders.
+    pub(in crate::operator) fn forget_leaders(&self) {
+        self.state().elections.clear();
+    }
+
+    pub(super) async fn campaign(self, key: &'static str, number: usize) {
+        let mut candidate = Candidate { key, number, observed: Default::default() };
         for member in self.turns(number) {
             let client = self.of(member);
             while self.acquire_or_renew(&mut candidate, member, &client).await.is_ok() {
@@ -44,8 +60,9 @@ impl Clients {
         client: &Client,
     ) -> anyhow::Result<()> {
         self.ensure_current(member)?;
+        let key = candidate.key;
         let kv = client.kv();
-        let found = kv.get(KEY).await?.unwrap_or_default();
+        let found = kv.get(key).await?.unwrap_or_default();
         self.ensure_current(member)?;
 
         let now = self.epoch.elapsed();
@@ -62,11 +79,11 @@ impl Clients {
 
         let resigns = holder == identity && rand::random_ratio(1, RESIGN_ODDS);
         if resigns {
-            self.state().election.resign(candidate.number);
+            self.state().election(key).resign(candidate.number);
         }
         let next = lease_object(if resigns { "" } else { &identity }, now);
-        let is_unchanged = kv.compare(KEY).mod_revision().eq(found.mod_revision);
-        let response = kv.txn().when(is_unchanged).then(kv.put(KEY, next)).await?;
+        let is_unchanged = kv.compare(key).mod_revision().eq(found.mod_revision);
+        let response = kv.txn().when(is_unchanged).then(kv.put(key, next)).await?;
         self.ensure_current(member)?;
 
         if resigns {
@@ -74,7 +91,7 @@ impl Clients {
             sleep(RETRY_PERIOD).await;
         } else if response.succeeded {
             let term = self.epoch.elapsed()..now + RENEW_DEADLINE;
-            self.judge("terms", |state| state.election.lead(candidate.number, term))?;
+            self.judge("terms", |state| state.election(key).lead(candidate.number, term))?;
         }
         Ok(())
     }

@@ -21,6 +21,10 @@ impl CommandLine {
         self.0.iter().any(|arg| arg.split('=').next() == Some(flag))
     }
 
+    pub(super) fn chooses_accounts(&self) -> bool {
+        self.has(KEEP_USERS) || self.has(RESTORE_USERS)
+    }
+
     pub(super) fn extend(&mut self, args: impl IntoIterator<Item = impl Into<String>>) {
         self.0.extend(args.into_iter().map(Into::into));
     }

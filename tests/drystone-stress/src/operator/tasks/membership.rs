@@ -257,7 +257,7 @@ impl Operator {
         for clients in keyspaces.iter().flatten() {
             clients.announce(applied..=clients.newest().max(applied));
             clients.state().lock.announce_expiry();
-            clients.state().election.announce_loss();
+            clients.forget_leaders();
         }
 
         self.has_skipped_revisions = true;

@@ -36,8 +36,8 @@ impl Refusal {
         match self {
             Refusal::NoRoom => "disk space",
             Refusal::NeedsForce => "--force",
-            Refusal::NeedsChoice => RESTORE_USERS,
-            Refusal::TenantsCollide => "cannot restore the users",
+            Refusal::NeedsChoice => "pass --restore-users",
+            Refusal::TenantsCollide => "--keep-users to restore only the keys",
         }
     }
 }
@@ -96,12 +96,11 @@ impl Operator {
             ["ctl", "cluster", "rollback", ..] => self.has_purged_tenant,
             _ => false,
         };
-        let has_chosen = line.has(KEEP_USERS) || line.has(RESTORE_USERS);
 
         let causes = [
             (Refusal::NoRoom, self.nodes.iter().any(|node| node.is_full)),
             (Refusal::NeedsForce, is_move && self.has_skipped_revisions && !line.has("--force")),
-            (Refusal::NeedsChoice, may_need_choice && !has_chosen),
+            (Refusal::NeedsChoice, may_need_choice && !line.chooses_accounts()),
             (Refusal::TenantsCollide, line.has(RESTORE_USERS) && self.has_purged_tenant),
         ];
         causes.into_iter().filter(|(_, has_cause)| *has_cause).map(|(it, _)| it).collect()

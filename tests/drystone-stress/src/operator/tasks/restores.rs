@@ -193,7 +193,7 @@ impl Operator {
             ensure!(!attempt.has_switched, "a rerun has switched the cluster again");
             attempt.has_switched = true;
             self.check_switch(last, &attempt.sources).await?;
-            self.check_accounts(&accounts, attempt).await?;
+            self.check_accounts(accounts, attempt, last).await?;
             expect_compaction(watch).await?;
             for streams in streams {
                 self.check_streams(streams).await?;
@@ -246,7 +246,12 @@ impl Operator {
         Ok(())
     }
 
-    async fn check_accounts(&mut self, before: &Census, attempt: &Attempt) -> anyhow::Result<()> {
+    async fn check_accounts(
+        &mut self,
+        before: Census,
+        attempt: &Attempt,
+        switch: &Switched,
+    ) -> anyhow::Result<()> {
         let after = self.census().await?;
         let accounts =
             if attempt.line.has(RESTORE_USERS) { Accounts::Restored } else { Accounts::Kept };
@@ -255,6 +260,13 @@ impl Operator {
         let _ = self.clients.judge("tenant censuses", |_| before.check_tenants(&after));
         let _ = self.clients.judge("user censuses", |_| before.check_access(&after, accounts));
         let _ = self.clients.judge("plans", |_| before.check_plan(&after, accounts, &attempt.plan));
+        if let Some(earlier) = self.kept_accounts.remove(&switch.rolled_back_to)
+            && !attempt.line.chooses_accounts()
+        {
+            let _ = self.clients.judge("rollbacks", |_| before.check_unasked_rollback(&earlier));
+        }
+
+        self.kept_accounts.insert(switch.kept_revision, before);
         Ok(())
     }
 

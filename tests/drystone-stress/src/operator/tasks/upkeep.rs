@@ -49,7 +49,7 @@ impl Operator {
     /// An API server begins to compact some minutes after its start, so the first backup lacks its key.
     pub(super) async fn start_compactor(&mut self) -> anyhow::Result<()> {
         self.has_skipped_revisions = true;
-        self.setup.load.compacts = true;
+        self.setup.load.has_control_plane = true;
         self.restart_load();
         self.until_true("the compactor", |it| it.clients.count("compactions") > 0).await
     }
