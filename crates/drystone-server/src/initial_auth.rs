@@ -6,6 +6,7 @@
 
 mod commands;
 
+use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use anyhow::Context as _;
 use commands::{SETUP_USER, commands, passwords_of, rehearse};
@@ -22,6 +23,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const PAUSES_PER_WARNING: u64 = 10;
 
 /// Reads the file, and finds everything that the cluster would refuse.
 pub fn load(path: &str, config: &Config) -> anyhow::Result<InitialAuth> {
@@ -44,17 +46,10 @@ pub fn load(path: &str, config: &Config) -> anyhow::Result<InitialAuth> {
     check().map_err(anyhow::Error::msg).with_context(|| format!("--initial-auth-file {path}"))
 }
 
-fn is_being_applied(auth: &Auth) -> bool {
-    auth.user(SETUP_USER).is_some()
-}
-
 /// The file applies only to a cluster that has never had a user or a role.
 fn is_pending(auth: &Auth) -> bool {
-    is_being_applied(auth) || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
-}
-
-fn may_serve(auth: &Auth) -> bool {
-    !is_being_applied(auth) && (auth.is_enabled() || auth.was_disabled())
+    auth.user(SETUP_USER).is_some()
+        || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
 }
 
 /// The `--initial-auth-file` of a member.
@@ -73,23 +68,49 @@ pub(crate) async fn ensure(
     file: &AuthFile,
 ) -> Result<(), String> {
     let cluster = &proposer.cluster;
+    let path = &file.path;
+    let is_learner = || cluster.membership().member(cluster.member).is_some_and(|it| it.is_learner);
+
     if !file.has_joined {
-        apply_while_pending(proposer, passwords, &file.path).await;
+        apply_while_pending(proposer, passwords, path).await;
+    } else if !is_learner() {
+        wait_while_pending(cluster, path).await;
+    }
+    if cluster.auth().is_enabled() || cluster.auth().was_disabled() {
+        return Ok(());
     }
 
-    // The other members need this one for a quorum, either to apply their file or to reach the same conclusion.
-    if !may_serve(&cluster.auth()) && !cluster.is_only_voter() {
+    if file.has_joined && is_learner() {
+        return Err(format!(
+            "refusing to serve clients without authentication: this member has \
+             --initial-auth-file {path}, but the cluster that it is joining runs without \
+             authentication. Enable authentication or remove that setting, and start this member \
+             again. It stays a learner until then. To cancel the join, run `drystone ctl member \
+             remove {}`",
+            cluster.member
+        ));
+    }
+
+    // The other members need a quorum to reach the same conclusion. Without one, they would wait and not say why.
+    if !cluster.is_only_voter() {
         tokio::time::sleep(2 * cluster.config.election_timeout()).await;
     }
-    if is_being_applied(&cluster.auth()) {
-        tracing::info!("waiting for a member without --join to finish creating the initial users");
-    }
-    while is_being_applied(&cluster.auth()) {
+    Err(refusal(&cluster.auth(), path))
+}
+
+/// After an offline restore, the members that apply the file may need this one for a quorum.
+async fn wait_while_pending(cluster: &Cluster, path: &str) {
+    for round in (0_u64..).take_while(|_| is_pending(&cluster.auth())) {
+        if round % PAUSES_PER_WARNING == 0 {
+            tracing::warn!(
+                path,
+                "not serving clients until authentication is enabled. A member with --join does \
+                 not apply --initial-auth-file itself, so start a member that has the file and no \
+                 --join. To run without authentication, remove the initial-auth-file setting"
+            );
+        }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
-
-    let auth = cluster.auth();
-    if may_serve(&auth) { Ok(()) } else { Err(refusal(&auth, &file.path)) }
 }
 
 async fn apply_while_pending(proposer: &Proposer, passwords: &Passwords, path: &str) {
@@ -117,16 +138,12 @@ fn refusal(auth: &Auth, path: &str) -> String {
         Some(root) if !root.has_role(ROOT) => "`drystone ctl user grant-role root root` and ",
         Some(_) => "",
     };
-    let cause = if is_pending(auth) {
-        "this member has --join"
-    } else {
-        "the cluster has already had users or roles"
-    };
     format!(
         "refusing to serve clients without authentication: it is off, and --initial-auth-file \
-         {path} does not apply because {cause}. To enable authentication, block your clients, \
-         start the members without the initial-auth-file setting, and run {steps}`drystone ctl \
-         auth enable`. To run without authentication, remove that setting"
+         {path} does not apply because the cluster has already had users or roles. To enable \
+         authentication, block your clients, start the members without the initial-auth-file \
+         setting, and run {steps}`drystone ctl auth enable`. To run without authentication, \
+         remove that setting"
     )
 }
 

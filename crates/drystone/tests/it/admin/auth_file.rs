@@ -126,7 +126,7 @@ fn a_member_with_the_file_gets_no_vote_in_a_cluster_without_authentication() {
     let mut site = Site::started(1, WITHOUT_FILE);
     site.ok(&format!("drystone init --join m2={}", site.address(2)));
     site.start(2, "");
-    assert!(site.auth_refusal(2).contains("because this member has --join"));
+    assert!(site.auth_refusal(2).contains("It stays a learner"));
 
     // It never became a voter, so the first member still has a quorum.
     site.ok("first; ctl put k v");
@@ -135,7 +135,6 @@ fn a_member_with_the_file_gets_no_vote_in_a_cluster_without_authentication() {
     assert!(site.ok("ctl auth status").contains("Status: false"));
 }
 
-/// The same rule holds at every startup, and so also for a member that replaces another.
 #[test]
 fn a_member_that_has_joined_never_turns_authentication_on() {
     let mut site = Site::started(1, WITHOUT_FILE);
@@ -145,11 +144,19 @@ fn a_member_that_has_joined_never_turns_authentication_on() {
 
     site.kill(2);
     site.start(2, "");
-    assert!(site.auth_refusal(2).contains("because this member has --join"));
+    let last_start = || site.running[&2].log().rsplit("Running: ").next().unwrap().to_owned();
+    super::awaited(|| {
+        let log = last_start();
+        log.contains("not serving clients until authentication").then_some(()).ok_or(log)
+    });
 
-    site.start(2, WITHOUT_FILE);
+    // It votes, so the first member still serves.
+    site.eventually("first; ctl put k v");
+    assert!(site.ok("first; ctl auth status").contains("Status: false"));
+    assert!(!last_start().contains("ready to serve"));
+
+    site.ok(&format!("first; {ADD_ROOT}; ctl auth enable"));
     site.wait_for_voters(2);
-    assert!(site.ok("ctl auth status").contains("Status: false"));
 }
 
 #[test]
