@@ -94,12 +94,6 @@ const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         place: "gRPC proxy",
-        case: "over gRPC with gzip",
-        ours: "no response",
-        reason: "Drystone's gRPC proxy refuses compressed key-value, watch and lease requests",
-    },
-    Difference {
-        place: "gRPC proxy",
         case: "a health watch",
         ours: ALIGNED,
         reason: "etcd's proxy does not serve the gRPC health service",

@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::Status;
 use tonic::body::Body;
+use tonic::codec::CompressionEncoding::Gzip;
 use tonic::metadata::MetadataMap;
 use tower::ServiceExt as _;
 
@@ -59,12 +60,15 @@ impl Router {
         Self {
             has_namespace: kv.namespace.is_set(),
             kv: KvServer::new(kv)
+                .accept_compressed(Gzip)
                 .max_decoding_message_size(REQUEST_BYTES_MAX)
                 .max_encoding_message_size(usize::MAX),
-            watch: WatchServer::new(watch).max_encoding_message_size(usize::MAX),
-            lease: LeaseServer::new(lease),
-            lock: LockServer::new(locks.clone()),
-            election: ElectionServer::new(locks),
+            watch: WatchServer::new(watch)
+                .accept_compressed(Gzip)
+                .max_encoding_message_size(usize::MAX),
+            lease: LeaseServer::new(lease).accept_compressed(Gzip),
+            lock: LockServer::new(locks.clone()).accept_compressed(Gzip),
+            election: ElectionServer::new(locks).accept_compressed(Gzip),
             advertised: Arc::new(advertised),
             upstream,
             cache,
@@ -139,7 +143,8 @@ where
     F: Future<Output = Result<A, Status>>,
 {
     let serve = tower::service_fn(|request| serve(request).map(|a| a.map(tonic::Response::new)));
-    tonic::server::Grpc::new(tonic_prost::ProstCodec::<A, Q>::default()).unary(serve, request).await
+    let codec = tonic_prost::ProstCodec::<A, Q>::default();
+    tonic::server::Grpc::new(codec).accept_compressed(Gzip).unary(serve, request).await
 }
 
 /// Sends a call to a server without decoding its messages.
