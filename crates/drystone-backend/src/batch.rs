@@ -83,8 +83,8 @@ impl Batch {
     }
 
     /// Removes the puts to [`Table::Key`] and the summaries from `first_summary` on, and returns them as a
-    /// part for [`Backend::write_part`](crate::Backend::write_part). Their keys must ascend, and be above
-    /// all that the store has.
+    /// part for [`Backend::write_part`](crate::Backend::write_part). Their keys must ascend, and be new
+    /// to the store.
     #[doc(hidden)]
     #[must_use]
     pub fn take_records(&mut self, first_summary: &[u8]) -> Self {

@@ -76,6 +76,17 @@ impl Revisions {
         self.0.first().map(|range| range.start)
     }
 
+    /// The start of the last range.
+    pub(crate) fn last_start(&self) -> Option<i64> {
+        self.0.last().map(|range| range.start)
+    }
+
+    /// The first consecutive revisions from `revision` on.
+    pub(crate) fn run_from(&self, revision: i64) -> Option<Range<i64>> {
+        let range = self.0.iter().find(|range| range.end > revision)?;
+        Some(range.start.max(revision)..range.end)
+    }
+
     fn contains(&self, revision: i64) -> bool {
         self.0.iter().any(|range| range.contains(&revision))
     }
@@ -88,6 +99,15 @@ pub(crate) struct Scope {
 }
 
 impl Scope {
+    /// The first revision after `revision` that the live state must leave to another one.
+    pub(crate) fn next_reserved(&self, revision: i64) -> i64 {
+        match self.revisions.run_from(revision + 1) {
+            Some(run) if self.is_live && run.start > revision + 1 => revision + 1,
+            Some(run) if self.is_live => run.end,
+            _ => i64::MAX,
+        }
+    }
+
     fn shows(&self, table: Table, key: &[u8]) -> bool {
         table == Table::Key || self.is_live && !(table == Table::Meta && is_about_standby(key))
     }

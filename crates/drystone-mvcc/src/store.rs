@@ -30,6 +30,7 @@ mod prefixes;
 mod preload;
 mod read;
 pub(crate) mod renumber;
+mod reserve;
 mod room;
 mod standby;
 pub(crate) mod sweep;
@@ -71,6 +72,8 @@ pub struct Store {
     pub(crate) shared: Arc<Shared>,
     pub(crate) tree: Tree,
     pub(crate) revision: i64,
+    /// See [`Store::reserve_ahead`]. It is `i64::MAX` if no later revision is reserved.
+    pub(crate) next_reserved: i64,
     pub(crate) compacted: i64,
     pub(crate) prefixes: CompactedPrefixes,
     pub(crate) floors: Floors,

@@ -197,12 +197,12 @@ impl Read for StoreFiles {
         bounds: KeyBounds<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
-        let visit = &mut self.unfinished.before(Some(table), visit);
+        let visit = &mut self.unfinished.skipping(Some(table), visit);
         read::scan(&self.db, ReadOptions::default(), table, bounds, visit)
     }
 
     fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
-        let visit = &mut self.unfinished.before(None, visit);
+        let visit = &mut self.unfinished.skipping(None, visit);
         read::scan_summaries(&self.db, ReadOptions::default(), from, visit)
     }
 }

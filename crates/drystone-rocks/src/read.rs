@@ -10,6 +10,8 @@ use std::ops::{Bound, ControlFlow};
 pub(crate) const SUMMARIES: &str = "default";
 /// Sorts after all summaries, and is none: see [`crate::parts`].
 pub(crate) const MARKER: &[u8] = b"\xff\xffunfinished";
+/// Accompanies [`MARKER`] if the store has records above the parts.
+pub(crate) const END_MARKER: &[u8] = b"\xff\xffunfinished/end";
 
 /// The size of the reads of a scan from the first record on.
 const READAHEAD_BYTES: usize = 256 << 10;
@@ -106,7 +108,7 @@ pub(crate) fn scan_summaries(
     let mut pairs = db.raw_iterator_cf_opt(summaries(db), options);
     pairs.seek(from);
     visit_all(db, pairs, &mut |key, value| {
-        if key == MARKER { ControlFlow::Continue(()) } else { visit(key, value) }
+        if key.starts_with(MARKER) { ControlFlow::Continue(()) } else { visit(key, value) }
     })
 }
 

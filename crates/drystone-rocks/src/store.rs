@@ -64,7 +64,7 @@ pub(crate) struct RawStore {
 /// The parts of the next batch.
 enum Parts {
     None,
-    Written,
+    Written(Unfinished),
     /// The next write returns this.
     Failed(BackendError),
 }
@@ -73,7 +73,7 @@ enum Parts {
 #[derive(Clone, Copy)]
 enum Marker<'a> {
     Keep,
-    Set(&'a [u8]),
+    Set(&'a Unfinished),
     Delete,
 }
 
@@ -399,8 +399,8 @@ impl RawStore {
         }
         match marker {
             Marker::Keep => {}
-            Marker::Set(key) => out.put_cf(read::summaries(&self.db), read::MARKER, key),
-            Marker::Delete => out.delete_cf(read::summaries(&self.db), read::MARKER),
+            Marker::Set(range) => range.set_marker(&self.db, &mut out),
+            Marker::Delete => Unfinished::delete_marker(&self.db, &mut out),
         }
         if let Some(applied) = batch.applied() {
             let meta = family(Table::Meta);
@@ -447,7 +447,7 @@ impl Backend for RawStore {
         let mut parts = self.writer();
         let marker = match &mut *parts {
             Parts::None => Marker::Keep,
-            Parts::Written => Marker::Delete,
+            Parts::Written(_) => Marker::Delete,
             Parts::Failed(error) => return Err(std::mem::replace(error, BackendError::Poisoned)),
         };
         self.check_sound()?;
@@ -474,16 +474,20 @@ impl Backend for RawStore {
         };
         assert!(part.applied().is_none(), "only the whole batch applies entries");
         let mut parts = self.writer();
-        let marker = match &*parts {
-            Parts::None => Marker::Set(first_key),
-            Parts::Written => Marker::Keep,
-            Parts::Failed(_) => return false,
+        let range = match &*parts {
+            Parts::None => Unfinished::starting_at(&self.db, first_key.clone()).ok(),
+            Parts::Written(range) => Some(range.clone()),
+            Parts::Failed(_) => None,
         };
+
+        // The batch may have skipped the revisions of a staged restore.
+        let Some(range) = range.filter(|it| it.covers(part)) else { return false };
+        let marker = Marker::Set(&range);
         if let Err(error) = self.check_sound().and_then(|()| self.write_out(part, marker)) {
             *parts = Parts::Failed(error);
             return false;
         }
-        *parts = Parts::Written;
+        *parts = Parts::Written(range);
         self.keep_pace(part);
         true
     }

@@ -49,7 +49,7 @@ impl Read for View {
         let frozen = self.borrow_dependent();
         let mut options = ReadOptions::default();
         options.set_snapshot(&frozen.snapshot);
-        let visit = &mut frozen.unfinished.before(None, visit);
+        let visit = &mut frozen.unfinished.skipping(None, visit);
         frozen.damage.note(read::scan_summaries(frozen.db, options, from, visit))
     }
 
@@ -78,7 +78,7 @@ impl Read for View {
         let frozen = self.borrow_dependent();
         let mut options = ReadOptions::default();
         options.set_snapshot(&frozen.snapshot);
-        let visit = &mut frozen.unfinished.before(Some(table), visit);
+        let visit = &mut frozen.unfinished.skipping(Some(table), visit);
         frozen.damage.note(read::scan(frozen.db, options, table, bounds, visit))
     }
 }

@@ -42,6 +42,7 @@ pub(super) fn open(
     let cache = Cache::new(config.value_cache_bytes);
     // Compaction may have removed the newest record, so the revision is at least the compacted one.
     let revision = revision.max(compacted).max(prefixes.newest()).max(1);
+    let next_reserved = backend.scope.load().next_reserved(revision);
     let pin = Arc::new(Pin);
     let state = State {
         tree: tree.clone(),
@@ -55,6 +56,7 @@ pub(super) fn open(
         shared: Arc::new(Shared::new(backend, state, cache, quotas, config)),
         tree,
         revision,
+        next_reserved,
         compacted,
         prefixes,
         floors,

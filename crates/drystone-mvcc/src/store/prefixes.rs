@@ -139,10 +139,11 @@ impl Store {
     }
 
     /// Advances the store to a later revision without changing a key. The revision is stored in a
-    /// record without a key, as after a restore that raises the revision.
+    /// record without a key, as after a restore that raises the revision. If the revision is
+    /// reserved, the store advances to the first one after it that is not.
     pub fn raise_revision(&mut self, out: &mut Batch, revision: i64) {
         assert!(revision > self.revision, "revisions only rise");
-        self.revision = revision - 1;
+        self.move_before(out, revision);
         let mut change = Change::new(self, out);
         change.put_nothing();
         change.finish();

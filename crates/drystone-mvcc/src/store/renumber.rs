@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 /// Without the empty key of a raised revision.
 const CLIENT_KEYS: Span<'static> = Span { start: &[0], end: None };
 
-/// A switch gives new revisions to the keys that it changes if they are no larger than this, because writes wait for it.
+/// At feature level 10, a switch gives new revisions to the keys that it changes only if they are no larger than this.
 /// Both numbers decide what an entry does, so they must never change.
 pub const RENUMBERED_BYTES_MAX: usize = 32 << 20;
 const BYTES_PER_KEY: usize = 512;
@@ -60,6 +60,10 @@ impl Store {
     /// Remembers the `pairs` of another state that have the numbers of a live key, but not its value. That happens
     /// after an earlier restore, and the index alone does not show it.
     pub fn track_lookalikes(&mut self, out: &mut Batch, pairs: &[KeyValue]) -> Result<(), Error> {
+        if self.deleted_keys.is_none() {
+            return Ok(());
+        }
+
         for pair in pairs {
             if self.has_numbers(&pair.key, pair.create_revision, pair.version)
                 && self.pair(&pair.key)?.is_some_and(|it| it.value != pair.value)
@@ -76,15 +80,15 @@ impl Store {
         numbers.is_some_and(|it| (it.create_revision, it.version) == (create_revision, version))
     }
 
-    /// The [`Store::key_revisions`] of the keys that are different in `live`, up to [`RENUMBERED_BYTES_MAX`]. Clients
+    /// The [`Store::key_revisions`] of the keys that are different in `live`, up to `bytes_max`. Clients
     /// have read them at revisions above those of this state, so they would look unchanged.
-    pub fn changed_revisions(&self, live: &Self) -> Vec<Revision> {
+    pub fn changed_revisions(&self, live: &Self, bytes_max: usize) -> Vec<Revision> {
         // A full filter suspects every key, so the certain ones come first.
         let (mut certain, mut suspected) = (Vec::new(), Vec::new());
         self.tree.for_each(CLIENT_KEYS, true, |key, entry| {
             let numbers = entry.numbers();
             if numbers.mod_revision > live.revision {
-                // The switch has already written it.
+                // It was staged ahead, or the switch has already written it.
             } else if !live.has_numbers(key, numbers.create_revision, numbers.version) {
                 certain.push(entry.newest_pair());
             } else if live.deleted_keys.as_ref().is_none_or(|it| it.suspects(key)) {
@@ -95,7 +99,7 @@ impl Store {
         let mut bytes = 0;
         let fitting = [certain, suspected].into_iter().take_while(|pairs| {
             bytes += pairs.iter().map(|(_, length)| length + BYTES_PER_KEY).sum::<usize>();
-            bytes <= RENUMBERED_BYTES_MAX
+            bytes <= bytes_max
         });
         let mut revisions = Vec::from_iter(fitting.flatten().map(|(revision, _)| revision));
         revisions.sort_unstable();
@@ -139,7 +143,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn changed_keys_are_renumbered_only_if_that_is_quick() {
+    fn only_older_entries_limit_the_keys_that_are_renumbered() {
         for (value_bytes, expected) in
             [(RENUMBERED_BYTES_MAX / 5, 4), (RENUMBERED_BYTES_MAX / 4, 0)]
         {
@@ -150,7 +154,8 @@ mod tests {
             for key in ["a", "b", "c", "d"] {
                 staged.put(out, &Put::new(key, vec![0; value_bytes]), &NoLeases).unwrap();
             }
-            assert_eq!(staged.changed_revisions(&live).len(), expected);
+            assert_eq!(staged.changed_revisions(&live, RENUMBERED_BYTES_MAX).len(), expected);
+            assert_eq!(staged.changed_revisions(&live, usize::MAX).len(), 4);
         }
     }
 
@@ -182,7 +187,7 @@ mod tests {
         backend.write(out).unwrap();
 
         let live = open();
-        assert_eq!(staged.changed_revisions(&live).len(), 2 * lookalikes.len());
+        assert_eq!(staged.changed_revisions(&live, usize::MAX).len(), 2 * lookalikes.len());
         assert_eq!(staged.outdated_revisions(&live, reserved.end), []);
     }
 

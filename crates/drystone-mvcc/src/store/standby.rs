@@ -8,7 +8,7 @@ use bytes::Bytes;
 use drystone_backend::{Backend as _, Batch, Read, Table};
 use drystone_probe::mutant;
 use drystone_types::Revision;
-use std::ops::{Bound, ControlFlow, Range};
+use std::ops::{Bound, ControlFlow};
 use std::sync::{Arc, Weak};
 
 /// Keys that move to another state are written in parts of this size.
@@ -30,19 +30,13 @@ impl Store {
         self.standby_bytes = bytes;
     }
 
-    /// Skips future revisions and reserves them for a standby state.
-    pub fn reserve(&mut self, out: &mut Batch, range: Range<i64>) {
-        assert!(range.start > self.revision, "only unused revisions are reserved");
-        self.blocks.seal(&mut self.newest_block, out);
-        self.raise_revision(out, range.end);
-        self.set_live(out, self.revisions().without(&range.into()));
-    }
-
-    fn set_live(&self, out: &mut Batch, revisions: Revisions) {
+    pub(super) fn set_live(&mut self, out: &mut Batch, revisions: Revisions) {
         if !mutant!("mvcc.live_revisions_not_stored") {
             out.put(Table::Meta, RECORD, revisions.encode());
         }
-        self.shared.backend.scope.store(Arc::new(Scope { revisions, is_live: true }));
+        let scope = Scope { revisions, is_live: true };
+        self.next_reserved = scope.next_reserved(self.revision);
+        self.shared.backend.scope.store(Arc::new(scope));
     }
 
     /// Loads another state of the same backend. It has no quotas, and counts as never compacted.
@@ -88,16 +82,17 @@ impl Store {
         Quotas::load(records).map(drop)
     }
 
-    /// Takes over all future revisions from `live`, which must have nothing left to publish.
+    /// Takes over the revisions after all that `live` has used or reserved. `live` must have nothing left to publish.
     pub fn succeed(&mut self, out: &mut Batch, live: &Self) {
-        assert!(!live.staged.any && self.revision <= live.revision, "the revision moves forward");
-        let future = Revisions::from(live.revision + 1..i64::MAX);
-        let retired = Scope { revisions: live.revisions().without(&future), is_live: false };
-        live.shared.backend.scope.store(Arc::new(retired));
-        self.set_live(out, self.revisions().with(&future));
+        let taken = live.taken_revision();
+        assert!(!live.staged.any && self.revision <= taken, "the revision moves forward");
+
+        let used = live.revisions().without(&(live.revision + 1..i64::MAX).into());
+        live.shared.backend.scope.store(Arc::new(Scope { revisions: used, is_live: false }));
+        self.revision = taken;
+        self.set_live(out, self.revisions().with(&(taken + 1..i64::MAX).into()));
 
         // Members and the backup compare digests across the switch.
-        self.revision = live.revision;
         self.digest = live.digest;
         self.records_written = live.records_written;
         self.shared.digest_history.copy_from(&live.shared.digest_history);

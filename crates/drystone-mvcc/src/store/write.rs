@@ -117,6 +117,21 @@ impl<'s> Change<'s> {
         (store.revision, lease_changes)
     }
 
+    /// Whether the revision of these changes would be one that belongs to a standby state.
+    fn is_at_reserved(&self) -> bool {
+        self.store.revision + 1 == self.store.next_reserved
+            && !mutant!("mvcc.write_takes_reserved_revision")
+    }
+
+    /// Call it only when a change is certain, so that a request without one leaves the revision alone.
+    fn pass_reserved(&mut self) {
+        if self.is_at_reserved() {
+            assert!(self.is_empty(), "all changes share one revision");
+            self.store.raise_revision(self.out, self.store.next_reserved);
+            self.pass_reserved();
+        }
+    }
+
     /// The revision of the next change.
     fn next(&self) -> Version {
         Version { main: self.store.revision + 1, sub: self.count, tombstone: false }
@@ -143,6 +158,7 @@ impl<'s> Change<'s> {
         put: &Put,
         kept: Option<(i64, i64)>,
     ) -> Result<Option<Bytes>, Error> {
+        self.pass_reserved();
         let next = self.next();
         let locked = self.store.tree.get(&put.key);
         let entry = locked.as_deref();
@@ -273,6 +289,10 @@ impl<'s> Change<'s> {
 
     /// Deletes one key; false when it does not exist.
     pub(crate) fn delete(&mut self, key: &[u8]) -> bool {
+        if self.is_at_reserved() && self.view().exists(key) {
+            self.pass_reserved();
+        }
+
         let next = self.next();
         let Some(entry) = self.store.tree.get(key).filter(|entry| entry.is_live()) else {
             return false;

@@ -73,6 +73,32 @@ fn parts_without_their_batch_are_gone_after_a_crash_and_can_be_written_again() {
 }
 
 #[test]
+fn a_crash_spares_the_records_that_are_staged_above_the_parts() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    store.write(&entry(1, 0..10)).unwrap();
+    store.write(&entry(2, 100..110)).unwrap();
+    assert!(store.write_part(&records(10..50)));
+    assert!(!store.write_part(&records(110..120)), "a crash would leave this part behind");
+    store.flush().unwrap();
+
+    let assert_has_both = |store: &dyn Read| {
+        let mut numbers = Vec::new();
+        let mut add = |key: &[u8], _: &[u8]| {
+            numbers.push(u32::from_be_bytes(key.try_into().unwrap()));
+            ControlFlow::Continue(())
+        };
+        store.scan(Table::Key, (Bound::Unbounded, Bound::Unbounded), &mut add).unwrap();
+        store.scan_summaries(&[], &mut add).unwrap();
+        assert_eq!(numbers, Vec::from_iter((0..10).chain(100..110)).repeat(2));
+    };
+    assert_has_both(&*store.view().unwrap());
+    drop(store);
+    assert_has_both(&ReadOnlyStore::open(dir.path()).unwrap().unwrap());
+    assert_has_both(&open(dir.path()));
+}
+
+#[test]
 fn parts_appear_with_their_batch_even_if_that_is_empty() {
     for (rest, count) in [(entry(2, 200_000..200_005), 200_005), (Batch::new(), 200_000)] {
         let dir = tempfile::tempdir().unwrap();

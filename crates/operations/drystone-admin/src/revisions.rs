@@ -25,6 +25,12 @@ pub fn revision_after_loss(source_revision: i64, now_ms: u64) -> i64 {
         .map_or(source_revision.saturating_add(MARGIN), |it| it.max(source_revision + MARGIN_MIN))
 }
 
+/// Where a restore or a rollback puts its keys, if the cluster is at `revision`. It is so far ahead that clients' writes
+/// do not get there before the switch.
+pub fn staging_revision(revision: i64, now_ms: u64) -> i64 {
+    revision.saturating_add(limited_bump(revision, MARGIN, now_ms))
+}
+
 /// Whether [`limited_bump`] keeps `revision` from getting ahead of the clock, at this time and any later one.
 pub fn is_bounded_by_clock(revision: i64, now_ms: u64) -> bool {
     clock_near_or_above(revision, now_ms).is_some()
