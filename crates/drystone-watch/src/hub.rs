@@ -81,6 +81,10 @@ pub struct Hub {
     config: Config,
     revision: i64,
     compacted: i64,
+    /// The first revision without published events since [`Hub::cancel_cut_off`] was last called.
+    skipped_from: Option<i64>,
+    /// See [`Hub::take_cut_off`].
+    cut_off: BTreeSet<StreamId>,
     streams: Slab<Stream>,
     stream_slots: StreamSlots,
     next_stream: u64,
@@ -120,6 +124,8 @@ impl Hub {
             config,
             revision,
             compacted,
+            skipped_from: None,
+            cut_off: BTreeSet::new(),
             streams: Slab::new(),
             stream_slots: StreamSlots::new(),
             next_stream: 0,

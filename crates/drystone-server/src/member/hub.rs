@@ -18,7 +18,7 @@ use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_auth::Auth;
 use drystone_config::scaled;
 use drystone_limits::memory::{Memory, Reservation};
-use drystone_member::drive::{HubPause, Room, WatchDriver, WatchLoop};
+use drystone_member::drive::{Ending, HubPause, Room, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory};
 use drystone_observability::calls::{Record, short_key};
 use drystone_observability::metrics::{Metrics, PendingResponses};
@@ -28,8 +28,8 @@ use meters::{Events, Unsent};
 use parking_lot::{Mutex, RwLock};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
@@ -468,8 +468,8 @@ impl WatchDriver for HubDriver {
         let _ = outlet.pieces.try_send(Box::new(Piece { responses, bytes, held }));
     }
 
-    fn login_ended(&mut self, outlet: &Self::Outlet) {
-        outlet.flags.login_ended.store(true, Ordering::Release);
+    fn end(&mut self, outlet: &Self::Outlet, ending: Ending) {
+        outlet.flags.ending.get_or_init(|| ending);
     }
 }
 
@@ -481,7 +481,7 @@ struct Flags {
     /// Set while the stream's queue is full. The hub clears it before it sends the next piece.
     is_full: AtomicBool,
     /// Set before the hub closes the channel for this reason.
-    login_ended: AtomicBool,
+    ending: OnceLock<Ending>,
 }
 
 /// The hub's side of the channel to a stream's task.
@@ -517,9 +517,9 @@ impl PieceReceiver {
         self.flags.is_full.load(Ordering::Acquire)
     }
 
-    /// Whether the channel was closed because the stream's login has ended.
-    pub(crate) fn login_ended(&self) -> bool {
-        self.flags.login_ended.load(Ordering::Acquire)
+    /// Why the channel was closed. `None` if the hub has stopped.
+    pub(crate) fn ending(&self) -> Option<Ending> {
+        self.flags.ending.get().copied()
     }
 }
 

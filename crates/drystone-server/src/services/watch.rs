@@ -14,6 +14,7 @@ use drystone_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use drystone_api::raw::WatchResponse;
 use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Tenant, ToTenant as _};
+use drystone_member::drive::Ending;
 use drystone_member::watch_response;
 use drystone_observability::metrics::Sent;
 use drystone_watch::{StreamId, WatchId};
@@ -28,6 +29,7 @@ use tonic::{Code, Request, Status};
 /// Ends a stream with the code `UNAVAILABLE`, after which etcd's client logs in again and resumes its
 /// watchers. So a client whose password was only set again misses nothing.
 const LOGIN_ENDED: &str = "the user's password was changed; log in again to resume the watch";
+const HISTORY_ENDED: &str = "the watched keys were restored, or their history was compacted; read them again and start a new watch";
 
 /// Serves `etcdserverpb.Watch`; `watch/wire.rs` is its gRPC side.
 #[derive(Clone, Debug)]
@@ -110,7 +112,7 @@ fn serve(
             tokio::select! {
                 piece = responses.recv() => {
                     let Some(piece) = piece else {
-                        yield Err(end_of_stream(cluster, tenant.as_deref(), responses.login_ended()));
+                        yield Err(end_of_stream(cluster, tenant.as_deref(), responses.ending()));
                         return;
                     };
                     // The hub sends no more without this message, so it must not be dropped.
@@ -185,17 +187,18 @@ fn for_tenant(mut response: WatchResponse, tenant: &Tenant) -> Result<WatchRespo
 }
 
 /// Why the hub has closed a stream.
-fn end_of_stream(cluster: &Cluster, tenant: Option<&Tenant>, has_login_ended: bool) -> Status {
+fn end_of_stream(cluster: &Cluster, tenant: Option<&Tenant>, ending: Option<Ending>) -> Status {
     let now = tenant.and_then(|tenant| cluster.auth().tenant(&tenant.name).cloned());
-    match has_login_ended {
-        true if now.as_deref().is_some_and(Tenant::is_elsewhere) => {
+    match ending {
+        Some(Ending::Login) if now.as_deref().is_some_and(Tenant::is_elsewhere) => {
             EtcdError::TenantElsewhere.into()
         }
-        true if now.is_some_and(|tenant| tenant.state.import().is_some()) => {
+        Some(Ending::Login) if now.is_some_and(|tenant| tenant.state.import().is_some()) => {
             EtcdError::TenantImporting.into()
         }
-        true => Status::unavailable(LOGIN_ENDED),
-        false => EtcdError::Stopped.into(),
+        Some(Ending::Login) => Status::unavailable(LOGIN_ENDED),
+        Some(Ending::History) => Status::unavailable(HISTORY_ENDED),
+        None => EtcdError::Stopped.into(),
     }
 }
 

@@ -85,7 +85,7 @@ impl Hub {
             let compacted = history.compacted_in(&self.watchers[slot].wants.range);
             if position < compacted && !mutant!("watch.compacted_prefix_skipped") {
                 mark!("watch.prefix_was_compacted");
-                self.end_by_compaction(slot, compacted);
+                self.cut_off(slot, compacted);
             } else {
                 inside.push(slot);
             }

@@ -1,12 +1,14 @@
 //! The live path.
 
 use super::Hub;
+use crate::index::Slot;
 use crate::response::event_bytes;
 use crate::watcher::{Pending, State};
-use crate::{Config, History};
+use crate::{Config, History, StreamId};
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
-use drystone_types::RevisionEvents;
+use drystone_types::{KeyRange, RevisionEvents};
+use std::collections::BTreeSet;
 
 /// A [`Run`] ends at these sizes, or at those of a response if they are smaller.
 const RUN_REVISIONS_MAX: usize = 32;
@@ -78,6 +80,7 @@ impl Hub {
             return;
         }
         mark!("watch.restored");
+        self.skipped_from.get_or_insert(self.revision + 1);
         let back = mutant!("watch.goes_back_when_restored");
         let next = if back { 1 } else { self.revision + 1 };
         self.revision = revision;
@@ -97,6 +100,36 @@ impl Hub {
             self.set_unsynced(slot, next.max(self.watchers[slot].revision_min));
         }
         self.reach_futures();
+    }
+
+    /// Cancels the watchers whose next revision is compacted at a revision that was skipped, or a later one. Even a
+    /// watcher that was up to date can be among them, as after a restore. Call it before [`Hub::compacted`].
+    pub fn cancel_cut_off(&mut self, history: &dyn History) {
+        let Some(skipped) = self.skipped_from.take() else { return };
+        if history.compacted_in(&KeyRange::all()) < skipped {
+            return;
+        }
+
+        for (next, slot) in Vec::from_iter(self.positions.unsynced.iter().copied()) {
+            let compacted = history.compacted_in(&self.watchers[slot].wants.range);
+            if next < compacted && skipped <= compacted {
+                mark!("watch.watcher_cut_off");
+                self.cut_off(slot, compacted);
+            }
+        }
+    }
+
+    pub(super) fn cut_off(&mut self, slot: Slot, compacted: i64) {
+        if !mutant!("watch.switch_leaves_stream_open") {
+            self.cut_off.insert(self.streams[self.watchers[slot].stream].id);
+        }
+        self.end_by_compaction(slot, compacted);
+    }
+
+    /// The streams with a watcher that was canceled for a reason that etcd does not have: by [`Hub::cancel_cut_off`], or
+    /// by the compaction of a prefix.
+    pub fn take_cut_off(&mut self) -> BTreeSet<StreamId> {
+        std::mem::take(&mut self.cut_off)
     }
 
     /// Watchers whose start revision has been reached become ordinary ones.

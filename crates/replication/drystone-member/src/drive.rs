@@ -32,7 +32,7 @@ pub use consensus::{
 pub use inbox::Inbox;
 pub use log::{LogInput, LogLoop, LogLoopConfig};
 pub use pause::HubPause;
-pub use watch::{Room, WATCH_TICK, WatchDriver, WatchLoop};
+pub use watch::{Ending, Room, WATCH_TICK, WatchDriver, WatchLoop};
 
 use drystone_api::errors::EtcdError;
 use std::fmt::Debug;

@@ -103,6 +103,7 @@ impl EventBatch {
         hub.publish(&self.batches, history);
         // Watchers read from the store what was dropped or came in a snapshot.
         hub.restored(self.revision);
+        hub.cancel_cut_off(history);
         if self.compacted > hub.compacted_revision() {
             hub.compacted(self.compacted);
         }

@@ -11,7 +11,7 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{ResponseHeader, WatchCancelRequest, WatchResponse};
 use drystone_judge::{StreamEnd, StreamEvent, StreamMessage, WatchStream};
 use drystone_machine::{Auth, Identity, Machine};
-use drystone_member::drive::{Room, WATCH_TICK, WatchDriver, WatchLoop};
+use drystone_member::drive::{Ending, Room, WATCH_TICK, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory, watch_response};
 use drystone_mvcc::Snapshot;
 use drystone_watch::{Allowance, History, Response, WatchId};
@@ -38,6 +38,8 @@ pub(super) struct Stream {
     /// Its place in the history.
     pub(super) record: usize,
     open: bool,
+    /// The member has closed it. What is on its way still arrives.
+    is_ended: bool,
     /// Pieces on their way, in order, each with when it arrives.
     travelling: VecDeque<(Micros, Vec<InFlightResponse>)>,
     /// Pieces that arrived and wait to be read.
@@ -62,7 +64,15 @@ impl World {
         let Process { watches, feed, apply, commands, outlets, .. } = process;
         let machine = apply.machine();
         let knobs = &self.knobs;
-        let mut driver = HubDriver { member, feed, machine, outlets, knobs, pieces: Vec::new() };
+        let mut driver = HubDriver {
+            member,
+            feed,
+            machine,
+            outlets,
+            knobs,
+            pieces: Vec::new(),
+            ended: Vec::new(),
+        };
         for command in std::mem::take(commands) {
             driver.take(watches, command, clock);
         }
@@ -70,6 +80,9 @@ impl World {
         let wait = watches.wait(clock).min(WATCH_TICK);
         let responses = driver.pieces.iter().flat_map(|(_, piece)| piece);
         let responses = responses.filter(|it| !it.response.events.is_empty()).count();
+        for stream in driver.ended {
+            self.streams[stream].is_ended = true;
+        }
         for (stream, piece) in driver.pieces {
             self.travel(stream, piece);
         }
@@ -206,7 +219,8 @@ impl World {
             | Op::StallStream { stream, .. } => usize::from(*stream) % STREAMS,
             _ => return,
         };
-        let open = self.clients[client].streams[slot].filter(|stream| self.streams[*stream].open);
+        let is_usable = |stream: &Stream| stream.open && !stream.is_ended;
+        let open = self.clients[client].streams[slot].filter(|it| is_usable(&self.streams[*it]));
         let stream = match (open, op) {
             (Some(stream), _) => stream,
             (None, Op::Watch { .. }) => match self.open_stream(client, slot, m) {
@@ -261,6 +275,7 @@ impl World {
             incarnation: self.hosts[m].incarnation,
             record: self.history.streams.len(),
             open: true,
+            is_ended: false,
             travelling: VecDeque::new(),
             arrived: VecDeque::new(),
             reading: false,
@@ -321,7 +336,7 @@ impl World {
     /// Marks the streams that are open at the end: they must have got everything.
     pub(super) fn drain_streams(&mut self) {
         for stream in &self.streams {
-            if stream.open && !stream.brings_events() {
+            if stream.open && !stream.is_ended && !stream.brings_events() {
                 self.history.streams[stream.record].end = StreamEnd::Drained;
             }
         }
@@ -345,6 +360,7 @@ struct HubDriver<'a> {
     knobs: &'a Knobs,
     /// What leaves in this round, by stream.
     pieces: Vec<(usize, Vec<InFlightResponse>)>,
+    ended: Vec<usize>,
 }
 
 impl HubDriver<'_> {
@@ -425,6 +441,11 @@ impl WatchDriver for HubDriver<'_> {
             |revision| Some(ResponseHeader { revision, member_id, ..ResponseHeader::default() });
         let piece = responses.into_iter().map(|response| in_flight(response, header, &snapshot));
         self.pieces.push((*stream, piece.collect()));
+    }
+
+    fn end(&mut self, stream: &usize, _: Ending) {
+        self.outlets.remove(stream);
+        self.ended.push(*stream);
     }
 }
 

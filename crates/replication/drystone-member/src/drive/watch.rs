@@ -35,6 +35,16 @@ pub enum Room {
     Closed,
 }
 
+/// Why a [`WatchLoop`] closes a stream. Its client is expected to open another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// See [`WatchLoop::end_with`].
+    Login,
+    /// A watcher was canceled because a restore or a tenant's quota took its history. etcd never cancels a watcher that
+    /// keeps up, so some clients ignore that response, and would wait forever. Patroni up to 4.0.6 is one.
+    History,
+}
+
 /// What is around a [`WatchLoop`]: the store, and the streams' ends towards clients.
 pub trait WatchDriver {
     /// The end of one stream.
@@ -51,8 +61,8 @@ pub trait WatchDriver {
     fn room(&self, outlet: &Self::Outlet) -> Room;
     /// Passes responses on, which took so many bytes of the stream's queue.
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize);
-    /// Called before the loop closes a stream whose login has ended: see [`WatchLoop::end_with`].
-    fn login_ended(&mut self, _outlet: &Self::Outlet) {}
+    /// Called before the loop closes a stream by itself.
+    fn end(&mut self, outlet: &Self::Outlet, ending: Ending);
 }
 
 #[derive(Debug)]
@@ -217,7 +227,7 @@ impl<O> WatchLoop<O> {
         let Some(entry) = self.streams.get_mut(&stream) else { return };
         entry.user = user;
         if entry.login_has_ended(&self.auth) {
-            return self.end_login(driver, stream);
+            return self.end(driver, stream, Ending::Login);
         }
         let create = watch_create(request);
         let tenant = entry.user.as_deref().and_then(|user| self.auth.tenant(user));
@@ -298,6 +308,7 @@ impl<O> WatchLoop<O> {
         self.publish(driver);
         self.hub.tick(now);
         let is_busy = self.catch_up(driver, now);
+        self.end_cut_off(driver);
         for stream in self.hub.ready_streams() {
             self.pump(driver, stream);
         }
@@ -314,6 +325,15 @@ impl<O> WatchLoop<O> {
         // read them from the new store later.
         if let Some(history) = driver.history() {
             events.publish(&mut self.hub, &history);
+        }
+        self.end_cut_off(driver);
+    }
+
+    fn end_cut_off(&mut self, driver: &mut impl WatchDriver<Outlet = O>) {
+        for stream in self.hub.take_cut_off() {
+            // A client that reads the cancellation need not reconnect to learn of the compaction.
+            self.pump(driver, stream);
+            self.end(driver, stream, Ending::History);
         }
     }
 
@@ -336,7 +356,7 @@ impl<O> WatchLoop<O> {
         for id in Vec::from_iter(changed.map(|(id, _)| *id)) {
             let stream = &self.streams[&id];
             if stream.login_has_ended(&self.auth) {
-                self.end_login(driver, id);
+                self.end(driver, id, Ending::Login);
                 continue;
             }
             let user = stream.user.as_deref();
@@ -354,9 +374,9 @@ impl<O> WatchLoop<O> {
         }
     }
 
-    fn end_login(&mut self, driver: &mut impl WatchDriver<Outlet = O>, stream: StreamId) {
+    fn end(&mut self, driver: &mut impl WatchDriver<Outlet = O>, stream: StreamId, ending: Ending) {
         if let Some(Stream { outlet, .. }) = self.streams.get(&stream) {
-            driver.login_ended(outlet);
+            driver.end(outlet, ending);
         }
         self.close(stream);
     }
@@ -457,7 +477,8 @@ mod tests {
 
         fn deliver(&mut self, _: &Self::Outlet, _: Vec<Response>, _: usize) {}
 
-        fn login_ended(&mut self, outlet: &Self::Outlet) {
+        fn end(&mut self, outlet: &Self::Outlet, ending: Ending) {
+            assert_eq!(ending, Ending::Login);
             self.ended.push(outlet);
         }
     }

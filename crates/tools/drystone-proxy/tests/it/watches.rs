@@ -147,3 +147,41 @@ async fn a_client_without_permission_does_not_join_the_watch_of_another() {
     let refused = format!("{:?}", watch_as("guest").await.next().await);
     assert!(refused.contains("permission denied"), "{refused}");
 }
+
+/// Regression: some clients ignore a canceled watcher, and waited forever on the open stream.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_and_a_rollback_end_watch_streams_with_and_without_the_proxy() {
+    let program = Program::drystone().unwrap();
+    let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
+    let (_proxy, proxied) = Proxy::start(&cluster.endpoints(), &[]).await;
+    let ctl = |arguments: &[&str]| {
+        let mut command = std::process::Command::new(program.path());
+        command.args(["ctl", "--endpoints", &cluster.endpoints()[0]]).args(arguments);
+        let output = tokio::task::block_in_place(|| command.output()).unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    let file = std::env::temp_dir().join(format!("drystone-proxy-{}.db", std::process::id()));
+    let file = file.to_str().unwrap();
+    put(&proxied, "saved".to_owned()).await;
+    ctl(&["snapshot", "save", file]);
+
+    for command in [&["cluster", "restore", file, "-y"][..], &["cluster", "rollback", "-y"]] {
+        let mut streams = Vec::new();
+        for client in [&cluster.client(), &proxied] {
+            let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
+            let sent = tokio_stream::once(request(RequestUnion::CreateRequest(create)));
+            let opened = WatchClient::new(client.transport()).watch(sent).await;
+            let mut responses = opened.unwrap().into_inner();
+            assert!(responses.message().await.unwrap().unwrap().created);
+            streams.push(responses);
+        }
+
+        ctl(command);
+        for mut responses in streams {
+            let mut next = async || tokio::time::timeout(ANSWER_MAX, responses.message()).await;
+            assert!(next().await.unwrap().unwrap().unwrap().compact_revision > 0);
+            assert_eq!(next().await.unwrap().unwrap_err().code(), tonic::Code::Unavailable);
+        }
+    }
+    std::fs::remove_file(file).unwrap();
+}

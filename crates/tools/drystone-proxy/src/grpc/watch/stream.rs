@@ -94,7 +94,7 @@ impl ClientStream {
             Ok(Some((header, next))) => {
                 self.header = header;
                 let place = watcher.place.clone();
-                let task = AbortOnDropHandle::new(tokio::spawn(watcher.run(next)));
+                let task = AbortOnDropHandle::new(tokio::spawn(watcher.run(next, header.revision)));
                 self.watchers.insert(watch_id, Running { task, place, start_revision });
             }
             Ok(None) => {}

@@ -197,8 +197,9 @@ impl Watcher {
         Group::start(feed, at, self.slot.subject.clone(), upstream, namespace)
     }
 
-    /// Delivers events until the watcher ends. An error ends the client's stream.
-    pub(crate) async fn run(self, mut next: EventSource) {
+    /// Delivers events until the watcher ends. An error ends the client's stream. The servers were at revision
+    /// `created_at` when the watcher was created.
+    pub(crate) async fn run(self, mut next: EventSource, created_at: i64) {
         loop {
             next = match next {
                 EventSource::Share(mut membership) => {
@@ -218,11 +219,13 @@ impl Watcher {
                     Ok(next) => next,
                     Err(status) => return self.queue.end(status),
                 },
-                EventSource::Own(feed, at, permit) => match self.catch_up(feed, at, permit).await {
-                    Ok(Some(next)) => next,
-                    Ok(None) => return self.set(Place::Ended),
-                    Err(status) => return self.queue.end(status),
-                },
+                EventSource::Own(feed, at, permit) => {
+                    match self.catch_up(feed, at, permit, created_at).await {
+                        Ok(Some(next)) => next,
+                        Ok(None) => return self.set(Place::Ended),
+                        Err(status) => return self.queue.end(status),
+                    }
+                }
             }
         }
     }
@@ -265,6 +268,7 @@ impl Watcher {
         mut feed: Box<Feed>,
         mut at: i64,
         mut permit: Option<OwnedSemaphorePermit>,
+        created_at: i64,
     ) -> Result<Option<EventSource>, Status> {
         let mut pause = ASK_PAUSE;
         loop {
@@ -282,7 +286,15 @@ impl Watcher {
                 Err(status) => return Err(status),
             };
             if response.canceled {
+                // The watcher may have kept up, as before a restore. Like the servers, tell the clients that only notice
+                // the end of a stream.
+                let is_cut_off = response.compact_revision > created_at;
                 self.queue.send(vec![plain(response, self.options.watch_id)]).await;
+                if is_cut_off {
+                    return Err(Status::unavailable(
+                        "the history of the watched keys was compacted; read them again and start a new watch",
+                    ));
+                }
                 return Ok(None);
             }
 

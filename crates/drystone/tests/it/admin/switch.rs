@@ -1,0 +1,42 @@
+//! What a client can tell about the moment at which earlier data comes back.
+
+use super::Site;
+
+#[test]
+fn a_json_watch_ends_when_its_history_is_replaced() {
+    let site = Site::started(1, "");
+    site.ok("ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k v; ctl snapshot save s.db
+        ctl tenant export shop shop.db");
+    let watch = r#"curl -sN --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY \
+        $ETCDCTL_ENDPOINTS/v3/watch -d "{\"create_request\": {\"key\": \"$(printf /tenants/shop/k | base64)\"}}""#;
+
+    for command in ["cluster restore s.db", "cluster rollback", "tenant import shop shop.db"] {
+        site.ok("rm -f seen ended");
+        let _watcher = site.spawn("watch", &format!("{watch} >seen || true; touch ended"));
+        site.eventually("grep created seen");
+
+        site.ok(&format!("ctl {command} -y"));
+        site.eventually("test -e ended");
+        site.ok("grep compact_revision seen; tail -1 seen | grep 'start a new watch'");
+    }
+}
+
+#[test]
+fn a_switch_makes_every_key_newer_without_renumbering_any() {
+    let site = Site::started(1, "");
+    site.ok("ctl put a old; ctl put b old; ctl snapshot save s.db; ctl put a new; ctl put c new");
+
+    for (command, keys) in [("restore s.db", 2), ("rollback", 3)] {
+        let before = site.revision();
+        site.ok(&format!("ctl cluster {command} -y"));
+
+        // A copy would have used further revisions. The switch itself takes two.
+        let newest = site.revision() - 2;
+        let staged = site.ok(&format!(
+            "ctl get '' --prefix --keys-only --min-mod-rev {} --max-mod-rev {newest} | grep -c .",
+            newest - keys + 1
+        ));
+        assert_eq!(staged.trim(), keys.to_string(), "{command}");
+        assert!(newest > before + 1_000_000, "{command}: {before}, {newest}");
+    }
+}
