@@ -63,6 +63,8 @@
 //! * Members report the same hashes whether or not they have finished sweeping a compaction.
 //! * A snapshot returns the same results for as long as it is held.
 
+#[doc(hidden)]
+pub mod breaks;
 mod cache;
 mod checksum;
 mod codec;
@@ -113,7 +115,7 @@ pub use request::{
 pub use snapshot::{Reader, Snapshot};
 pub use store::{Leases, NoLeases, Store};
 #[doc(hidden)]
-pub use store::{open::superseded_records, renumber::RENUMBERED_BYTES_MAX, sweep::SweepBacklog};
+pub use store::{renumber::RENUMBERED_BYTES_MAX, sweep::SweepBacklog};
 pub use times::RevisionTimes;
 pub use usage::{Space, Usage, UsageCounter};
 

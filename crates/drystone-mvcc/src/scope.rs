@@ -113,6 +113,13 @@ impl Scope {
     }
 }
 
+/// What `keys` pairs with a total encoded length of `pair_bytes` count toward the quota once they are staged.
+pub fn staged_bytes(keys: u64, pair_bytes: u64) -> u64 {
+    /// A modification revision grows from at least one byte to six, which is enough for a jump to the clock.
+    const GROWTH_BYTES: u64 = 5;
+    pair_bytes.saturating_add(keys.saturating_mul(crate::summary::REVISION_BYTES + GROWTH_BYTES))
+}
+
 /// Whether the live state leaves out this record of [`Table::Meta`].
 pub fn is_about_standby(key: &[u8]) -> bool {
     matches!(

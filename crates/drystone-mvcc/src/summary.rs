@@ -16,7 +16,7 @@ use drystone_types::{Revision, varint};
 use std::ops::{Bound, ControlFlow};
 
 /// The length of a put's key in [`Table::Key`].
-const REVISION_BYTES: u64 = 17;
+pub(crate) const REVISION_BYTES: u64 = 17;
 
 /// One record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

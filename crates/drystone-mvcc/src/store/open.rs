@@ -14,8 +14,6 @@ use crate::state::{Pin, Shared, State};
 use crate::store::sweep::Sweeper;
 use drystone_backend::{Backend, Read, Table};
 use drystone_types::Revision;
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub(super) fn open(
@@ -76,28 +74,6 @@ pub(super) fn open(
     };
     store.resume_prefixes();
     Ok(store)
-}
-
-/// The records that an unfinished compaction has yet to remove, because their keys have later ones that are compacted too.
-///
-/// # Errors
-/// When the store cannot be read, or holds an invalid record.
-pub fn superseded_records(store: &dyn Read) -> Result<BTreeSet<Revision>, Error> {
-    let mut superseded = BTreeSet::new();
-    let scheduled = compact_mark(store, crate::SCHEDULED_COMPACT)?;
-    if scheduled <= compact_mark(store, crate::FINISHED_COMPACT)? {
-        return Ok(superseded);
-    }
-
-    let mut newest = BTreeMap::new();
-    crate::summary::scan_records(store, Revision::default(), |record| {
-        if Some(record.version.main) > scheduled {
-            return ControlFlow::Break(());
-        }
-        superseded.extend(newest.insert(record.key.to_vec(), record.revision()));
-        ControlFlow::Continue(())
-    })?;
-    Ok(superseded)
 }
 
 /// The main revision of a mark, if it was ever set.

@@ -125,6 +125,38 @@ mod tests {
     }
 
     #[test]
+    fn the_quota_check_counts_all_that_small_keys_take_when_they_are_staged() {
+        const FAR: Range<i64> = 1 << 40..(1 << 40) + 100;
+        let mut live = open(&Arc::new(MemBackend::new()));
+        let out = &mut Batch::new();
+        live.put(out, &Put::new("k", "v"), &NoLeases).unwrap();
+        let pair = live.pair(b"k").unwrap().unwrap();
+
+        live.reserve_ahead(out, FAR);
+        let mut staged = live.open_standby(FAR.into()).unwrap();
+        let pair_bytes = pair.encode().len() as u64;
+        staged.stage(out, &[pair]).unwrap();
+        assert_eq!(staged.live_bytes(), crate::scope::staged_bytes(1, pair_bytes));
+    }
+
+    #[test]
+    fn a_switch_to_one_reservation_leaves_the_other_one_alone() {
+        const LATER: Range<i64> = 20..23;
+        let backend = with_staged_keys();
+        let mut live = open(&backend);
+        let out = &mut Batch::new();
+        live.reserve_ahead(out, LATER);
+
+        let mut next = live.open_standby(RESERVED.into()).unwrap();
+        next.succeed(out, &live);
+        next.go_live(out, &*backend, 0).unwrap();
+        assert!(next.revision() >= LATER.end);
+        for state in [live.revisions(), next.revisions()] {
+            assert_eq!(state.without(&LATER.into()), state);
+        }
+    }
+
+    #[test]
     fn no_raise_or_delete_takes_a_reserved_revision() {
         for target in 3..16 {
             let mut live = open(&with_staged_keys());

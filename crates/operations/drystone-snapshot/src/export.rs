@@ -1,13 +1,19 @@
 //! Writes the tables of a store as etcd's database.
+//!
+//! A snapshot leaves out the history from which etcd would derive wrong create revisions or versions, and counts as
+//! compacted after it. See [`drystone_mvcc::breaks`].
 
 use crate::Error;
 use bytes::Bytes;
 use drystone_api::leasepb::Lease;
-use drystone_backend::own::meta_records;
+use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{Read, Table, try_for_each_record};
 use drystone_bolt::trailer::Sealed;
 use drystone_bolt::{Layout, WriteError, Writer};
+use drystone_mvcc::SCHEDULED_COMPACT;
+use drystone_mvcc::breaks::{Breaks, Search};
 use drystone_mvcc::scope::Scoped;
+use drystone_types::Revision;
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
@@ -25,8 +31,15 @@ pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
 #[derive(Clone, Debug)]
 pub struct Export {
     layout: Layout,
+    pub(crate) contents: Contents,
+}
+
+/// How a snapshot differs from the live state of its view.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Contents {
     storage_version: Option<String>,
     has_standby: bool,
+    breaks: Breaks,
 }
 
 impl Export {
@@ -36,23 +49,30 @@ impl Export {
     /// # Errors
     /// Those of the view, and for keys that no bbolt database can have.
     pub fn plan(view: &dyn Read, storage_version: Option<&str>) -> Result<Self, Error> {
-        Self::plan_with(view, storage_version, false)
+        let storage_version = storage_version.map(str::to_owned);
+        let mut contents = Contents { storage_version, ..Contents::default() };
+
+        let live = &Scoped::live(view)?;
+        let mut search = Search::begin(live)?;
+        let mut layout = contents.write(view, io::sink(), |key, value| search.add(key, value))?;
+
+        contents.breaks = search.finish(live)?;
+        if contents.breaks.newest().is_some() {
+            layout = contents.write(view, io::sink(), |_, _| {})?;
+        }
+        Ok(Self { layout, contents })
     }
 
-    /// [`Export::plan`] for the base image of a backup. It also has the standby states, to which later log entries
-    /// may switch.
+    /// [`Export::plan`] for the base image of a backup. It has all history and the standby states, because later log
+    /// entries may need them.
     #[doc(hidden)]
     pub fn plan_image(view: &dyn Read, storage_version: Option<&str>) -> Result<Self, Error> {
-        Self::plan_with(view, storage_version, crate::standby::exists(view)?)
-    }
-
-    fn plan_with(
-        view: &dyn Read,
-        storage_version: Option<&str>,
-        has_standby: bool,
-    ) -> Result<Self, Error> {
-        let layout = write_tables(view, storage_version, has_standby, io::sink())?;
-        Ok(Self { layout, storage_version: storage_version.map(str::to_owned), has_standby })
+        let contents = Contents {
+            storage_version: storage_version.map(str::to_owned),
+            has_standby: crate::standby::exists(view)?,
+            breaks: Breaks::default(),
+        };
+        Ok(Self { layout: contents.write(view, io::sink(), |_, _| {})?, contents })
     }
 
     /// The length of the database. A snapshot also has 32 bytes of SHA-256.
@@ -79,43 +99,73 @@ impl Export {
     /// As [`Export::write`].
     pub fn write_database(&self, view: &dyn Read, mut out: impl Write) -> Result<(), Error> {
         out.write_all(&self.layout.head()).map_err(WriteError::Io)?;
-        let written = write_tables(view, self.storage_version.as_deref(), self.has_standby, out)?;
+        let written = self.contents.write(view, out, |_, _| {})?;
         if written == self.layout { Ok(()) } else { Err(Error::Changed) }
     }
 }
 
-fn write_tables(
-    view: &dyn Read,
-    storage_version: Option<&str>,
-    has_standby: bool,
-    out: impl Write,
-) -> Result<Layout, Error> {
-    let mut writer = Writer::new(PAGE_BYTES, out);
-    for table in Table::ALL {
-        writer.bucket(table.name().as_bytes())?;
-        for_each_record(view, storage_version, table, |key, value| Ok(writer.put(key, value)?))?;
+impl Contents {
+    /// `on_pair` also gets each record of [`Table::Key`].
+    fn write(
+        &self,
+        view: &dyn Read,
+        out: impl Write,
+        mut on_pair: impl FnMut(&[u8], &[u8]),
+    ) -> Result<Layout, Error> {
+        let mut writer = Writer::new(PAGE_BYTES, out);
+        for table in Table::ALL {
+            writer.bucket(table.name().as_bytes())?;
+            self.for_each_record(view, table, |key, value| {
+                if table == Table::Key {
+                    on_pair(key, value);
+                }
+                Ok(writer.put(key, value)?)
+            })?;
+        }
+        if self.has_standby {
+            crate::standby::write(view, &mut writer)?;
+        }
+        Ok(writer.finish()?.0)
     }
-    if has_standby {
-        crate::standby::write(view, &mut writer)?;
-    }
-    Ok(writer.finish()?.0)
-}
 
-/// Visits what the bucket for `table` has in the snapshot of a view.
-pub(crate) fn for_each_record(
-    view: &dyn Read,
-    storage_version: Option<&str>,
-    table: Table,
-    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let view = &Scoped::live(view)?;
-    if table == Table::Meta {
-        return meta(view, storage_version)?.iter().try_for_each(|(key, value)| visit(key, value));
+    /// Visits what the bucket for `table` has in the snapshot of a view.
+    pub(crate) fn for_each_record(
+        &self,
+        view: &dyn Read,
+        table: Table,
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let view = &Scoped::live(view)?;
+        if table == Table::Meta {
+            return self.meta(view)?.iter().try_for_each(|(key, value)| visit(key, value));
+        }
+        try_for_each_record(view, table, |key, value| {
+            if table == Table::Key && self.breaks.hides(key, value) {
+                return Ok(());
+            }
+            let changed = (table == Table::Lease).then(|| without_checkpoint(value)).flatten();
+            visit(key, changed.as_deref().unwrap_or(value))
+        })
     }
-    try_for_each_record(view, table, |key, value| {
-        let changed = (table == Table::Lease).then(|| without_checkpoint(value)).flatten();
-        visit(key, changed.as_deref().unwrap_or(value))
-    })
+
+    /// The few entries of the table `meta`, with the storage version among them.
+    fn meta(&self, view: &dyn Read) -> Result<BTreeMap<Bytes, Bytes>, Error> {
+        let mut entries = BTreeMap::from_iter(meta_records(view, b"")?);
+        if let Some(version) = &self.storage_version {
+            entries.insert(Bytes::from_static(STORAGE_VERSION), Bytes::from(version.clone()));
+        }
+
+        if let Some(revision) = self.breaks.newest() {
+            // These would tell Drystone that some keys still have their earlier history.
+            entries.retain(|key, _| !key.starts_with(OwnRecord::PrefixCompaction.key()));
+
+            // Marks sort like their revisions.
+            let needed = Bytes::from(Revision::first(revision).to_key(false));
+            let mark = entries.entry(SCHEDULED_COMPACT.into()).or_default();
+            *mark = needed.max(mark.clone());
+        }
+        Ok(entries)
+    }
 }
 
 /// The record of a lease without its remaining time, if it has one. By default etcd reads that time
@@ -123,13 +173,4 @@ pub(crate) fn for_each_record(
 pub(crate) fn without_checkpoint(record: &[u8]) -> Option<Vec<u8>> {
     let lease = Lease::decode(record).ok().filter(|lease| lease.remaining_ttl != 0)?;
     Some(Lease { remaining_ttl: 0, ..lease }.encode_to_vec())
-}
-
-/// The few entries of the table `meta`, with the storage version among them.
-fn meta(view: &dyn Read, storage_version: Option<&str>) -> Result<BTreeMap<Bytes, Bytes>, Error> {
-    let mut entries = BTreeMap::from_iter(meta_records(view, b"")?);
-    if let Some(version) = storage_version {
-        entries.insert(Bytes::from_static(STORAGE_VERSION), Bytes::from(version.to_owned()));
-    }
-    Ok(entries)
 }

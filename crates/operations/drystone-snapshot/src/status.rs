@@ -1,6 +1,6 @@
 //! What `etcdutl snapshot status` prints.
 
-use crate::export::{STORAGE_VERSION, for_each_record};
+use crate::export::STORAGE_VERSION;
 use crate::{Error, Export, SnapshotFile};
 use bytes::Bytes;
 use drystone_backend::{Read, Table};
@@ -49,16 +49,16 @@ pub fn status(file: &SnapshotFile) -> Result<Status, Error> {
 /// # Errors
 /// When the view cannot be read, or is damaged.
 pub fn status_of_store(view: &dyn Read, storage_version: Option<&str>) -> Result<Status, Error> {
+    let export = Export::plan(view, storage_version)?;
     let mut summary = Summary::default();
     for table in Table::ALL {
         let name = table.name().as_bytes();
         summary.hash(name);
-        for_each_record(view, storage_version, table, |key, value| {
-            summary.add(name, key, value.to_vec())
-        })?;
+        export
+            .contents
+            .for_each_record(view, table, |key, value| summary.add(name, key, value.to_vec()))?;
     }
-    let bytes = Export::plan(view, storage_version)?.database_bytes();
-    Ok(summary.finish(bytes, storage_version.unwrap_or_default()))
+    Ok(summary.finish(export.database_bytes(), storage_version.unwrap_or_default()))
 }
 
 /// What the records so far add up to.

@@ -14,8 +14,9 @@ use drystone_backend::Table;
 use drystone_backend::own::records;
 use drystone_machine::EntrySettings;
 use drystone_machine::command::{ClusterChange, Command};
+use drystone_mvcc::KeyValue;
+use drystone_mvcc::breaks::Search;
 use drystone_mvcc::scope::Scoped;
-use drystone_mvcc::{KeyValue, superseded_records};
 use drystone_types::{KeyRange, Revision};
 use futures::FutureExt as _;
 use std::cell::RefCell;
@@ -54,8 +55,10 @@ pub(super) fn new_tenant_gets_no_old_keys(cluster: &mut World) -> Result<(), Bro
     equal(rule, &(), found, Vec::new())
 }
 
-/// etcd takes a key's numbers from its oldest record, and counts on from there.
+const SAME_NUMBERS: &str = "etcd derives the same numbers from the history";
+
 pub(super) fn return_to_etcd(cluster: &mut World) -> Result<(), Broken> {
+    check_export(cluster)?;
     for kept in cluster.machine().restores().kept.clone() {
         let drop = RestoreStep { id: 0, action: Some(Action::Drop(kept.revision)) };
         cluster.restore_step(&drop).map_err(failed)?;
@@ -66,13 +69,27 @@ pub(super) fn return_to_etcd(cluster: &mut World) -> Result<(), Broken> {
     };
     cluster.commit("root", Command::Publish(Default::default(), vec![reopen]))?;
 
+    // An etcd member must be compacted exactly as far as the others.
+    let compacted_at = check_export(cluster)?;
+    ensure(compacted_at <= cluster.snapshot().compacted(), SAME_NUMBERS, "the compaction")
+}
+
+/// etcd takes a key's numbers from its oldest record, and counts on from there. Returns the revision at which an export
+/// has to be compacted for that, or -1.
+fn check_export(cluster: &mut World) -> Result<i64, Broken> {
     let store = Scoped::live(cluster.copy_store()?).map_err(failed)?;
-    let skipped = superseded_records(&store).map_err(failed)?;
+    let all = records(&store, Table::Key, b"").map_err(failed)?;
+    let mut search = Search::begin(&store).map_err(failed)?;
+    for (at, record) in &all {
+        search.add(at, record);
+    }
+    let breaks = search.finish(&store).map_err(failed)?;
+
     let mut numbers = BTreeMap::new();
-    for (at, record) in records(&store, Table::Key, b"").map_err(failed)? {
+    for (at, record) in all {
         let (revision, is_tombstone) = Revision::from_key(&at).expect("it is a revision");
         let pair = KeyValue::decode(&record).map_err(failed)?;
-        if skipped.contains(&revision) || pair.key.is_empty() {
+        if breaks.hides(&at, &record) || pair.key.is_empty() {
             continue;
         }
 
@@ -80,8 +97,8 @@ pub(super) fn return_to_etcd(cluster: &mut World) -> Result<(), Broken> {
         if let (Some(before), Some(stored)) = (numbers.insert(pair.key.clone(), stored), stored) {
             let counted =
                 before.map_or((revision.main, 1), |(create, version)| (create, version + 1));
-            equal("etcd derives the same numbers from the history", &pair, counted, stored)?;
+            equal(SAME_NUMBERS, &pair, counted, stored)?;
         }
     }
-    Ok(())
+    Ok(breaks.newest().unwrap_or(-1))
 }

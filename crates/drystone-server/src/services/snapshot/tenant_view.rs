@@ -131,6 +131,12 @@ impl Read for TenantView<'_> {
         if table != Table::Key {
             return self.small_tables.scan(table, bounds, visit);
         }
+
+        // An export looks for later records first, and that must not read every value.
+        if matches!(bounds.0, Bound::Included(from) if Revision::from_key(from).is_some_and(|(it, _)| it.main > self.keys.revision()))
+        {
+            return Ok(());
+        }
         self.scan_keys(&mut |key, value| {
             let is_inside = RangeBounds::<[u8]>::contains(&bounds, key);
             if is_inside { visit(key, value) } else { ControlFlow::Continue(()) }

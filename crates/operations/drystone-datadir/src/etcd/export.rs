@@ -59,10 +59,7 @@ impl Database {
         small.write(&batch)?;
         // The overlay drops the record that says which revisions are live.
         let live = Arc::new(drystone_mvcc::scope::Scoped::live(view)?);
-        let mut records = Overlay::new(live, &[], small)?;
-
-        // etcd counts a key's version from its oldest record, even a compacted one. A restore does not.
-        records.skipped = drystone_mvcc::superseded_records(&records)?;
+        let records = Overlay::new(live, &[], small)?;
         let export = Export::plan(&records, crate::version::storage(&membership).as_deref())?;
         Ok(Self { membership, records, export })
     }

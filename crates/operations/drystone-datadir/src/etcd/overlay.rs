@@ -5,8 +5,6 @@ use drystone_backend::own::OWN_PREFIX;
 use drystone_backend::{
     Backend as _, BackendError, Batch, KeyBounds, MemBackend, Read, Table, Visit,
 };
-use drystone_types::Revision;
-use std::collections::BTreeSet;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -19,8 +17,6 @@ pub(super) const CONF_STATE: &[u8] = b"confState";
 pub(super) struct Overlay {
     base: Arc<dyn Read>,
     small: MemBackend,
-    /// The records of [`Table::Key`] that scans leave out.
-    pub(super) skipped: BTreeSet<Revision>,
 }
 
 impl Overlay {
@@ -43,7 +39,7 @@ impl Overlay {
             })?;
         }
         small.write(&batch)?;
-        Ok(Self { base, small, skipped: BTreeSet::new() })
+        Ok(Self { base, small })
     }
 
     fn of(&self, table: Table) -> &dyn Read {
@@ -62,10 +58,6 @@ impl Read for Overlay {
         bounds: KeyBounds<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
-        self.of(table).scan(table, bounds, &mut |key, value| {
-            let is_skipped = table == Table::Key
-                && Revision::from_key(key).is_some_and(|(it, _)| self.skipped.contains(&it));
-            if is_skipped { ControlFlow::Continue(()) } else { visit(key, value) }
-        })
+        self.of(table).scan(table, bounds, visit)
     }
 }

@@ -121,3 +121,27 @@ fn a_restore_keeps_all_tenancy_records_except_those_of_revoked_leases() {
         assert_eq!(copy.get(Table::Meta, key.as_bytes()).unwrap().is_some(), is_kept, "{key}");
     }
 }
+
+/// Regression: etcd counted versions from a restored key's earlier records, but only until it compacted them.
+#[test]
+fn a_restored_key_has_no_earlier_records_in_a_snapshot() {
+    let backend = build(&[Op::Put(1, 1), Op::Put(1, 2), Op::Put(2, 1), Op::Delete(1)]);
+    let mut store = Store::open(backend.clone(), Config::default()).unwrap();
+    let earlier = KeyValue::decode(&store.pair_at(b"key/1", 3).unwrap().unwrap()).unwrap();
+    let batch = &mut Batch::new();
+    store.compact_prefix(batch, b"key/2", 4).unwrap();
+    store.copy_in(batch, vec![earlier]).unwrap();
+    let restored_at = store.revision();
+    store.put(batch, &drystone_mvcc::Put::new("key/1", "later"), &drystone_mvcc::NoLeases).unwrap();
+    backend.write(batch).unwrap();
+
+    let folder = tempfile::tempdir().unwrap();
+    let file = SnapshotFile::open(&save(&backend, &folder)).unwrap();
+    let records = drystone_backend::own::records(&file, Table::Key, b"").unwrap();
+    let pairs = records.iter().map(|(_, pair)| KeyValue::decode(pair).unwrap());
+    let numbers = Vec::from_iter(pairs.map(|it| (it.create_revision, it.mod_revision, it.version)));
+    assert_eq!(numbers, [(4, 4, 1), (2, restored_at, 2), (2, restored_at + 1, 3)]);
+
+    assert_eq!(status_of_store(&*backend, Some("3.7.0")).unwrap(), status(&file).unwrap());
+    assert_eq!(Store::open(Arc::new(file), Config::default()).unwrap().compacted(), restored_at);
+}
