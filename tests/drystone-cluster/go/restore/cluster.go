@@ -20,7 +20,7 @@ func startCluster() cluster {
 	flags := []string{
 		fmt.Sprint("--election-timeout=", electionTimeout.Milliseconds()),
 		fmt.Sprint("--max-txn-ops=", keysPerTxn),
-		fmt.Sprint("--quota-backend-bytes=", max(2000, 2**megabytes)*1_000_000),
+		fmt.Sprint("--quota-backend-bytes=", max(2000, 3**megabytes)*1_000_000),
 	}
 	dir := must.Get(os.MkdirTemp("", "drystone-restore-"))
 	c := cluster{harness.Found(*drystone, 3, harness.Options{Dir: dir, Flags: flags})}

@@ -35,30 +35,33 @@ func podValue(pods []podgen.Template, pod int) string {
 	return string(value[len(value)-valueBytes:])
 }
 
+func (c cluster) write(count int, put func(n int) clientv3.Op) {
+	ctx, cancel := patiently()
+	defer cancel()
+	for first := 0; first < count; first += keysPerTxn {
+		var puts []clientv3.Op
+		for n := first; n < min(count, first+keysPerTxn); n++ {
+			puts = append(puts, put(n))
+		}
+		// Repeating these puts after a timeout is harmless.
+		process.Await(func() error {
+			_, err := c.Members[0].Client().Txn(ctx).Then(puts...).Commit()
+			return err
+		})
+	}
+}
+
 func (c cluster) fill(pods []podgen.Template) contents {
 	ctx, cancel := patiently()
 	defer cancel()
 	client := c.Members[0].Client()
-	write := func(count int, put func(n int) clientv3.Op) {
-		for first := 0; first < count; first += keysPerTxn {
-			var puts []clientv3.Op
-			for n := first; n < min(count, first+keysPerTxn); n++ {
-				puts = append(puts, put(n))
-			}
-			// Repeating these puts after a timeout is harmless.
-			process.Await(func() error {
-				_, err := client.Txn(ctx).Then(puts...).Commit()
-				return err
-			})
-		}
-	}
 
 	count := *megabytes * 1_000_000 / valueBytes
-	write(count, func(n int) clientv3.Op { return clientv3.OpPut(podgen.Key(n), podValue(pods, n)) })
+	c.write(count, func(n int) clientv3.Op { return clientv3.OpPut(podgen.Key(n), podValue(pods, n)) })
 
 	// Like Kubernetes' events, these keys share their leases.
 	var lease clientv3.LeaseID
-	write(*leasedKeys, func(n int) clientv3.Op {
+	c.write(*leasedKeys, func(n int) clientv3.Op {
 		if n%100 == 0 {
 			lease = must.Get(client.Grant(ctx, leaseSeconds)).ID
 		}
@@ -68,7 +71,10 @@ func (c cluster) fill(pods []podgen.Template) contents {
 }
 
 // change deletes only a few pods, so that the rollback has a store of the full size too.
-func (c cluster) change(before contents) contents {
+func (c cluster) change(pods []podgen.Template, before contents) contents {
+	updated := min(*changedMB, *megabytes) * 1_000_000 / valueBytes
+	c.write(updated, func(n int) clientv3.Op { return clientv3.OpPut(podgen.Key(n), podValue(pods, n+1)) })
+
 	const deleted = 100
 	after := contents{pods: before.pods - deleted, firstPod: "changed"}
 	changes := []clientv3.Op{clientv3.OpPut(podgen.Key(0), after.firstPod)}

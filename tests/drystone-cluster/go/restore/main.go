@@ -20,6 +20,7 @@ import (
 var (
 	drystone        = flag.String("drystone", "drystone", "Drystone's binary")
 	megabytes       = flag.Int("mb", 2000, "total size of the pod values, in MB")
+	changedMB       = flag.Int("changed-mb", 30, "size of the pods that change after the snapshot, in MB; at least -mb changes all")
 	leasedKeys      = flag.Int("leased", 5000, "keys with a lease")
 	rate            = flag.Int("rate", 50, "writes per second through each member")
 	electionTimeout = flag.Duration("election-timeout", time.Second, "the members' election timeout")
@@ -30,8 +31,8 @@ var (
 func main() {
 	flag.DurationVar(&process.Timeout, "timeout", 30*time.Minute, "limit for each command and wait")
 	flag.Parse()
-	if flag.NArg() != 0 || *megabytes < 1 || *leasedKeys < 0 || *rate < 1 || *settle < time.Second {
-		log.Fatal("use at least -mb=1, -leased=0, -rate=1 and -settle=1s, and no other arguments")
+	if flag.NArg() != 0 || *megabytes < 1 || *changedMB < 0 || *leasedKeys < 0 || *rate < 1 || *settle < time.Second {
+		log.Fatal("use at least -mb=1, -changed-mb=0, -leased=0, -rate=1 and -settle=1s, and no other arguments")
 	}
 	if err := must.Attempt(run); err != nil {
 		process.KillAll()
@@ -46,7 +47,7 @@ func run() {
 	saved := c.fill(pods)
 	snapshot := filepath.Join(c.Dir, "snapshot.db")
 	c.ctl("snapshot", "save", snapshot)
-	changed := c.change(saved)
+	changed := c.change(pods, saved)
 
 	phases := []phase{c.measure("no command", func() {})}
 	step := func(expected contents, args ...string) {
@@ -58,7 +59,8 @@ func run() {
 	step(changed, "cluster", "drop", "all")
 
 	limit := 2 * *electionTimeout
-	fmt.Printf("%d MB in %d pods, and %d leased keys. The limit for a pause is %v.\n\n", *megabytes, saved.pods, *leasedKeys, limit)
+	fmt.Printf("%d MB in %d pods, of which %d MB changed, and %d leased keys. The limit for a pause is %v.\n\n",
+		*megabytes, saved.pods, min(*changedMB, *megabytes), *leasedKeys, limit)
 	fmt.Println(tableHeader)
 	for _, p := range phases {
 		fmt.Println(p)
