@@ -28,9 +28,10 @@ pub(crate) struct NewMember {
     #[arg(long, default_value = "http://localhost:2380", value_name = "URLS")]
     initial_advertise_peer_urls: String,
     /// Increase the revision by this amount, so that clients holding newer data detect the
-    /// restore. Requires --mark-compacted.
-    #[arg(long, default_value_t = 0, value_name = "REVISIONS")]
-    bump_revision: u64,
+    /// restore. Requires --mark-compacted, unless it is 0. Default: 0 for a snapshot. A continuous
+    /// backup is raised at least a billion past its highest revision, and compacted.
+    #[arg(long, value_name = "REVISIONS")]
+    pub(crate) bump_revision: Option<u64>,
     /// Mark all earlier revisions as compacted, which forces clients to restart their watches.
     #[arg(long)]
     mark_compacted: bool,
@@ -39,10 +40,11 @@ pub(crate) struct NewMember {
 impl NewMember {
     /// How the revision is raised.
     pub(crate) fn options(&self) -> anyhow::Result<RestoreOptions> {
-        if (self.bump_revision > 0) != self.mark_compacted {
+        let bump_revision = self.bump_revision.unwrap_or(0);
+        if (bump_revision > 0) != self.mark_compacted {
             return Err(Failure::arguments("--mark-compacted required if --revision-bump > 0"));
         }
-        Ok(RestoreOptions { bump_revision: self.bump_revision })
+        Ok(RestoreOptions { bump_revision })
     }
 
     /// The configuration of the member, read from the same flags as a server's.

@@ -41,7 +41,7 @@ func TestRecovery(t *testing.T) {
 		eventually(func() {
 			d.lead()
 			must.Do(os.RemoveAll(r.Dir))
-			must.Get(run(drystone, "utl", "backup", "restore", archive, "--to-revision", revision, "--data-dir", r.Dir,
+			must.Get(run(drystone, "utl", "backup", "restore", archive, "--to-revision", revision, "--bump-revision=0", "--data-dir", r.Dir,
 				"--name", r.Name, "--initial-cluster", r.Name+"="+r.PeerURL, "--initial-advertise-peer-urls", r.PeerURL))
 		})
 		r.start(drystone)

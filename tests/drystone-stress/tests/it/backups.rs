@@ -112,7 +112,7 @@ async fn an_interrupted_restore_starts_no_member_and_is_continued() {
 
     run(folder, &format!("utl backup export {url} newest.db")).unwrap();
     for (name, source, written) in [
-        ("a", format!("backup restore {url}"), "member/snapshots/store/CURRENT"),
+        ("a", format!("backup restore {url} --bump-revision=0"), "member/snapshots/store/CURRENT"),
         ("b", "snapshot restore newest.db".to_owned(), "member/unfinished"),
     ] {
         let restore = format!("utl {source} --data-dir {name}/");

@@ -102,7 +102,8 @@ fn each_restored_or_forced_cluster_has_a_history_and_a_timeline_of_its_own() {
     let mut site = with_three_keys(&[]);
     site.terminate(0);
     for (count, revision) in [(2, 2), (3, 4)] {
-        site.restore(0, &[0], &[&format!("--to-revision={revision}")]).unwrap();
+        site.restore(0, &[0], &[&format!("--to-revision={revision}"), "--bump-revision=0"])
+            .unwrap();
         site.start_archiving(0, &[0], &[]);
         site.put(0, &format!("x{count}"));
         site.archived(count, revision + 1);
@@ -153,6 +154,38 @@ fn members_form_a_cluster_only_from_one_state_whose_revision_is_above_the_archiv
     site.start(1, &[0, 1], &[]);
     assert_eq!(site.keys(1), "a");
     has(&site.ask(1, "get a -w fields"), "\"Revision\" : 5\n");
+}
+
+#[test]
+fn a_restore_never_issues_a_revision_again_and_gives_all_members_the_same_one() {
+    let mut site = with_three_keys(&[]);
+    site.terminate(0);
+    let clusters = fs::read_dir(site.path("archive")).unwrap();
+    let first = clusters.map(|it| format!("--cluster={}", it.unwrap().file_name().display()));
+    let flags = [&*String::from_iter(first), "--to-revision=2"];
+
+    // The first restore has other members, and so archives as another cluster.
+    for (members, revision) in [(&[0, 1][..], 2_000_000_000), (&[0], 4_000_000_000)] {
+        for n in members {
+            site.restore(*n, members, &flags).unwrap();
+        }
+        for n in members {
+            site.start_archiving(*n, members, &[]);
+        }
+        for n in members {
+            has(&site.ask(*n, "get a -w fields"), &format!("\"Revision\" : {revision}\n"));
+        }
+        has(&site.ctl(0, "get a --rev=2").unwrap_err(), "compacted");
+
+        let listed = format!("last revision {revision}");
+        site.awaited(|| match site.backup("list", &[]) {
+            Err(text) if text.contains(&listed) => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+        for n in members {
+            site.kill(*n);
+        }
+    }
 }
 
 #[test]
