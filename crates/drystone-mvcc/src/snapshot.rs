@@ -54,6 +54,13 @@ impl Reader {
         self.shared.published.load().revision
     }
 
+    /// The first later revision that a write would skip, or `i64::MAX`. See [`Store::reserve_ahead`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn next_reserved(&self) -> i64 {
+        self.shared.backend.scope.load().next_reserved(self.revision())
+    }
+
     /// Loads the index of the state that [`Store::set_preload`] has chosen. This blocks.
     ///
     /// # Errors
