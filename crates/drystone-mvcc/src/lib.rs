@@ -107,7 +107,7 @@ pub use outcome::{
     RangeResult, TxnOutcome,
 };
 #[doc(hidden)]
-pub use quota::{PrefixQuota, PrefixUse, QuotaError, live_cost, put_cost};
+pub use quota::{PrefixQuota, PrefixUse, QuotaError, live_cost};
 pub use request::{
     Compare, CompareResult, CompareTarget, DeleteRange, Op, Put, RangeQuery, SortOrder, SortTarget,
     Txn,

@@ -267,7 +267,7 @@ pub fn live_cost(key_bytes: usize, pair_bytes: usize) -> u64 {
 
 /// An upper bound on the usage that a put adds, given the lengths of its key and value.
 #[must_use]
-pub fn put_cost(key_bytes: usize, value_bytes: usize) -> u64 {
+pub(crate) fn put_cost(key_bytes: usize, value_bytes: usize) -> u64 {
     const NUMBERS_BYTES_MAX: usize = 4 * 11;
     let fields = codec::field_length(key_bytes) + codec::field_length(value_bytes);
     put_bytes(fields + NUMBERS_BYTES_MAX) + tombstone_bytes(key_bytes)

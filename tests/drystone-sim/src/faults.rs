@@ -748,6 +748,11 @@ pub const MUTANTS: &[Mutant] = &[
          #17780).",
     ),
     mutant(
+        "mvcc.snapshot_keeps_restored_history",
+        "transfers",
+        "A snapshot has the history from before a tenant restore.",
+    ),
+    mutant(
         "mvcc.standby_records_visible",
         "restores",
         "Scans of the live state include the records of standby states.",
@@ -795,6 +800,11 @@ pub const MUTANTS: &[Mutant] = &[
         "mvcc.version_survives_delete",
         "store",
         "A key that comes back after a delete goes on with its old version and its old creation.",
+    ),
+    mutant(
+        "mvcc.write_takes_reserved_revision",
+        "restores",
+        "A write takes a revision that is reserved for a staged key.",
     ),
     mutant(
         "raft.cold_start_ignores_newest_log",
@@ -959,6 +969,11 @@ pub const MUTANTS: &[Mutant] = &[
         "watch.starved_watcher_skips_history",
         "watches",
         "A piece of history that finds the stream's queue full is dropped (etcd #17529).",
+    ),
+    mutant(
+        "watch.switch_leaves_stream_open",
+        "restores",
+        "A switch cancels watchers, but leaves their streams open.",
     ),
     mutant(
         "watch.unsynced_watcher_hears_live",
