@@ -8,7 +8,7 @@ use drystone_admin::revisions::revision_after_loss;
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_machine::command::ClusterChange;
-use drystone_machine::{HistoryId, Machine, Membership};
+use drystone_machine::{FeatureLevel, HistoryId, Machine, Membership};
 use drystone_peer::{Fetch, MemberInfo, PeerUrl};
 use drystone_types::MemberId;
 use drystone_types::address::Address;
@@ -36,6 +36,10 @@ pub(crate) fn continue_alone(
     let is_by_command = crate::member::restart::is_forced();
     if is_by_command {
         super::left_out::remember(machine.membership(), own);
+
+        // The survivor is alone by then, so the newest rules apply to the jump. In mixed mode, neither has an effect.
+        let level = FeatureLevel::SUPPORTED;
+        changes.push(ClusterChange::RaiseLevel { level, supported_by: vec![own.0] });
         changes.push(ClusterChange::SkipRevisions(revision_after_loss(
             machine.reader().snapshot().revision(),
             crate::member::times::Times::now_ms(),

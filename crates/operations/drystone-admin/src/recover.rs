@@ -1,13 +1,10 @@
 //! `utl recover`: which survivor continues alone after a permanent loss of quorum.
 
 use crate::quorum::{has_quorum, majority};
-use crate::restore::has_safe_switch;
 use crate::survey::{
     copy_bytes_max, details, label, labels, require_space, runs_older_release, voters,
 };
 use drystone_api::adminpb::{ClusterSurvey, Member};
-use drystone_machine::FeatureLevel;
-use drystone_machine::restore::check_level;
 
 /// The survivor with the most complete log, by Raft's own comparison. The surveyor wins a tie, so it must
 /// also collect a [`Promise`] from every survivor.
@@ -67,7 +64,9 @@ pub fn best_survivor(survey: &ClusterSurvey) -> Result<&Member, String> {
     )?;
 
     // Every key is written again, and that cannot be canceled once it is in the log.
-    if let Some(it) = details(best).filter(|_| has_safe_switch(survey)) {
+    if !survey.is_mixed
+        && let Some(it) = details(best)
+    {
         let needed_bytes = copy_bytes_max(it.used_bytes);
         require_space("the recovery", needed_bytes, &label(best), it.store_room_bytes).map_err(
             |reason| {
@@ -97,9 +96,4 @@ impl Promise {
     pub fn give(&mut self, candidate: u64, term: u64, log_term: u64) -> u64 {
         self.holder(log_term).unwrap_or_else(|| self.0.insert((candidate, term.max(log_term))).0)
     }
-}
-
-/// Whether a recovery raises the revision. Members of older releases could not follow that.
-pub fn skips_revisions(survey: &ClusterSurvey) -> bool {
-    check_level(FeatureLevel(survey.feature_level), survey.is_mixed).is_ok()
 }

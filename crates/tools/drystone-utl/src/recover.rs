@@ -4,9 +4,8 @@ use crate::print::lines;
 use anyhow::{Context as _, Error, ensure};
 use drystone_admin::local::{Request, ask};
 use drystone_admin::quorum::has_quorum;
-use drystone_admin::recover::{best_survivor, skips_revisions};
+use drystone_admin::recover::best_survivor;
 use drystone_admin::replace::how_to_add;
-use drystone_admin::restore::has_safe_switch;
 use drystone_admin::survey::{argument, details, has_urls, label, labels};
 use drystone_api::adminpb::{Archived, ClusterSurvey, Member};
 use drystone_machine::FeatureLevel;
@@ -80,7 +79,7 @@ pub(crate) fn run(args: &Recover) -> anyhow::Result<()> {
         "Recovered: {} is now running as a single-member cluster. {}\n\
          {}{backup}",
         label(best),
-        effect_on_clients(&survey, &recovered),
+        effect_on_clients(&recovered),
         how_to_regrow(&survey, &recovered)
     ))?)
 }
@@ -99,7 +98,7 @@ fn how_to_regrow(before: &ClusterSurvey, after: &ClusterSurvey) -> String {
         return String::new();
     }
 
-    // Once it is alone, the survivor raises the feature level, and older members can no longer join.
+    // The recovery raises the feature level, so older members can no longer join.
     let is_upgrading =
         !after.is_mixed && FeatureLevel(before.feature_level) < FeatureLevel::SUPPORTED;
     let upgrade = if is_upgrading {
@@ -124,13 +123,12 @@ fn how_to_regrow(before: &ClusterSurvey, after: &ClusterSurvey) -> String {
     format!("{upgrade}Replace and start the other members, one at a time:\n{commands}")
 }
 
-fn effect_on_clients(before: &ClusterSurvey, after: &ClusterSurvey) -> &'static str {
-    // Once it is alone, the survivor raises its feature level. That is too late for the jump.
-    if has_safe_switch(before) && has_safe_switch(after) {
-        "Clients need no restart."
-    } else {
+fn effect_on_clients(after: &ClusterSurvey) -> &'static str {
+    if after.is_mixed {
         "Restart clients that cache keys or hold locks, such as the Kubernetes control plane: they \
          may have seen writes that are now lost."
+    } else {
+        "Clients need no restart."
     }
 }
 
@@ -164,7 +162,7 @@ fn compare_with_backup(survey: &ClusterSurvey, best: &Member) -> Option<String> 
          {name} only reached revision {}, at log index {}. {advice}, restore the backup after the \
          recovery and before clients write again:\n  \
          drystone ctl cluster restore {source} --backup-cluster {cluster:x} --backup-timeline \
-         {timeline:016x} --to-index {index}\n",
+         {timeline:016x} --to-index {index} --restore-users\n",
         own.revision, own.applied_index
     ))
 }
@@ -195,16 +193,12 @@ fn describe(member: &Member) -> String {
 fn plan(survey: &ClusterSurvey, best: &Member) -> anyhow::Result<String> {
     let details = details(best).context("the best survivor did not report the state of its log")?;
     let others = || survey.members.iter().filter(|member| member.id != best.id);
-    let skip = if skips_revisions(survey) {
-        "The revision will jump forward and history will be compacted, so watchers must \
-         list their keys again.\n"
-    } else {
-        ""
-    };
-    let leases = if has_safe_switch(survey) {
-        "All leases will end. Their keys and locks remain for one more TTL.\n"
-    } else {
+    let clients = if survey.is_mixed {
         "You will need to restart clients that cache keys or hold locks.\n"
+    } else {
+        "The revision will jump forward and history will be compacted, so watchers must \
+         list their keys again.\n\
+         All leases will end. Their keys and locks remain for one more TTL.\n"
     };
     // The survivor has no record of a move that it missed, so only the operator can find out.
     let moves = if survey.has_tenants {
@@ -219,7 +213,7 @@ fn plan(survey: &ClusterSurvey, best: &Member) -> anyhow::Result<String> {
          Restart {name} as a single-member cluster, and remove {}.\n\
          All writes up to revision {} are kept, along with any later entries in its log \
          (count: {}). Writes that never reached {name} are lost.\n\
-         {skip}{leases}{moves}Make sure that the unreachable members ({}) are really down. If they \
+         {clients}{moves}Make sure that the unreachable members ({}) are really down. If they \
          are only cut off by a network partition, you will end up with two clusters.\n",
         labels(others()),
         details.revision,
@@ -321,13 +315,5 @@ mod tests {
         assert!(warning(8, 110).unwrap().contains("Its log may have the rest"));
         assert!(warning(7, 111).unwrap().contains("users or leases may"));
         assert!(warning(8, 111).unwrap().contains("To get the later writes back"));
-    }
-
-    #[test]
-    fn clients_need_a_restart_if_the_level_was_too_low_before_the_recovery() {
-        let at = |feature_level| ClusterSurvey { feature_level, ..ClusterSurvey::default() };
-        assert_eq!(effect_on_clients(&at(9), &at(9)), "Clients need no restart.");
-        assert!(effect_on_clients(&at(5), &at(8)).starts_with("Restart clients"));
-        assert!(effect_on_clients(&at(8), &at(9)).starts_with("Restart clients"));
     }
 }
