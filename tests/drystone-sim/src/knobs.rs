@@ -364,7 +364,7 @@ impl Knobs {
             erases_logs: seed % 10 == 6,
             holds_logs: scenario == Scenario::Backup && seed % 2 == 1,
             collects_deltas: scenario != Scenario::Clients && scenario != Scenario::Backup,
-            feature_level: [(5, 8), (7, 9)]
+            feature_level: [(5, 8), (7, 9), (4, 10)]
                 .into_iter()
                 .find(|(every, _)| scenario == Scenario::Restores && seed.is_multiple_of(*every))
                 .map(|(_, level)| level),

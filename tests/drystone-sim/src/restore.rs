@@ -15,6 +15,7 @@ use drystone_admin::source::Source;
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{self as pb, Empty, RestoreStep, Switch};
 use drystone_judge::promises::ModRevisions;
+use drystone_machine::FeatureLevel;
 use drystone_machine::command::{ClusterChange, Command, Proposal};
 use futures::FutureExt as _;
 use rand::Rng as _;
@@ -58,6 +59,11 @@ pub(crate) fn run(cluster: &mut World, other: &mut World) -> Result<(), Broken> 
         offline_restore(site.0.get_mut().cluster)?;
     }
 
+    // A recovery of old data follows the newest rules, so it ends the leases too.
+    if site.0.get_mut().cluster.knobs.feature_level.is_some() {
+        site.0.get_mut().recover(Some(FeatureLevel::SUPPORTED))?;
+    }
+
     let state = site.state();
     let drops = state.kept.iter().map(|it| (0, Action::Drop(it.revision)));
     for (id, action) in drops.chain(state.staged.map(|it| (it.id, Action::Cancel(Empty {})))) {
@@ -74,9 +80,10 @@ pub(crate) fn run(cluster: &mut World, other: &mut World) -> Result<(), Broken> 
 fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>, Broken> {
     // Level 8 may lower modification revisions, and must do so again when its entries are replayed.
     let is_level_8 = cluster.knobs.feature_level == Some(8);
-    let is_newest = cluster.knobs.feature_level.is_none();
+    let level = cluster.knobs.feature_level.map_or(FeatureLevel::SUPPORTED, FeatureLevel);
+    let is_client_safe = level >= FeatureLevel::CLIENT_SAFE_SWITCH;
     let mut seen = ModRevisions::default();
-    seen.may_lag = !is_newest;
+    seen.may_lag = !is_client_safe;
     let mut replaced = BTreeMap::new();
     for (previous, record) in cluster.log().iter().zip(&cluster.log()[1..]) {
         let revision = previous.state.revision;
@@ -95,7 +102,7 @@ fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>
                     let source = last.source.as_ref().map(|it| &sources[&it.fingerprint]);
                     let wanted = source.unwrap_or_else(|| &replaced[&last.rolled_back_to]);
                     request.includes_owned &= !is_level_8;
-                    checks::switched(&before, wanted, &after, request, is_newest)?;
+                    checks::switched(&before, wanted, &after, request, level)?;
                     relists(revision)?;
                     replaced.insert(revision, before);
                 } else {
@@ -103,7 +110,7 @@ fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>
                 }
             }
             Command::Publish(_, changes) => {
-                if let [_, ClusterChange::SkipRevisions(next)] = changes[..] {
+                if let [.., ClusterChange::SkipRevisions(next)] = changes[..] {
                     let [before, after] = states();
                     relists(next - 2)?;
                     // Clients may have seen writes that the recovery has lost.
@@ -120,12 +127,12 @@ fn check_log(cluster: &World, sources: &BTreeMap<u64, State>) -> Result<Vec<i64>
         }
 
         for (key, pair) in record.state.keys.iter().filter(|_| !is_level_8) {
-            if is_newest && !previous.state.keys.contains_key(key) {
+            if is_client_safe && !previous.state.keys.contains_key(key) {
                 seen.see_other(revision, key);
             }
             seen.see(record.state.revision, &on_wire(pair), |_, _| true).map_err(judged)?;
         }
-        if is_newest {
+        if is_client_safe {
             checks::locks_end_with_their_leases(&record.state)?;
         }
     }
@@ -137,7 +144,7 @@ impl Script<'_> {
     fn live(&mut self) -> Result<(), Broken> {
         clients::act(self.cluster, &mut self.random)?;
         if self.random.percent(1) && self.cluster.knobs.feature_level != Some(8) {
-            self.recover()?;
+            self.recover(None)?;
         }
 
         if !self.sent.is_empty() && self.random.percent(8) {
@@ -152,8 +159,8 @@ impl Script<'_> {
     }
 
     /// `utl recover`, which can come at any step of a restore. If the other members stay, they apply its entry as
-    /// those do that join later.
-    fn recover(&mut self) -> Result<(), Broken> {
+    /// those do that join later. Released commands raised no `level`.
+    fn recover(&mut self, level: Option<FeatureLevel>) -> Result<(), Broken> {
         if self.random.percent(30) {
             self.cluster.force_new_cluster();
         }
@@ -161,9 +168,11 @@ impl Script<'_> {
             self.cluster.revision() + self.random.random_range(2..300),
         );
         let history = ClusterChange::ReplaceHistory(self.cluster.machine().membership().history());
-        self.cluster
-            .commit("root", Command::Publish(Default::default(), vec![history, skip]))
-            .map(drop)
+        let supported_by = self.cluster.machine().membership().members().map(|it| it.id).collect();
+        let raise = level.map(|level| ClusterChange::RaiseLevel { level, supported_by });
+
+        let changes = raise.into_iter().chain([history, skip]).collect();
+        self.cluster.commit("root", Command::Publish(Default::default(), changes)).map(drop)
     }
 }
 
@@ -172,6 +181,11 @@ struct Site<'a>(RefCell<Script<'a>>);
 impl Site<'_> {
     fn state(&self) -> pb::Restores {
         self.0.borrow().cluster.machine().restores().clone()
+    }
+
+    /// Clients overtake the staged keys at once, soon or never.
+    fn min_revision(&self, random: &mut StdRng) -> i64 {
+        self.0.borrow().cluster.revision() + random.pick(&[0, 5, 50, 1_000_000])
     }
 
     async fn operate(&self, source: &Source, random: &mut StdRng) -> Result<(), Broken> {
@@ -212,6 +226,7 @@ impl Site<'_> {
                         id,
                         request.kept_revision,
                         random.pick(&[1, 3, 100]),
+                        self.min_revision(random),
                     )
                     .await;
                 }
@@ -239,13 +254,10 @@ impl Site<'_> {
         let id = match restore.already_switched() {
             Some(done) => done.id,
             None => {
-                switch(
-                    self,
-                    restore.stage(self, random.random(), random.pick(&[1, 80, 4_000]), 0).await?,
-                    request,
-                )
-                .await?
-                .id
+                let chunk_bytes = random.pick(&[1, 80, 4_000]);
+                let min_revision = self.min_revision(random);
+                let id = restore.stage(self, random.random(), chunk_bytes, min_revision).await?;
+                switch(self, id, request).await?.id
             }
         };
 

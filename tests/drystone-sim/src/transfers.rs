@@ -235,11 +235,12 @@ impl<'a> Script<'a> {
         for is_rollback in [false, true] {
             let id = self.random.random();
             let state = &self.clusters[at].machine().restores().clone();
+            let ahead = self.clusters[at].revision() + 1_000_000;
             let admin = &Admin(RefCell::new(self.on(at)?));
             let command = async {
                 match is_rollback {
-                    false => drop(Restore { source, state }.stage(admin, id, 1_000, 0).await?),
-                    true => prepare_rollback(admin, id, request.kept_revision, 100).await?,
+                    false => drop(Restore { source, state }.stage(admin, id, 1_000, ahead).await?),
+                    true => prepare_rollback(admin, id, request.kept_revision, 100, ahead).await?,
                 }
                 switch(admin, id, request).await
             };

@@ -460,16 +460,20 @@ pub struct Switched {
     /// Keys that did not come back, because a live lease has given them up. Locks are not counted.
     #[prost(uint64, tag = "9")]
     pub omitted_keys: u64,
+    /// It has replaced the users, roles, tenants and quotas. Unset below feature level 11.
+    #[prost(bool, tag = "10")]
+    pub restored_users: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DescribeRestoresRequest {
-    /// Optional: a kept or staged state, and a user to look up in it.
+    /// Optional: a kept or staged state.
     #[prost(int64, tag = "1")]
     pub kept_revision: i64,
-    #[prost(string, tag = "2")]
-    pub user: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub wants_outline: bool,
+    /// The prefixes of the tenants in a source that is not staged yet.
+    #[prost(string, repeated, tag = "4")]
+    pub prefixes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoresDescription {
@@ -483,60 +487,51 @@ pub struct RestoresDescription {
     pub revision: i64,
     #[prost(uint64, tag = "5")]
     pub keys: u64,
-    #[prost(bool, tag = "6")]
-    pub is_auth_enabled: bool,
     /// The caller's user, or else the common name of its certificate.
     #[prost(string, tag = "7")]
     pub caller: ::prost::alloc::string::String,
-    #[prost(string, repeated, tag = "8")]
-    pub tenants: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Unset if the kept state has no such user.
-    #[prost(message, optional, tag = "9")]
-    pub kept_user: ::core::option::Option<Account>,
-    /// The stored records of the present tenants, and of those in the kept state.
-    #[prost(bytes = "bytes", repeated, tag = "10")]
-    pub tenant_records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    #[prost(bytes = "bytes", repeated, tag = "11")]
-    pub kept_tenant_records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// Unset for Drystone 0.4 and earlier.
-    #[prost(message, optional, tag = "12")]
+    #[prost(message, optional, tag = "13")]
     pub outline: ::core::option::Option<Outline>,
 }
-/// What the plan of a restore or a rollback needs to know besides the tenants.
+/// What the plan of a restore or a rollback needs to know.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outline {
-    #[prost(message, repeated, tag = "1")]
-    pub quotas: ::prost::alloc::vec::Vec<Record>,
-    /// The size of the keys below each prefix that has a quota.
-    #[prost(btree_map = "string, uint64", tag = "2")]
+    #[prost(uint32, tag = "1")]
+    pub feature_level: u32,
+    /// Why the level is too low to begin a restore or a rollback.
+    #[prost(string, tag = "2")]
+    pub level_error: ::prost::alloc::string::String,
+    /// The present users, roles, tenants and quotas.
+    #[prost(message, repeated, tag = "3")]
+    pub records: ::prost::alloc::vec::Vec<Record>,
+    /// The size of all keys.
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+    /// The size of the keys below the prefix of each tenant of either state.
+    #[prost(btree_map = "string, uint64", tag = "5")]
     pub bytes_by_prefix: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         u64,
     >,
-    /// One leased key for each tenant ID that has any, even if the tenant was deleted.
-    #[prost(btree_map = "int64, bytes", tag = "3")]
-    pub leased_key_by_tenant: ::prost::alloc::collections::BTreeMap<
-        i64,
-        ::prost::bytes::Bytes,
-    >,
     /// The size of the keys that have leases, or were written after the standby state's keys got their revisions.
-    #[prost(uint64, tag = "4")]
+    #[prost(uint64, tag = "6")]
     pub leased_or_newer_bytes: u64,
+    /// The number and the size of Kubernetes' Lease objects.
+    #[prost(uint64, tag = "7")]
+    pub lease_objects: u64,
+    #[prost(uint64, tag = "8")]
+    pub lease_object_bytes: u64,
     /// The rest is about the kept or staged state of the request. Its users, roles, tenants and quotas:
-    #[prost(message, repeated, tag = "5")]
+    #[prost(message, repeated, tag = "9")]
     pub standby_records: ::prost::alloc::vec::Vec<Record>,
-    #[prost(bool, tag = "6")]
+    #[prost(bool, tag = "10")]
     pub has_leases: bool,
-    /// A switch or a recovery has come after its keys got their revisions, so they all need new ones.
-    #[prost(bool, tag = "7")]
+    /// It is staged, or a rollback has begun to copy it.
+    #[prost(bool, tag = "11")]
+    pub has_begun: bool,
+    /// The live state has reached the revisions of its keys, so the switch gives new ones to those that differ.
+    #[prost(bool, tag = "12")]
     pub is_overtaken: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Account {
-    #[prost(bool, tag = "1")]
-    pub is_root: bool,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub password_hash: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreStep {
@@ -590,6 +585,9 @@ pub struct CopyKeys {
     pub offset: u64,
     #[prost(uint32, tag = "2")]
     pub keys_max: u32,
+    /// The copies get modification revisions above this.
+    #[prost(int64, tag = "3")]
+    pub min_revision: i64,
 }
 /// All records come first, then the keys in the order of their modification.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -632,6 +630,9 @@ pub struct Switch {
     /// For a caller that the restored users will lock out, and that cannot acknowledge the result.
     #[prost(bool, tag = "6")]
     pub is_acknowledged: bool,
+    /// The opposite of keeps_users, said explicitly. A member proposes no switch that has neither.
+    #[prost(bool, tag = "7")]
+    pub restores_users: bool,
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]

@@ -5,7 +5,9 @@ use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::transport::parse_urls;
 use drystone_access::Authority;
+use drystone_admin::survey::label;
 use drystone_machine::command::ClusterChange;
+use drystone_machine::restore::Refusal;
 use drystone_machine::{FeatureLevel, HistoryId, Member};
 use drystone_peer::Fetch;
 use futures::future::join_all;
@@ -45,6 +47,48 @@ pub(crate) async fn raise_now(proposer: &Proposer) {
     try_to_raise(proposer, &proposer.cluster.fetch).await;
 }
 
+/// The gate for restores, rollbacks, imports and moves. It tries to raise the level, and says why it is still lower.
+pub(crate) async fn require_newest(proposer: &Proposer) -> Result<(), String> {
+    raise_now(proposer).await;
+    let cluster = &proposer.cluster;
+    let membership = cluster.membership();
+    let level = membership.feature_level();
+    if membership.is_open_to_etcd() {
+        return Err(Refusal::Mixed.to_string());
+    }
+    if level >= FeatureLevel::SUPPORTED {
+        return Ok(());
+    }
+
+    let published =
+        join_all(membership.members().map(|member| supported(cluster, &cluster.fetch, member)))
+            .await;
+    let obstacles = membership.members().zip(published).filter_map(|(member, level)| {
+        let name = label(&member.into());
+        match level {
+            None => Some(format!("{name} does not respond")),
+            Some(level) if level < FeatureLevel::SUPPORTED => {
+                Some(format!("{name} runs an older release"))
+            }
+            Some(_) => None,
+        }
+    });
+    let obstacles = Vec::from_iter(obstacles);
+    let remedy = if obstacles.is_empty() {
+        "All members support it now, so run the command again".to_owned()
+    } else {
+        format!(
+            "The level cannot rise because {}. Start or upgrade each such member, or remove it \
+             with `drystone ctl member remove`",
+            obstacles.join(", and ")
+        )
+    };
+    Err(format!(
+        "this requires feature level {}, but the cluster is at level {level}. {remedy}",
+        FeatureLevel::SUPPORTED
+    ))
+}
+
 /// True when there is nothing left to do.
 pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
     let membership = proposer.cluster.membership();
@@ -56,12 +100,6 @@ pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
         join_all(membership.members().map(|member| supported(&proposer.cluster, fetch, member)))
             .await;
     let Some(level) = from.next(published) else { return false };
-    // A cluster that was restored with quotas skips the lower levels, at which 0.1 would accept its store.
-    if level < FeatureLevel::TENANTS
-        && !proposer.cluster.own_keys().is_some_and(|it| it.quotas().is_empty())
-    {
-        return false;
-    }
 
     let supported_by = membership.members().map(|member| member.id).collect();
     let history = ClusterChange::InitHistory(HistoryId(rand::random()));

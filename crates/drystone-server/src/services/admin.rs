@@ -3,19 +3,17 @@
 use super::Services;
 use super::authorizer::Authorizer;
 use crate::member::proposer::Proposer;
+use crate::membership::level::require_newest;
 use crate::membership::reconfigure::Reconfigurer;
 use crate::survey::Surveyor;
 use drystone_access::{Authority, ClientRequest};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{self as pb, admin_server::Admin};
 use drystone_api::errors::EtcdError;
-use drystone_machine::Privilege;
 use drystone_machine::command::Command;
 use drystone_machine::restore::plan::{Earlier, outline, plan};
-use drystone_machine::restore::{
-    REQUEST_SLACK_BYTES, Refusal, check_step, kept_user, standby_id, tenants,
-};
-use drystone_machine::tenancy::Tenancy as _;
+use drystone_machine::restore::{REQUEST_SLACK_BYTES, Refusal, check_step, standby_id};
+use drystone_machine::{FeatureLevel, Privilege};
 use drystone_types::MemberId;
 use prost::Message as _;
 use std::sync::Arc;
@@ -55,9 +53,19 @@ impl AdminService {
         check_step(step, &view.restores, &view.membership).map_err(refuse)
     }
 
-    /// The tenants may have changed since the command made its plan, and the commands of 0.4 check less.
+    /// The tenants may have changed since the command made its plan.
     async fn check_switch(&self, step: &pb::RestoreStep, by: &Authority) -> Result<(), Status> {
         let Some(Action::Switch(switch)) = &step.action else { return Ok(()) };
+
+        // An older command restores the users without being asked to, and its plan describes other rules.
+        let level = self.proposer.cluster.membership().feature_level();
+        if switch.keeps_users == switch.restores_users && level >= FeatureLevel::SAFE_DEFAULTS {
+            return Err(Status::failed_precondition(
+                "this command is older than the cluster, and would bring back revoked passwords. \
+                 Run it again with the members' release of `drystone ctl`",
+            ));
+        }
+
         let kept_revision = standby_id(&self.proposer.cluster.view().restores, switch);
         let request = pb::DescribeRestoresRequest {
             kept_revision,
@@ -67,8 +75,8 @@ impl AdminService {
         let cluster = self.describe(request, by).await?;
 
         // An earlier attempt may have switched meanwhile.
-        match plan(&cluster, &Earlier::standby(&cluster, &pb::Kept::default()), switch.keeps_users)
-        {
+        let earlier = Earlier::standby(&cluster, &pb::Kept::default());
+        match plan(&cluster, &earlier, Some(switch.keeps_users)) {
             Err(refusal) if self.check(step)? => Err(refuse(refusal)),
             _ => Ok(()),
         }
@@ -80,38 +88,32 @@ impl AdminService {
         authority: &Authority,
     ) -> Result<pb::RestoresDescription, Status> {
         let cluster = &self.proposer.cluster;
-        let keys = self.proposer.reader.snapshot(authority)?;
-        let reader = self.proposer.reader.with_keys(authority, Clone::clone)?;
-        let restores = cluster.view().restores.clone();
-        let state = restores.clone();
-        let read = self.proposer.reader.take_from_store(authority, move |store| {
-            Ok((
-                kept_user(store, request.kept_revision, &request.user)?,
-                tenants::records(store, None)?,
-                tenants::records(store, Some(request.kept_revision))?,
-                request
-                    .wants_outline
-                    .then(|| outline(store, &reader, &state, request.kept_revision))
-                    .transpose()?,
-            ))
-        });
-        let (kept_user, tenant_records, kept_tenant_records, outline) = read.await?;
+        let level_error = if request.wants_outline {
+            require_newest(&self.proposer).await.err().unwrap_or_default()
+        } else {
+            String::new()
+        };
+        let feature_level = cluster.membership().feature_level().0;
 
-        let auth = cluster.auth();
-        Ok(pb::RestoresDescription {
-            restores: Some(restores),
-            outline,
-            kept_user,
-            tenant_records,
-            kept_tenant_records,
+        let keys = self.proposer.reader.snapshot(authority)?;
+        let restores = cluster.view().restores.clone();
+        let mut description = pb::RestoresDescription {
+            restores: Some(restores.clone()),
+            outline: None,
             cluster_id: cluster.id.0,
             history_id: cluster.membership().history().0,
             revision: keys.revision(),
             keys: keys.client_keys() as u64,
-            is_auth_enabled: auth.is_enabled(),
             caller: String::from_utf8_lossy(authority.author_with_user(0).name).into_owned(),
-            tenants: auth.tenants().map(|tenant| tenant.name.clone()).collect(),
-        })
+        };
+
+        if request.wants_outline {
+            let read = self.proposer.reader.take_from_store(authority, move |store| {
+                outline(store, &keys, &restores, &request)
+            });
+            description.outline = Some(pb::Outline { feature_level, level_error, ..read.await? });
+        }
+        Ok(description)
     }
 }
 
@@ -149,8 +151,6 @@ impl Admin for AdminService {
         request: Request<pb::DescribeRestoresRequest>,
     ) -> Reply<pb::RestoresDescription> {
         let (request, authority) = self.authorize_linearizably(request).await?;
-        crate::membership::level::raise_now(&self.proposer).await;
-
         Ok(Response::new(self.describe(request, &authority).await?))
     }
 
@@ -160,6 +160,12 @@ impl Admin for AdminService {
         if step.encoded_len() as u64 > cluster.config.max_request_bytes as u64 + REQUEST_SLACK_BYTES
         {
             return Err(EtcdError::RequestTooLarge.into());
+        }
+
+        // What has begun can go on, or be canceled, at any level.
+        let begins = matches!(step.action, Some(Action::Begin(_) | Action::Prepare(_)));
+        if begins && !matches!(self.check(&step), Ok(false)) {
+            require_newest(&self.proposer).await.map_err(Status::failed_precondition)?;
         }
 
         if self.check(&step)? {

@@ -1,5 +1,6 @@
 //! The operator commands, on clusters from `drystone init`.
 
+mod accounts;
 mod auth_file;
 mod clients;
 mod diagnosis;

@@ -12,14 +12,14 @@ use crate::survey::{
 };
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{
-    Begin, ClusterSurvey, CopyKeys, Details, Empty, Kept, Member, RestoreStep, Restores, Staged,
-    Switch, Switched,
+    Begin, ClusterSurvey, CopyKeys, Details, Empty, Kept, Member, RestoreStep, Restores,
+    RestoresDescription, Staged, Switch, Switched,
 };
-use drystone_machine::FeatureLevel;
-use drystone_machine::restore::plan::Plan;
-use drystone_machine::restore::{KEPT_MAX, Refusal, check_level, is_copied};
+use drystone_machine::restore::accounts::Origin;
+use drystone_machine::restore::plan::{Cost, Earlier};
+use drystone_machine::restore::{KEPT_MAX, Refusal, is_copied};
 
-pub use drystone_machine::restore::{plan, tenants, unfinished_rollback};
+pub use drystone_machine::restore::{is_unused, plan, tenants, unfinished_rollback};
 
 /// Every client write waits behind at most one chunk.
 const CHUNK_BYTES_MAX: u64 = 256 << 10;
@@ -37,11 +37,6 @@ pub trait Target {
     async fn pause(&self);
 
     fn progress(&self, step: &'static str, count: u64);
-}
-
-/// See [`FeatureLevel::SAFE_SWITCH`].
-pub fn has_safe_switch(survey: &ClusterSurvey) -> bool {
-    FeatureLevel(survey.feature_level) >= FeatureLevel::SAFE_SWITCH
 }
 
 /// One run of the command.
@@ -76,28 +71,49 @@ impl Restore<'_> {
         last.filter(|last| !last.is_acknowledged && self.is_same(last.source.as_ref()))
     }
 
+    /// The source, as the plan for `cluster` sees it.
+    pub fn as_earlier(&self, cluster: &RestoresDescription) -> Earlier<'_> {
+        let source = self.source;
+        let is_foreign = source.history.0 != cluster.history_id
+            || source.description.revision > cluster.revision;
+        Earlier {
+            origin: if is_foreign { Origin::AnotherCluster } else { Origin::ThisCluster },
+            has_begun: self.resumed().is_some(),
+            records: &source.records,
+            keys: Some(&source.keys),
+            key_count: source.description.keys,
+            bytes: source.description.bytes,
+            leased_bytes: source.leased_bytes,
+        }
+    }
+
+    /// The part of `bytes` that goes with the items that are not staged yet.
+    fn left_of(&self, bytes: u64) -> u64 {
+        let source = &self.source.description;
+        let items = (source.records + source.keys).max(1);
+        bytes.div_ceil(items) * (items - self.resumed().map_or(0, |it| it.items))
+    }
+
+    /// What staging still adds to the store's disk, if that has the log too.
+    pub fn bytes_to_write(&self) -> u64 {
+        self.left_of(2 * self.source.description.bytes + self.source.store_overhead_bytes)
+    }
+
     /// Finds what would stop the restore, before anything changes. Returns the size of its chunks.
-    pub fn check(&self, survey: &ClusterSurvey, plan: &Plan) -> Result<usize, String> {
-        check_level(FeatureLevel(survey.feature_level), survey.is_mixed)
-            .map_err(|it| it.to_string())?;
+    pub fn check(&self, survey: &ClusterSurvey, cost: Cost) -> Result<usize, String> {
         if self.state.kept.len() >= KEPT_MAX {
             return Err(Refusal::TooManyKept.to_string());
         }
 
         // The data is written to the log and to the store. Summaries and compactions use only the store's disk.
-        let source = &self.source.description;
-        let items = (source.records + source.keys).max(1);
-        let items_left = items - self.resumed().map_or(0, |it| it.items);
-        let left_of = |bytes: u64| bytes.div_ceil(items) * items_left;
-        let any_disk_bytes = 2 * left_of(source.bytes);
-        let store_disk_bytes =
-            with_compactions(left_of(2 * source.bytes + self.source.store_overhead_bytes));
+        let any_disk_bytes = 2 * self.left_of(self.source.description.bytes);
+        let store_disk_bytes = with_compactions(self.bytes_to_write());
         let request_bytes = self.source.item_bytes_max as u64 + ENTRY_OVERHEAD_BYTES;
 
         let mut chunk_bytes = CHUNK_BYTES_MAX;
         for (name, member) in measured_members(survey) {
             // The larger amount comes first, so that the operator enlarges the disk only once.
-            check_switch("the restore", plan, store_disk_bytes, survey, (&name, member))?;
+            check_switch("the restore", cost, store_disk_bytes, (&name, member))?;
             require_space("the restore", any_disk_bytes, &name, member.free_bytes)?;
             if member.max_request_bytes + drystone_machine::restore::REQUEST_SLACK_BYTES
                 < request_bytes
@@ -173,16 +189,33 @@ fn measured_members(survey: &ClusterSurvey) -> impl Iterator<Item = (String, &De
     })
 }
 
-/// Fails if a member has no room for the copy that a rollback makes.
-pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept, plan: &Plan) -> Result<(), String> {
+/// What a rollback still has to write to copy its state.
+pub fn bytes_to_copy(survey: &ClusterSurvey, kept: &Kept) -> u64 {
     let prepared = survey.restores.as_ref().and_then(unfinished_rollback);
     let copied =
         prepared.filter(|it| it.kept_revision == kept.revision).map_or(0, |it| it.copied_keys);
     let percent_left = 100 - (100 * copied / kept.keys.max(1)).min(100);
+    copy_bytes_max(kept.bytes) * percent_left / 100
+}
 
-    measured_members(survey).filter(|_| has_safe_switch(survey)).try_for_each(|(name, member)| {
-        let needed_bytes = copy_bytes_max(kept.bytes) * percent_left / 100;
-        check_switch("the rollback", plan, needed_bytes, survey, (&name, member))
+/// Fails if a member has no room for the copy that a rollback makes.
+pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept, cost: Cost) -> Result<(), String> {
+    let needed_bytes = bytes_to_copy(survey, kept);
+    measured_members(survey).try_for_each(|(name, member)| {
+        check_switch("the rollback", cost, needed_bytes, (&name, member))
+    })
+}
+
+/// Fails if [`check_rollback`] may refuse to undo this plan, once `written_bytes` and the switch have taken their room.
+pub fn check_way_back(
+    survey: &ClusterSurvey,
+    plan: &plan::Plan,
+    written_bytes: u64,
+) -> Result<(), String> {
+    let taken_bytes = written_bytes + 2 * plan.cost.copied_bytes;
+    let needed_bytes = taken_bytes + copy_bytes_max(plan.replaced_bytes);
+    measured_members(survey).try_for_each(|(name, member)| {
+        check_switch("switching there and back", plan.way_back, needed_bytes, (&name, member))
     })
 }
 
@@ -190,34 +223,30 @@ pub fn check_rollback(survey: &ClusterSurvey, kept: &Kept, plan: &Plan) -> Resul
 /// A member that runs out of space in the switch cannot restart, because the entry is in its log.
 fn check_switch(
     task: &str,
-    plan: &Plan,
+    cost: Cost,
     earlier_bytes: u64,
-    survey: &ClusterSurvey,
     (name, member): (&str, &Details),
 ) -> Result<(), String> {
-    if (1..plan.live_bytes).contains(&member.quota_bytes) {
+    if (1..cost.live_bytes).contains(&member.quota_bytes) {
         return Err(format!(
             "after {task}, the keys would take {} bytes, which exceeds the quota of {name} ({} \
              bytes). Raise --quota-backend-bytes on all members",
-            plan.live_bytes, member.quota_bytes
+            cost.live_bytes, member.quota_bytes
         ));
     }
 
-    // Members of 0.3 do not report their room.
-    if !has_safe_switch(survey) {
-        return Ok(());
-    }
-    let needed_bytes = earlier_bytes + copy_bytes_max(plan.copied_bytes);
+    let needed_bytes = earlier_bytes + copy_bytes_max(cost.copied_bytes);
     require_space(task, needed_bytes, name, member.store_room_bytes)
 }
 
 /// Has the members load a kept state and copy it to new revisions, at most `keys_max` keys per step, so that writes do
-/// not wait for that in the rollback `id`.
+/// not wait for that in the rollback `id`. The copies get revisions above `min_revision`.
 pub async fn prepare_rollback(
     target: &impl Target,
     id: u64,
     kept_revision: i64,
     keys_max: u32,
+    min_revision: i64,
 ) -> Result<(), String> {
     step(target, id, Action::Prepare(kept_revision)).await?;
 
@@ -233,12 +262,13 @@ pub async fn prepare_rollback(
         )),
     };
     let waiting = "waiting for the members to load the previous state";
-    let survey = await_members(target, waiting, is_announced, is_loaded).await?;
+    await_members(target, waiting, is_announced, is_loaded).await?;
 
-    let mut next = has_safe_switch(&survey).then_some(0);
+    let mut next = Some(0);
     while let Some(offset) = next {
         target.progress("keys copied", offset);
-        let state = step(target, id, Action::Copy(CopyKeys { offset, keys_max })).await?;
+        let state =
+            step(target, id, Action::Copy(CopyKeys { offset, keys_max, min_revision })).await?;
         let own = state.prepared.filter(|it| (it.id, it.kept_revision) == (id, kept_revision));
         let prepared = own.ok_or_else(|| Refusal::Overtaken.to_string())?;
         next = (!is_copied(&prepared)).then_some(prepared.copied_keys);
@@ -246,14 +276,14 @@ pub async fn prepare_rollback(
     Ok(())
 }
 
-/// Waits until `is_ready` holds for every member that is up to date, and returns that survey. A member that is down or
-/// behind gets the same entries later, so it holds up nothing.
+/// Waits until `is_ready` holds for every member that is up to date. A member that is down or behind gets
+/// the same entries later, so it holds up nothing.
 async fn await_members(
     target: &impl Target,
     progress: &'static str,
     is_pending: impl Fn(&Restores) -> bool,
     is_ready: impl Fn(&Member, &Details) -> Result<bool, String>,
-) -> Result<ClusterSurvey, String> {
+) -> Result<(), String> {
     loop {
         let survey = target.survey().await?;
         let is_current = |it: &&Member| it.report.as_ref().is_some_and(|it| it.is_current);
@@ -266,7 +296,7 @@ async fn await_members(
             verdicts.push(details(member).map_or(Ok(false), |it| is_ready(member, it))?);
         }
         if !verdicts.is_empty() && !verdicts.contains(&false) {
-            return Ok(survey);
+            return Ok(());
         }
 
         target.progress(progress, 0);

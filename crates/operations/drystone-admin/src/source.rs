@@ -4,11 +4,10 @@ use drystone_api::adminpb::{self as pb, Chunk, Record};
 use drystone_api::mvccpb::KeyValue;
 use drystone_backend::own::records;
 use drystone_backend::{Backend, Table};
-use drystone_machine::restore::plan::Earlier;
 use drystone_machine::restore::{TABLES, fingerprint, is_valid};
-use drystone_machine::tenancy::{Tenancy as _, Tenant};
+use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{Auth, FeatureLevel, HistoryId};
-use drystone_mvcc::{Snapshot, Store};
+use drystone_mvcc::{PrefixQuota, RangeQuery, Snapshot, Store};
 use drystone_types::lease_rule::queue_of;
 use drystone_types::text::{escape, with_sources};
 use drystone_types::{KeyRange, Revision};
@@ -31,16 +30,17 @@ pub struct Source {
     pub description: pb::Source,
     pub history: HistoryId,
     pub auth: Auth,
+    pub quotas: Vec<PrefixQuota>,
     /// The encoded length of its largest key or record.
     pub item_bytes_max: usize,
     /// The keys of each lease, except for those of locks and elections.
     pub leased_keys: BTreeMap<i64, Vec<Vec<u8>>>,
-    leased_bytes: u64,
+    pub(crate) leased_bytes: u64,
     /// What its pairs take in a store beyond their own size. The summary of a pair repeats its key.
     pub(crate) store_overhead_bytes: u64,
-    keys: Snapshot,
+    pub(crate) keys: Snapshot,
     store: Arc<dyn Backend>,
-    records: Vec<Record>,
+    pub(crate) records: Vec<Record>,
     /// Where the keys are, in ascending order.
     revisions: Vec<Revision>,
 }
@@ -109,7 +109,8 @@ impl Source {
         }
 
         let config = drystone_mvcc::Config::default().with_value_cache_bytes(0);
-        let keys = Store::open(store.clone(), config)?.reader().snapshot();
+        let reader = Store::open(store.clone(), config)?.reader();
+        let keys = reader.snapshot();
         let all = KeyRange::from_fields(vec![0], vec![0]);
         let revisions = keys.live_revisions(&all, Revision::default(), usize::MAX);
 
@@ -137,6 +138,7 @@ impl Source {
             description,
             history,
             auth,
+            quotas: reader.quotas(),
             item_bytes_max: 0,
             leased_keys: BTreeMap::new(),
             leased_bytes: 0,
@@ -148,14 +150,9 @@ impl Source {
         })
     }
 
-    pub fn as_earlier(&self) -> Earlier<'_> {
-        Earlier {
-            tenants: self.auth.tenants().map(|it| Tenant::clone(it)).collect(),
-            records: &self.records,
-            keys: Some(&self.keys),
-            bytes: self.description.bytes,
-            leased_bytes: self.leased_bytes,
-        }
+    pub fn has_keys(&self, range: KeyRange) -> bool {
+        let count = RangeQuery { count_only: true, ..RangeQuery::new(range) };
+        self.keys.range(&count).map_or(true, |found| found.count > 0)
     }
 
     /// The items from `offset` on: as many as fit into `bytes_max`, and at least one. `None` at the end.

@@ -1,7 +1,7 @@
 use crate::findings::{Check, Severity, findings};
 use crate::quorum::{UNANSWERED_PROBES, can_stop, failures_tolerated};
 use crate::recover::{Promise, best_survivor};
-use crate::restore::plan::Plan;
+use crate::restore::plan::{Cost, Plan};
 use crate::revisions::{is_bounded_by_clock, limited_bump, revision_after_loss};
 use crate::{join, replace};
 use drystone_api::adminpb::{ClusterSurvey, Details, Link, Member, Report};
@@ -233,17 +233,16 @@ fn a_member_is_replaced_in_place_only_if_a_second_copy_fits() {
 }
 
 #[test]
-fn a_recovery_and_a_rollback_need_room_only_if_they_copy_the_keys() {
+fn a_rollback_needs_room_for_a_copy_and_so_does_a_recovery_outside_mixed_mode() {
     let kept = drystone_api::adminpb::Kept { bytes: 900, ..Default::default() };
-    for (feature_level, store_room_bytes, fits) in
-        [(10, 3599, false), (10, 3600, true), (9, 3599, false), (9, 3600, true), (8, 0, true)]
-    {
-        let mut survey = ClusterSurvey { feature_level, ..cluster("bdd") };
+    for (store_room_bytes, fits) in [(3599, false), (3600, true)] {
+        let mut survey = cluster("bdd");
         *details(&mut survey, 0) =
             Details { used_bytes: 900, store_bytes: 100, store_room_bytes, ..Details::default() };
 
         assert_eq!(best_survivor(&survey).is_ok(), fits);
-        assert_eq!(crate::restore::check_rollback(&survey, &kept, &Plan::default()).is_ok(), fits);
+        assert!(best_survivor(&ClusterSurvey { is_mixed: true, ..survey.clone() }).is_ok());
+        assert_eq!(crate::restore::check_rollback(&survey, &kept, Cost::default()).is_ok(), fits);
     }
 }
 
@@ -285,11 +284,11 @@ fn the_checks_allow_for_keys_that_outweigh_their_values() {
         (ample, source_bytes * 21 / 10, true),
         (ample, source_bytes, false),
     ] {
-        let mut survey = ClusterSurvey { feature_level: 10, ..cluster("hdd") };
+        let mut survey = cluster("hdd");
         let facts = details(&mut survey, 0);
         facts.free_bytes = store_room.min(wal_room);
         (facts.store_room_bytes, facts.max_request_bytes) = (store_room, 1 << 20);
-        assert_eq!(restore.check(&survey, &Plan::default()).is_ok(), fits);
+        assert_eq!(restore.check(&survey, Cost::default()).is_ok(), fits);
     }
 }
 
@@ -297,28 +296,42 @@ fn the_checks_allow_for_keys_that_outweigh_their_values() {
 fn a_member_whose_file_system_hangs_is_not_taken_to_be_full() {
     let kept = drystone_api::adminpb::Kept { bytes: 900, ..Default::default() };
     for (problem, fits) in [("", false), (crate::survey::WAITING_FOR_DISK, true)] {
-        let mut survey = ClusterSurvey { feature_level: 10, ..cluster("hdd") };
+        let mut survey = cluster("hdd");
         *details(&mut survey, 0) = Details { store_bytes: 100, ..Details::default() };
         survey.members[0].report.as_mut().unwrap().problem = problem.to_owned();
-        assert_eq!(crate::restore::check_rollback(&survey, &kept, &Plan::default()).is_ok(), fits);
+        assert_eq!(crate::restore::check_rollback(&survey, &kept, Cost::default()).is_ok(), fits);
     }
 }
 
 #[test]
 fn the_copies_of_a_switch_need_room_and_count_toward_the_quota() {
     let kept = drystone_api::adminpb::Kept::default();
-    let plan = Plan { copied_bytes: 900, live_bytes: 950, ..Plan::default() };
-    for (feature_level, store_room_bytes, quota_bytes, fits) in [
-        (10, 3600, 950, true),
-        (10, 3599, 950, false),
-        (10, 3600, 949, false),
-        (9, 3599, 0, false),
-        (9, 3600, 0, true),
-    ] {
-        let mut survey = ClusterSurvey { feature_level, ..cluster("hdd") };
+    let cost = Cost { copied_bytes: 900, live_bytes: 950 };
+    for (store_room_bytes, quota_bytes, fits) in
+        [(3600, 950, true), (3599, 950, false), (3600, 949, false), (3600, 0, true)]
+    {
+        let mut survey = cluster("hdd");
         *details(&mut survey, 0) =
             Details { store_bytes: 100, store_room_bytes, quota_bytes, ..Details::default() };
-        assert_eq!(crate::restore::check_rollback(&survey, &kept, &plan).is_ok(), fits);
+        assert_eq!(crate::restore::check_rollback(&survey, &kept, cost).is_ok(), fits);
+    }
+}
+
+#[test]
+fn a_rollback_is_promised_only_if_it_fits_after_the_restore() {
+    let kept = drystone_api::adminpb::Kept { bytes: 900, ..Default::default() };
+    let way_back = Cost { copied_bytes: 10, live_bytes: 900 };
+    let plan = Plan { replaced_bytes: kept.bytes, way_back, ..Plan::default() };
+    let with_room = |store_room_bytes| {
+        let mut survey = cluster("hdd");
+        *details(&mut survey, 0) = Details { store_room_bytes, ..Details::default() };
+        survey
+    };
+
+    for (room, fits) in [(4139, false), (4140, true)] {
+        assert_eq!(crate::restore::check_way_back(&with_room(room), &plan, 500).is_ok(), fits);
+        let rollback = crate::restore::check_rollback(&with_room(room - 500), &kept, way_back);
+        assert_eq!(rollback.is_ok(), fits);
     }
 }
 

@@ -277,11 +277,9 @@ fn effect(entry: &Entry) -> Effect {
     // An invalid entry gets its error when it is applied.
     let Ok(proposal) = Proposal::decode(entry) else { return Effect::Writes };
     let of_cluster = |change: &ClusterChange| match change {
-        // It compacts all keys as far as any tenant was compacted.
-        ClusterChange::ReopenMigration { discards_tenancy: true, .. } => Effect::Writes,
-        ClusterChange::SkipRevisions(_) => Effect::Jumps,
-        ClusterChange::ReopenMigration { .. }
-        | ClusterChange::FinishMigration { .. }
+        // Mixed mode begins above the revisions that a canceled restore has reserved.
+        ClusterChange::ReopenMigration { .. } | ClusterChange::SkipRevisions(_) => Effect::Jumps,
+        ClusterChange::FinishMigration { .. }
         | ClusterChange::RaiseLevel { .. }
         | ClusterChange::InitHistory(_)
         | ClusterChange::ReplaceHistory(_)

@@ -3,21 +3,23 @@
 //! The data travels through the log and lives in the member's one store. So crash recovery, snapshots and members
 //! that were down need no rules of their own.
 
+pub mod accounts;
 pub(crate) mod incoming;
+pub(crate) mod owned;
 pub mod plan;
+pub(crate) mod rules;
 pub mod tenants;
 
 use crate::{FeatureLevel, Membership};
 use drystone_api::adminpb::restore_step::Action;
-use drystone_api::adminpb::{
-    Account, Chunk, Prepared, Record, RestoreStep, Restores, Staged, Switch,
-};
+use drystone_api::adminpb::{Chunk, Prepared, Record, RestoreStep, Restores, Staged, Switch};
 use drystone_api::mvccpb::KeyValue;
 use drystone_backend::own::{TENANCY_PREFIX, meta_records, standby_prefix};
 use drystone_backend::{BackendError, Read, Table};
 use drystone_mvcc::scope::Scoped;
 use drystone_probe::mutant;
 use prost::Message;
+use rules::Rules;
 use std::ops::{Bound, ControlFlow, Range};
 
 /// How many replaced states the cluster keeps. A further restore is refused until one is dropped.
@@ -45,12 +47,9 @@ pub const TABLES: [(Table, &[u8]); 5] = [
 pub enum Refusal {
     #[error("the cluster is in mixed mode: run `drystone ctl migrate finish` first")]
     Mixed,
-    #[error(
-        "an online restore requires feature level 8, but the cluster is at level {0}. The level \
-         rises once all members are upgraded and running; check them with \
-         `drystone ctl cluster status`"
-    )]
-    Level(FeatureLevel),
+    /// The level is too low. The text is for the operator.
+    #[error("{0}")]
+    Level(String),
     #[error(
         "another command canceled or superseded this restore: see `drystone ctl cluster status`"
     )]
@@ -74,27 +73,37 @@ pub enum Refusal {
     #[error("the source has an invalid {0}: use a different snapshot")]
     Invalid(&'static str),
     #[error(
-        "tenant {0} would get keys that belonged to another tenant or user in the earlier state. \
-         Leave out --keep-users to bring back their owner too, or remove and purge tenant {0} first"
+        "the source is from another cluster, or from before a recovery, and its {0} is missing or \
+         different here. To restore only the keys, pass --keep-users. To replace the users, roles, \
+         tenants and quotas too, pass --restore-users"
     )]
-    KeysOfEarlierTenant(String),
+    OtherAccounts(String),
     #[error(
-        "tenant {0} would come back, and would get the leased keys of a later tenant with the same \
-         prefix. Remove and purge the later tenant first. If it is already gone, wait until its \
-         leases have expired"
+        "this cluster no longer has tenant {0}, so that state may have its only copy. To discard \
+         that copy, pass --keep-users. To bring back the tenant, along with the users and roles of \
+         that state, pass --restore-users"
     )]
-    KeysOfLaterTenant(String),
+    OnlyCopy(String),
     #[error(
-        "tenant {0} has moved here and must be kept, but the earlier state has authentication \
-         disabled or uses the tenant's name or prefix. Pass --keep-users"
+        "the earlier state has authentication disabled, but tenant {0} exists now and requires it. \
+         Pass --keep-users to restore only the keys, or remove and purge the tenant first"
     )]
-    NoPlace(String),
+    TenantWithoutAuth(String),
+    #[error(
+        "the earlier state uses the name or prefix of tenant {0} for another tenant, user, role or \
+         quota. Pass --keep-users to restore only the keys, or remove and purge the tenant first"
+    )]
+    TakenThen(String),
+    #[error(
+        "tenant {tenant} would come back, but {obstacle}. Pass --keep-users to restore only the \
+         keys; the plan then shows how to bring back the tenant separately"
+    )]
+    TakenNow { tenant: String, obstacle: String },
 }
 
-/// Whether the cluster supports online restores.
-pub fn check_level(level: FeatureLevel, is_mixed: bool) -> Result<(), Refusal> {
-    require(!is_mixed, Refusal::Mixed)?;
-    require(level >= FeatureLevel::ONLINE_RESTORE, Refusal::Level(level))
+/// Whether a cluster at `revision` has never had a key. Staging a restore does not raise the revision.
+pub fn is_unused(revision: i64) -> bool {
+    revision <= 1
 }
 
 /// Whether a step has to be applied. False if it has already taken effect.
@@ -103,12 +112,17 @@ pub fn check_step(
     state: &Restores,
     membership: &Membership,
 ) -> Result<bool, Refusal> {
-    check_level(membership.feature_level(), membership.is_open_to_etcd())?;
+    let level = membership.feature_level();
+    require(!membership.is_open_to_etcd(), Refusal::Mixed)?;
+    if level < FeatureLevel::ONLINE_RESTORE {
+        return Err(Refusal::Level(format!("feature level {level} has no online restores")));
+    }
+
+    let rules = Rules::at(level);
     let staged = state.staged.as_ref().filter(|staged| staged.id == step.id);
     let switched = state.last.as_ref().filter(|last| last.id == step.id);
     let prepared = state.prepared.filter(|prepared| prepared.id == step.id);
     let copying = unfinished_rollback(state).filter(|prepared| prepared.id == step.id);
-    let has_safe_switch = membership.feature_level() >= FeatureLevel::SAFE_SWITCH;
     let is_kept = |revision| state.kept.iter().any(|kept| kept.revision == revision);
 
     match step.action.as_ref().ok_or(Refusal::Invalid("step"))? {
@@ -123,7 +137,7 @@ pub fn check_step(
             require(state.kept.len() < KEPT_MAX, Refusal::TooManyKept)?;
             require((0..REVISION_MAX).contains(&source.revision), Refusal::Invalid("revision"))?;
             require(
-                !has_safe_switch || begin.min_revision < REVISION_MAX,
+                !rules.keeps_mod_revisions || begin.min_revision < REVISION_MAX,
                 Refusal::Invalid("revision"),
             )?;
             require(source.keys.max(source.records) < KEYS_MAX, Refusal::Invalid("size"))?;
@@ -135,7 +149,11 @@ pub fn check_step(
         }
         Action::Prepare(revision) => require(is_kept(*revision), Refusal::NotKept(*revision))?,
         Action::Copy(copy) => {
-            require(has_safe_switch, Refusal::Invalid("step"))?;
+            require(rules.keeps_mod_revisions, Refusal::Invalid("step"))?;
+            require(
+                !rules.stages_ahead || copy.min_revision < REVISION_MAX,
+                Refusal::Invalid("revision"),
+            )?;
             let prepared =
                 prepared.filter(|it| copy.offset <= it.copied_keys).ok_or(Refusal::Overtaken)?;
             return Ok(copy.offset == prepared.copied_keys && !is_copied(&prepared));
@@ -221,22 +239,6 @@ pub fn is_copied(prepared: &Prepared) -> bool {
 /// Whether the store has any state besides the live one.
 pub fn has_standby(state: &Restores) -> bool {
     state.staged.is_some() || !state.kept.is_empty()
-}
-
-/// A user as a kept state has it.
-pub fn kept_user(
-    store: &dyn Read,
-    state: i64,
-    name: &str,
-) -> Result<Option<Account>, BackendError> {
-    let key = [&standby_prefix(state, Table::AuthUsers), name.as_bytes()].concat();
-    let user = store
-        .get(Table::Meta, &key)?
-        .and_then(|record| drystone_api::authpb::User::decode(record).ok());
-    Ok(user.map(|user| Account {
-        is_root: user.roles.iter().any(|role| role == drystone_auth::ROOT),
-        password_hash: user.password,
-    }))
 }
 
 /// The revisions for the keys of a restore. There is at least one, so that the first identifies it.

@@ -27,14 +27,14 @@ func checkOperatorCommands() {
 	must.Hold(!strings.Contains(pod.do("etcdctl member list"), before), "the member has kept its ID")
 
 	log.Print("the release is restored in place, and rolled back")
-	restore := "drystone ctl cluster restore file:///shared/o --keep-users " +
+	restore := "drystone ctl cluster restore file:///shared/o " +
 		"--backup-key-file /etc/drystone/backup/key --to-revision " + revision
 	pod.await(restore + " --dry-run")
 	pod.do(restore + " --yes")
 	awaitMembers("o", 3, "kept")
 	must.Hold(pod.do("etcdctl get later") == "", "a later key has survived the restore")
 	expectAuth("o-drystone-0")
-	pod.do("drystone ctl cluster rollback --keep-users --yes; drystone ctl cluster drop all --yes")
+	pod.do("drystone ctl cluster rollback --yes; drystone ctl cluster drop all --yes")
 	awaitMembers("o", 3, "later")
 
 	log.Print("no second pod can stop while one is down")

@@ -1,6 +1,6 @@
 //! What must hold after a switch or a recovery, and after all standby states are dropped.
 
-use super::clients::{COMPACTOR_KEY, LEASES, LOCK};
+use super::clients::{COMPACTOR_KEY, LEASE_OBJECT, LEASES, LOCK};
 use crate::checkers::replay;
 use crate::rule::{Broken, ensure, equal, failed};
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use drystone_api::adminpb::Switch;
 use drystone_backend::own::{OwnRecord, meta_records, records};
 use drystone_backend::{Backend, Read as _, Table};
 use drystone_judge::{StreamEnd, StreamMessage, WatchStream};
-use drystone_machine::{Machine, MachineConfig};
+use drystone_machine::{FeatureLevel, Machine, MachineConfig};
 use drystone_mvcc::scope::{Revisions, Scoped};
 use drystone_mvcc::{KeyValue, PrefixQuota};
 use drystone_types::LeaseId;
@@ -88,7 +88,7 @@ pub(super) fn switched(
     wanted: &State,
     after: &State,
     Switch { keeps_users, includes_owned, .. }: Switch,
-    keeps_compactor_key: bool,
+    level: FeatureLevel,
 ) -> Result<(), Broken> {
     // Nobody holds the leases of an earlier restore, so they protect no key.
     let mut before = before.clone();
@@ -119,8 +119,14 @@ pub(super) fn switched(
     for key in [before, wanted, after].into_iter().flat_map(|state| state.keys.keys()) {
         let [old, source, new] = [before, wanted, after].map(|state| state.keys.get(key));
         match source.filter(|pair| pair.lease != 0) {
-            _ if key == COMPACTOR_KEY && old.is_some() && keeps_compactor_key => {
+            _ if key == COMPACTOR_KEY
+                && old.is_some()
+                && level >= FeatureLevel::CLIENT_SAFE_SWITCH =>
+            {
                 equal("API servers keep their compaction key", key, new, old)?
+            }
+            _ if key == LEASE_OBJECT && old.is_some() && level >= FeatureLevel::SAFE_DEFAULTS => {
+                equal("a leader keeps its Lease object", key, new, old)?
             }
             _ if is_lock(key) => equal("a lock keeps its holder and its queue", key, new, old)?,
             _ if old.is_some_and(|pair| pair.lease != 0) => {

@@ -13,6 +13,8 @@ use rand::rngs::StdRng;
 pub(super) const LOCK: &str = "lock/";
 /// As kube-apiserver has it.
 pub(super) const COMPACTOR_KEY: &str = "compact_rev_key";
+/// The candidates of a Kubernetes election write it, without a lease.
+pub(super) const LEASE_OBJECT: &str = "/registry/leases/kube-system/vip";
 /// The leases that clients hold. All others are from a restore.
 pub(super) const LEASES: std::ops::Range<i64> = 0xa0..0xa4;
 
@@ -66,6 +68,7 @@ pub(super) fn act(cluster: &mut World, random: &mut StdRng) -> Result<(), Broken
             per_folder: false,
         })),
         19 if random.percent(50) => put(COMPACTOR_KEY.to_owned(), 0),
+        20 if id % 2 == 0 => put(LEASE_OBJECT.to_owned(), 0),
         _ => put(key, 0),
     };
     cluster.command("root", command).map(drop)

@@ -146,18 +146,19 @@ fn a_bad_source_is_refused_before_anything_changes() {
         ("cut.db", "cannot read cut.db"),
         ("d1", "is a data directory"),
         ("closed.db --to-time 5m", "requires a continuous backup"),
+        ("closed.db --keep-users --restore-users", "only one of"),
         ("bare.db", "has no checksum"),
         ("empty.db", "has no keys"),
         ("big.db", "exceeds the quota of m1"),
-        ("open.db", "any client could access the cluster"),
-        ("closed.db --user alice:pw", "would lock you out"),
+        ("open.db --restore-users", "any client could access the cluster"),
+        ("closed.db --restore-users --user alice:pw", "would lock you out"),
     ] {
         site.fails(&format!("ctl cluster restore -y {arguments}"), message);
     }
     site.fails("ctl cluster rollback -y", "has no previous state");
     assert_eq!(site.revision(), before);
 
-    site.ok("ctl cluster restore -y open.db --keep-users --user alice:pw");
+    site.ok("ctl cluster restore -y open.db --user alice:pw");
     assert_eq!(
         (site.contents(), site.ok("ctl user list")),
         ("k open".into(), "alice\nroot\n".into())
@@ -179,7 +180,7 @@ fn tenants_keep_their_locks_and_a_dropped_state_can_be_erased() {
     );
     assert_eq!(
         (site.contents(), site.ok("ctl user list")),
-        ("/tenants/shop/k old".into(), "root\nshop\n".into())
+        ("/tenants/shop/k old".into(), "late\nroot\nshop\n".into())
     );
 
     site.fails("ctl migrate reopen --to 3.7", "cluster drop");
@@ -191,7 +192,7 @@ fn tenants_keep_their_locks_and_a_dropped_state_can_be_erased() {
 fn a_rollback_does_not_lock_its_caller_out() {
     let site = Site::started(1, "");
     site.ok("ctl put k old; ctl user add alice:one; ctl user grant-role alice root; ctl snapshot save s.db
-        ctl put k new; ctl user add bob:pw; ctl cluster restore s.db -y
+        ctl put k new; ctl user add bob:pw; ctl cluster restore s.db -y --restore-users
         echo two | ctl user passwd alice --interactive=false
         for user in bob carol; do ctl user add $user:pw; ctl user grant-role $user root; done");
 
@@ -200,13 +201,13 @@ fn a_rollback_does_not_lock_its_caller_out() {
         ("bob:pw", "bob does not have the root role"),
         ("carol:pw", "it has no user named carol"),
     ] {
-        site.fails(&format!("ctl cluster rollback -y --user {login}"), reason);
-        site.ok(&format!("ctl cluster rollback --dry-run --keep-users --user {login}"));
+        site.fails(&format!("ctl cluster rollback -y --restore-users --user {login}"), reason);
+        site.ok(&format!("ctl cluster rollback --dry-run --user {login}"));
     }
     assert_eq!(site.contents(), "k old");
 
     // The same password with a new salt is no reason to refuse.
-    site.ok("echo one | ctl user passwd alice --interactive=false; ctl cluster rollback -y --user alice:one");
+    site.ok("echo one | ctl user passwd alice --interactive=false; ctl cluster rollback -y --restore-users --user alice:one");
     assert_eq!(site.contents(), "k new");
     assert!(!site.ok("ctl cluster drop all -y; ctl cluster rollback -y").contains("To undo this"));
 }
@@ -278,7 +279,7 @@ fn a_cluster_that_may_replace_a_lost_one_does_not_guess_its_backup() {
 fn a_restore_that_locked_its_caller_out_does_not_make_the_next_one_a_retry() {
     let site = Site::started(1, "");
     site.ok("ctl put k saved; ctl user add alice:old; ctl user grant-role alice root; ctl snapshot save s.db
-        echo new | ctl user passwd alice --interactive=false; ctl cluster restore s.db -y --force --user alice:new
+        echo new | ctl user passwd alice --interactive=false; ctl cluster restore s.db -y --force --restore-users --user alice:new
         ctl put k damaged; ctl cluster restore s.db -y");
     assert_eq!(site.contents(), "k saved");
 }

@@ -13,18 +13,15 @@ fn the_api_servers_compaction_key_is_never_deleted() {
     for command in [
         "tenant restore shop --to 2",
         "tenant import shop shop.db",
-        "cluster restore s.db --keep-users",
+        "cluster restore s.db",
         "cluster rollback",
     ] {
         site.ok(&format!("ctl {command} -y"));
         assert_eq!(site.contents(), all, "{command}");
     }
 
-    // The key of a deleted tenant would keep its prefix from being used again.
-    site.ok(
-        "ctl snapshot save with.db; ctl cluster restore s.db -y; ctl tenant add late --quota 1MiB",
-    );
-    assert_eq!(site.contents(), all.replace("/tenants/late/compact_rev_key 1 ", ""));
+    site.ok("ctl snapshot save with.db; ctl cluster restore s.db -y --restore-users");
+    assert_eq!(site.contents(), all);
 
     // After a total loss, only the source has it.
     site.ok("ctl del compact_rev_key; ctl cluster restore with.db -y");
@@ -44,43 +41,29 @@ fn a_key_that_a_switch_changes_is_newer_than_every_read_before_it() {
             last_before.trim()
         ))
     };
-    assert_eq!(changed_by("restore s.db"), "gone k\n");
+    assert_eq!(changed_by("restore s.db"), "gone k same\n");
 
     // Both states now have the second version of this key.
     site.ok("ctl put k owt; ctl put other 1");
-    assert_eq!(changed_by("rollback"), "k\n");
+    assert_eq!(changed_by("rollback"), "k same\n");
     assert_eq!(site.contents(), "k two same 1");
 }
 
 #[test]
-fn keys_never_pass_to_another_tenant_of_the_same_name() {
+fn lease_objects_that_exist_stay_and_the_others_are_restored() {
     let site = Site::started(1, "");
-    site.ok(&format!("drystone init --client shop; ctl put /tenants/shop/old 1; ctl snapshot save plain.db; ctl del / --prefix
-        ctl tenant add shop --quota 1MiB; (as shop; ctl put secret 1 --lease {GRANT}); ctl snapshot save s.db
-        ctl tenant remove shop -y; ctl tenant purge shop -y; ctl tenant add shop --quota 1MiB"));
-    let lease = site.ok(&format!("as shop; id={GRANT}; ctl put mine 1 --lease $id >&2; echo $id"));
-    let before = site.revision();
+    site.ok(r#"ctl put /k8s/namespaces/ns '{"apiVersion":"v1"}'
+        for key in /app/leases/ns/a /k8s/leases/ns/a /registry/leases/ns/a /registry/leases/ns/gone; do ctl put $key old; done
+        ctl snapshot save s.db; ctl del /registry/leases/ns/gone
+        for key in /app/leases/ns/a /k8s/leases/ns/a /registry/leases/ns/a /registry/leases/ns/late; do ctl put $key new; done"#);
+    let values = || site.ok("ctl get '' --prefix --print-value-only | grep -v apiVersion | xargs");
 
-    for (arguments, message) in [
-        ("s.db --keep-users", "belonged to another tenant"),
-        ("plain.db --keep-users", "belonged to another tenant or user"),
-        ("s.db", "the leased keys of a later tenant"),
-    ] {
-        for mode in ["--dry-run", "-y --force"] {
-            site.fails(&format!("ctl cluster restore {arguments} {mode}"), message);
-        }
-    }
-    assert_eq!(site.revision(), before);
+    let plan = site.ok("ctl cluster restore s.db -y 2>&1");
+    assert!(plan.contains("Lease objects that stay as they are: 3."), "{plan}");
+    assert_eq!(values(), "old new new old new\n");
 
-    // Nothing passes from one to the other now.
-    site.ok(&format!(
-        "(as shop; ctl lease revoke {}; ctl put mine 2); ctl cluster restore s.db -y",
-        lease.trim()
-    ));
-    assert_eq!(site.contents(), "/tenants/shop/secret 1");
-    site.fails("ctl cluster rollback --keep-users -y", "belonged to another tenant");
-    site.ok("ctl cluster rollback -y");
-    assert_eq!(site.contents(), "/tenants/shop/mine 2");
+    site.ok("ctl put /registry/leases/ns/a newest; ctl cluster rollback -y");
+    assert_eq!(values(), "new new newest old new\n");
 }
 
 #[test]

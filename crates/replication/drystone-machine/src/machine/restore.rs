@@ -1,11 +1,13 @@
 //! Applies the steps of an online restore. [`check_step`] decides their order.
 
 mod recovery;
+mod released;
 mod rollback;
 mod switch;
 mod tenants;
 
 use super::{ApplyResult, Machine, MachineError, load_message};
+use crate::restore::rules::{Renumbering, Rules};
 use crate::restore::{TABLES, check_step, fingerprint, reserved, reserved_for_copy, table_of};
 use crate::{Answer, Output};
 use drystone_api::adminpb::restore_step::Action;
@@ -19,6 +21,7 @@ use drystone_probe::{mark, mutant};
 use prost::Message as _;
 use rollback::KeptCopy;
 use std::mem::take;
+use std::ops::Range;
 use std::sync::Weak;
 use std::time::Duration;
 
@@ -132,6 +135,10 @@ impl Machine {
         self.standby.replaced_at
     }
 
+    fn restore_rules(&self) -> Rules {
+        Rules::at(self.membership.feature_level())
+    }
+
     /// Takes the action out of a step that has no effect, so that the audit log leaves it out.
     pub(super) fn advance_restore(
         &mut self,
@@ -149,8 +156,9 @@ impl Machine {
             Err(_) => return Ok(Err(EtcdError::NotCapable)),
         }
 
+        let rules = self.restore_rules();
         let numbers_keys = matches!(step.action, Some(Action::Begin(_) | Action::Copy(_)));
-        if numbers_keys && !self.standby.has_numbered_keys() && self.has_safe_switch() {
+        if numbers_keys && !self.standby.has_numbered_keys() && rules.keeps_mod_revisions {
             self.store.track_deletes(&mut self.batch);
         }
 
@@ -162,7 +170,7 @@ impl Machine {
                 state.prepared =
                     Some(Prepared { id: step.id, kept_revision: *revision, ..Prepared::default() })
             }
-            Action::Copy(copy) => self.copy_kept_keys(copy.keys_max)?,
+            Action::Copy(copy) => self.copy_kept_keys(*copy)?,
             Action::Switch(switch) => {
                 if !self.switch(step.id, switch, now, output)? {
                     return Ok(Err(EtcdError::NotCapable));
@@ -223,17 +231,26 @@ impl Machine {
 
     fn begin_restore(&mut self, id: u64, begin: &Begin) -> Result<(), MachineError> {
         let source = begin.source.clone().expect("it was checked");
-        let min_revision = if self.has_safe_switch() { begin.min_revision } else { 0 };
+        let min_revision =
+            if self.restore_rules().keeps_mod_revisions { begin.min_revision } else { 0 };
 
         // Keys keep their create revisions, which must be below their new modification revisions.
-        let first_revision = self.store.revision().max(source.revision).max(min_revision) + 1;
+        let first_revision = self.store.taken_revision().max(source.revision).max(min_revision) + 1;
         let staged = Staged { id, source: Some(source), first_revision, items: 0, fingerprint: 0 };
 
-        self.store.reserve(&mut self.batch, reserved(&staged));
+        self.reserve(reserved(&staged), min_revision);
         self.standby.staged = Some(self.store.open_standby(reserved(&staged).into())?);
         self.standby.state.staged = Some(staged);
         self.standby.state.version += 1;
         Ok(())
+    }
+
+    fn reserve(&mut self, range: Range<i64>, min_revision: i64) {
+        if self.restore_rules().stages_ahead && min_revision > self.store.revision() {
+            self.store.reserve_ahead(&mut self.batch, range);
+        } else {
+            self.store.reserve(&mut self.batch, range);
+        }
     }
 
     fn stage(&mut self, chunk: Chunk) -> Result<(), MachineError> {
@@ -263,7 +280,9 @@ impl Machine {
     }
 
     fn track_lookalikes(&mut self, pairs: &[KeyValue]) -> Result<(), MachineError> {
-        if self.has_client_safe_switch() && !mutant!("machine.lookalikes_not_tracked") {
+        if self.restore_rules().renumbering != Renumbering::None
+            && !mutant!("machine.lookalikes_not_tracked")
+        {
             self.store.track_lookalikes(&mut self.batch, pairs)?;
         }
         Ok(())
@@ -284,6 +303,9 @@ impl Machine {
 
     /// In mixed mode, a snapshot from etcd would take the record from some members only.
     pub(super) fn forget_restores(&mut self) {
+        // etcd would write to the revisions that a canceled restore has reserved.
+        self.store.skip_reserved(&mut self.batch);
+
         if take(&mut self.standby.state) != Restores::default() {
             self.batch.delete(Table::Meta, OwnRecord::Restores.key());
         }

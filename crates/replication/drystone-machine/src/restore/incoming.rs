@@ -43,8 +43,7 @@ impl Incoming {
 
     /// Whether this state has the account of a present tenant.
     pub(crate) fn has(&self, tenant: &Tenant) -> bool {
-        let old = self.auth.tenant(&tenant.name);
-        old.is_some_and(|it| (it.id, &it.prefix) == (tenant.id, &tenant.prefix))
+        self.auth.tenant(&tenant.name).is_some_and(|old| tenant.is_same(old))
     }
 
     /// False if this state has no authentication, or uses the name or prefix of a tenant that it lacks for something
@@ -94,6 +93,6 @@ pub(crate) fn tables(records: &[Record]) -> Batch {
 }
 
 /// Whether a key can have both prefixes.
-pub(crate) fn overlap(left: &[u8], right: &[u8]) -> bool {
+fn overlap(left: &[u8], right: &[u8]) -> bool {
     left.starts_with(right) || right.starts_with(left)
 }

@@ -1,27 +1,41 @@
 //! What a switch would do, and why it must not be proposed.
 //!
 //! The command prints this plan, and the member checks it again before it proposes the switch. The switch itself
-//! decides with the same [`fates`]. It must not refuse more than earlier releases do, because they apply the same log.
+//! decides with the same [`fates`].
 
-use super::incoming::{Incoming, overlap, tables};
-use super::tenants::{self, Fate, fates};
-use super::{Refusal, standby_records};
-use crate::tenancy::{Keys as _, LeaseOwners, Tenant};
+use super::accounts::{Origin, are_kept_by_default, check_places};
+use super::incoming::{Incoming, tables};
+use super::tenants::{Fate, Untouched, fates};
+use super::{Refusal, TABLES, is_unused, owned, standby_records, unfinished_rollback};
+use crate::tenancy::Tenant;
+use crate::{Auth, FeatureLevel};
 use bytes::Bytes;
-use drystone_api::adminpb::{Kept, Outline, Record, Restores, RestoresDescription};
-use drystone_backend::own::{OwnRecord, meta_records};
-use drystone_backend::{Backend as _, BackendError, MemBackend, Read, Table};
-use drystone_mvcc::{DELETED_KEYS_RECORD, RENUMBERED_BYTES_MAX, Reader, Snapshot};
-use drystone_types::LeaseId;
+use drystone_api::adminpb::{
+    DescribeRestoresRequest, Kept, Outline, Record, Restores, RestoresDescription,
+};
+use drystone_backend::own::{OwnRecord, records};
+use drystone_backend::{BackendError, Read, Table};
+use drystone_mvcc::scope::staged_bytes;
+use drystone_mvcc::{KeyValue, RangeQuery, Snapshot};
+use drystone_types::KeyRange;
+use drystone_types::lease_rule::is_compactor_key;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+/// Clients may write this many revisions between the last check and the switch.
+const MARGIN_REVISIONS: i64 = 10_000;
 
 /// The state that a switch would make live.
 #[derive(Debug)]
 pub struct Earlier<'a> {
-    pub tenants: Vec<Tenant>,
+    pub origin: Origin,
+    /// It is staged, or a rollback has begun to copy it.
+    pub has_begun: bool,
     /// Its users, roles, tenants and quotas.
     pub records: &'a [Record],
-    /// Unknown for a standby state. The switch then leaves out the keys that would change their owner.
+    /// Unknown for a standby state.
     pub keys: Option<&'a Snapshot>,
+    pub key_count: u64,
     pub bytes: u64,
     /// The size of its keys that have leases. The switch copies them again if their leases have ended.
     pub leased_bytes: u64,
@@ -33,128 +47,223 @@ impl<'a> Earlier<'a> {
         let outline = cluster.outline.as_ref();
         let has_leases = outline.is_some_and(|it| it.has_leases);
         Self {
-            tenants: tenants::parse(&cluster.kept_tenant_records),
+            origin: Origin::Kept,
+            has_begun: outline.is_some_and(|it| it.has_begun),
             records: outline.map_or(&[][..], |it| &it.standby_records),
             keys: None,
+            key_count: kept.keys,
             bytes: kept.bytes,
             leased_bytes: kept.leased_bytes.unwrap_or(if has_leases { kept.bytes } else { 0 }),
         }
     }
 }
 
-#[derive(Debug, Default)]
-pub struct Plan {
-    pub tenants: Vec<(Tenant, Fate)>,
-    /// The keys that count toward the quota afterward have at least this size.
+/// What a switch asks of each member.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Cost {
+    /// About how much counts toward the quota afterward.
     pub live_bytes: u64,
     /// About how much the switch copies while writes wait.
     pub copied_bytes: u64,
 }
 
-/// A member of 0.4 or earlier sends no outline, so less is checked and counted.
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// The accounts of the two states.
+    pub present: Auth,
+    pub source: Auth,
+    pub keeps_users: bool,
+    pub tenants: Vec<(Tenant, Fate)>,
+    pub untouched: Untouched,
+    /// How many of Kubernetes' Lease objects stay as they are.
+    pub lease_objects: u64,
+    pub cost: Cost,
+    /// The size of the state that the switch replaces, and the cost of switching back to it.
+    pub replaced_bytes: u64,
+    pub way_back: Cost,
+}
+
+/// `keeps_users` is the operator's choice, if there is one.
 pub fn plan(
     cluster: &RestoresDescription,
     earlier: &Earlier<'_>,
-    keeps_users: bool,
+    keeps_users: Option<bool>,
 ) -> Result<Plan, Refusal> {
-    let present = tenants::parse(&cluster.tenant_records);
-    let state = cluster.restores.clone().unwrap_or_default();
-    let tenants = fates(&present, &earlier.tenants, &state, keeps_users);
-    let untouched = || tenants.iter().filter(|it| it.1 == Fate::Untouched).map(|it| &it.0);
+    let outline = cluster.outline.as_ref().ok_or(Refusal::Invalid("description"))?;
+    let level = FeatureLevel(outline.feature_level);
+    require_level(outline, earlier.has_begun && level >= FeatureLevel::CLIENT_SAFE_SWITCH)?;
 
-    for (tenant, _) in tenants.iter().filter(|(_, fate)| keeps_users && *fate == Fate::Missing) {
-        let prefix = tenant.prefix.as_bytes();
-        let had_owner = earlier.tenants.iter().any(|it| overlap(it.prefix.as_bytes(), prefix));
-        if had_owner || earlier.keys.is_some_and(|keys| keys.has_keys(prefix)) {
-            return Err(Refusal::KeysOfEarlierTenant(tenant.name.clone()));
-        }
-    }
-    let Some(outline) = &cluster.outline else {
-        return Ok(Plan { tenants, live_bytes: earlier.bytes, ..Plan::default() });
+    let parse = |records: &[Record]| {
+        Incoming::parse(&tables(records)).ok_or(Refusal::Invalid("user, role, tenant or lease"))
+    };
+    let present = parse(&outline.records)?;
+    let source = parse(earlier.records)?;
+    let state = cluster.restores.clone().unwrap_or_default();
+    let is_unused = is_unused(cluster.revision);
+    let keeps_users = match keeps_users {
+        Some(chosen) => chosen,
+        None => are_kept_by_default(&present.auth, &source.auth, earlier.origin, is_unused)?,
     };
 
-    let invalid = || Refusal::Invalid("user, role, tenant or lease");
-    let source = Incoming::parse(&tables(earlier.records)).ok_or_else(invalid)?;
-    if !keeps_users {
-        let quotas = MemBackend::new();
-        quotas.write(&tables(&outline.quotas)).map_err(|_| invalid())?;
-        let fits =
-            |it: &Tenant| source.has(it) || source.has_place_for(it, &quotas).unwrap_or(false);
-        if let Some(tenant) = untouched().find(|it| !fits(it)) {
-            return Err(Refusal::NoPlace(tenant.name.clone()));
-        }
-
-        // Live leases keep their keys, even if their tenant is deleted.
-        for (owner, key) in &outline.leased_key_by_tenant {
-            let prefix = present.iter().find(|it| it.id == *owner).map(|it| it.prefix.as_bytes());
-            let is_heir = |it: &&Tenant| {
-                it.id != *owner && overlap(it.prefix.as_bytes(), prefix.unwrap_or(key))
-            };
-            if let Some(heir) = earlier.tenants.iter().find(is_heir) {
-                return Err(Refusal::KeysOfLaterTenant(heir.name.clone()));
-            }
-        }
+    let tenants = fates(&present.auth, &source.auth, &state, keeps_users, is_unused);
+    if !keeps_users && !is_unused {
+        let has_keys = |prefix: &str| outline.bytes_by_prefix.get(prefix).is_some_and(|it| *it > 0);
+        check_places(&present.auth, &present.records, has_keys, &source, &tenants)?;
     }
 
-    // If the source has a copy of a tenant that keeps its keys, these take the place of that copy.
-    let size = |it: &Tenant| outline.bytes_by_prefix.get(&it.prefix).copied().unwrap_or(0);
-    let added_bytes: u64 = untouched().filter(|it| !source.has(it)).map(size).sum();
-    let untouched_bytes: u64 = untouched().map(size).sum();
-    let renumbered_max = if outline.is_overtaken { u64::MAX } else { RENUMBERED_BYTES_MAX as u64 };
-    let of_earlier = earlier.leased_bytes.saturating_add(renumbered_max).min(earlier.bytes);
+    // Level 10 would neither spare these keys nor leave the source's out.
+    let untouched = Untouched::of(&tenants);
+    require_level(outline, untouched.prefixes().count() == 0 && outline.lease_objects == 0)?;
+
+    let (cost, way_back) = costs(cluster.keys, outline, earlier, &untouched);
     Ok(Plan {
-        live_bytes: earlier.bytes + added_bytes,
-        copied_bytes: untouched_bytes + outline.leased_or_newer_bytes + of_earlier,
+        present: present.auth,
+        source: source.auth,
+        keeps_users,
         tenants,
+        untouched,
+        lease_objects: outline.lease_objects,
+        cost,
+        replaced_bytes: outline.bytes,
+        way_back,
     })
 }
 
-/// What [`plan`] needs from a member for a switch to the standby state `id`, if there is one. It visits all keys.
+/// What has begun at a lower level can be finished there, as long as the rules of that level give the planned result.
+fn require_level(outline: &Outline, is_exempt: bool) -> Result<(), Refusal> {
+    if is_exempt || outline.level_error.is_empty() {
+        return Ok(());
+    }
+    Err(Refusal::Level(outline.level_error.clone()))
+}
+
+/// The cost of the switch, and that of the way back to the present state, which has `keys`.
+fn costs(
+    keys: u64,
+    outline: &Outline,
+    earlier: &Earlier<'_>,
+    untouched: &Untouched,
+) -> (Cost, Cost) {
+    let size = |prefix: &[u8]| {
+        outline.bytes_by_prefix.get(&*String::from_utf8_lossy(prefix)).copied().unwrap_or(0)
+    };
+    let untouched_bytes: u64 = untouched.prefixes().map(size).sum();
+    let staying_bytes =
+        untouched_bytes + outline.lease_object_bytes + outline.leased_or_newer_bytes;
+
+    // A kept state usually has the same untouched keys, because the switch that kept it spared them too.
+    let (mut left_out_keys, mut left_out_bytes) = (0, 0);
+    match earlier.keys {
+        Some(keys) => for_each_key(keys, |key, bytes| {
+            if untouched.contains(key) {
+                left_out_keys += 1;
+                left_out_bytes += bytes;
+            }
+        }),
+        None => left_out_bytes = untouched_bytes,
+    }
+    let restored_keys = earlier.key_count.saturating_sub(left_out_keys);
+    let restored_bytes = earlier.bytes.saturating_sub(left_out_bytes);
+
+    let of_earlier =
+        if outline.is_overtaken { earlier.bytes } else { earlier.leased_bytes.min(earlier.bytes) };
+    let cost = Cost {
+        live_bytes: staged_bytes(restored_keys, restored_bytes) + untouched_bytes,
+        copied_bytes: staying_bytes + of_earlier,
+    };
+
+    let way_back = Cost {
+        live_bytes: staged_bytes(keys, outline.bytes),
+        copied_bytes: staying_bytes + outline.leased_or_newer_bytes,
+    };
+    (cost, way_back)
+}
+
+/// What [`plan`] needs from a member, except for the feature level. It visits all keys.
 pub fn outline(
     store: &dyn Read,
-    keys: &Reader,
+    keys: &Snapshot,
     state: &Restores,
-    id: i64,
+    request: &DescribeRestoresRequest,
 ) -> Result<Outline, BackendError> {
+    let id = request.kept_revision;
     let mut outline = Outline::default();
     for record in standby_records(store, id)? {
         if record.table == Table::Lease.name() {
             outline.has_leases = true;
-        } else if !record.key.starts_with(OwnRecord::LeaseOwner.key()) {
+        } else if is_account(&record) {
             outline.standby_records.push(record);
         }
     }
-    for (prefix, value) in meta_records(store, OwnRecord::Quota.key())? {
-        let key = [OwnRecord::Quota.key(), &prefix].concat().into();
-        outline.quotas.push(Record { table: Table::Meta.name().to_owned(), key, value });
+    for (table, prefix) in TABLES.into_iter().filter(|(table, _)| *table != Table::Lease) {
+        let found = records(store, table, prefix)?.into_iter().map(|(rest, value)| Record {
+            table: table.name().to_owned(),
+            key: [prefix, &rest].concat().into(),
+            value,
+        });
+        outline.records.extend(found.filter(is_account));
     }
 
-    let uses = keys.prefix_uses().into_iter();
-    outline.bytes_by_prefix =
-        uses.map(|it| (String::from_utf8_lossy(&it.prefix).into_owned(), it.live_bytes)).collect();
+    let tenants = outline.records.iter().chain(&outline.standby_records).filter_map(as_tenant);
+    let prefixes = tenants.map(|it| it.prefix).chain(request.prefixes.iter().cloned());
+    outline.bytes_by_prefix = prefixes.map(|prefix| (prefix, 0)).collect();
+    measure(keys, &mut outline);
 
     // The switch also copies what has changed since the keys got their revisions.
     let staged = state.staged.as_ref().map(|it| it.first_revision).filter(|first| *first == id);
-    let copy = super::unfinished_rollback(state).filter(|it| it.kept_revision == id);
+    let copy = unfinished_rollback(state).filter(|it| it.kept_revision == id);
     let numbered_at = staged.or(copy.map(|it| it.first_revision));
+    outline.has_begun = numbered_at.is_some();
     outline.is_overtaken =
-        numbered_at.is_some() && store.get(Table::Meta, DELETED_KEYS_RECORD)?.is_none();
+        numbered_at.is_some_and(|first| first <= keys.revision() + MARGIN_REVISIONS);
 
-    let newer_than = numbered_at.unwrap_or(i64::MAX);
-    let owners = LeaseOwners::load(store)?;
-    keys.snapshot().for_each_leased_or_newer(newer_than, |key, lease, bytes| {
+    keys.for_each_leased_or_newer(numbered_at.unwrap_or(i64::MAX), |_, _, bytes| {
         outline.leased_or_newer_bytes += bytes;
-
-        // The switch ends the stand-ins of an earlier restore, so their keys pass to nobody.
-        let lease = LeaseId(lease);
-        if let Some(owner) = owners.owner_of(lease).filter(|_| !owners.is_stand_in(lease)) {
-            outline
-                .leased_key_by_tenant
-                .entry(owner)
-                .or_insert_with(|| Bytes::copy_from_slice(key));
-        }
     });
     Ok(outline)
+}
+
+fn is_account(record: &Record) -> bool {
+    record.table != Table::Meta.name() || !record.key.starts_with(OwnRecord::LeaseOwner.key())
+}
+
+fn as_tenant(record: &Record) -> Option<Tenant> {
+    if record.table != Table::Meta.name() || !record.key.starts_with(OwnRecord::Tenant.key()) {
+        return None;
+    }
+    serde_json::from_slice(&record.value).ok()
+}
+
+/// Adds up the sizes of all keys, of those below each prefix of the outline, and of the Lease objects.
+fn measure(keys: &Snapshot, outline: &mut Outline) {
+    let mut candidates = BTreeMap::new();
+    for_each_key(keys, |key, bytes| {
+        outline.bytes += bytes;
+        if owned::is_candidate(key) && !is_compactor_key(key) {
+            candidates.insert(Bytes::copy_from_slice(key), bytes);
+        }
+
+        // The prefix of a tenant is text, and ends with a slash.
+        let text = key.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+        for (slash, _) in text.match_indices('/') {
+            if let Some(sum) = outline.bytes_by_prefix.get_mut(&text[..=slash]) {
+                *sum += bytes;
+            }
+        }
+    });
+
+    let first_pairs = |range: &KeyRange| {
+        let first = keys.range(&RangeQuery { limit: 1, ..RangeQuery::new(range.clone()) });
+        let pairs = first.map(|found| found.kvs).unwrap_or_default();
+        Ok::<_, Infallible>(pairs.iter().filter_map(|it| KeyValue::decode(it).ok()).collect())
+    };
+    let Ok(objects) = owned::confirm(candidates.keys().cloned().collect(), first_pairs);
+    outline.lease_objects = objects.len() as u64;
+    outline.lease_object_bytes = objects.iter().map(|key| candidates[key]).sum();
+}
+
+fn for_each_key(keys: &Snapshot, mut visit: impl FnMut(&[u8], u64)) {
+    keys.for_each_leased_or_newer(0, |key, _, bytes| visit(key, bytes));
 }
 
 #[cfg(test)]
@@ -164,19 +273,38 @@ mod tests {
     const LARGE: u64 = 1 << 30;
 
     #[test]
+    fn below_the_newest_level_only_what_has_begun_and_has_the_same_result_can_be_finished() {
+        for (feature_level, has_begun, lease_objects, is_allowed) in
+            [(10, true, 0, true), (10, false, 0, false), (10, true, 1, false), (9, true, 0, false)]
+        {
+            let level_error = "m2 is old".to_owned();
+            let outline = Outline {
+                feature_level,
+                level_error,
+                has_begun,
+                lease_objects,
+                ..Outline::default()
+            };
+            let cluster = RestoresDescription { outline: Some(outline), ..Default::default() };
+            let found = plan(&cluster, &Earlier::standby(&cluster, &Kept::default()), Some(true));
+            let expected = (!is_allowed).then(|| "m2 is old".to_owned());
+            assert_eq!(found.err().map(|it| it.to_string()), expected);
+        }
+    }
+
+    #[test]
     fn a_rollback_counts_the_leased_keys_of_its_state_as_copies() {
-        let renumbered = RENUMBERED_BYTES_MAX as u64;
         for (leased_bytes, has_leases, expected) in [
-            (Some(1_000), true, renumbered + 1_000),
+            (Some(1_000), true, 1_000),
             // Release 0.4 did not record the size.
             (None, true, LARGE),
-            (None, false, renumbered),
+            (None, false, 0),
         ] {
             let outline = Some(Outline { has_leases, ..Outline::default() });
             let cluster = RestoresDescription { outline, ..RestoresDescription::default() };
             let kept = Kept { bytes: LARGE, leased_bytes, ..Kept::default() };
-            let found = plan(&cluster, &Earlier::standby(&cluster, &kept), false).unwrap();
-            assert_eq!((found.copied_bytes, found.live_bytes), (expected, LARGE));
+            let found = plan(&cluster, &Earlier::standby(&cluster, &kept), None).unwrap().cost;
+            assert_eq!((found.copied_bytes, found.live_bytes), (expected, staged_bytes(0, LARGE)));
         }
     }
 }

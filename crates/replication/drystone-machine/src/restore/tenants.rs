@@ -2,79 +2,116 @@
 //!
 //! Where a tenant is served is a fact about two clusters. An old state of one of them must not change it.
 
-use crate::tenancy::{Lifecycle, Phase, Tenant, Transfer};
-use bytes::Bytes;
+use crate::Auth;
+use crate::tenancy::{Phase, Tenancy as _, Tenant, Transfer};
 use drystone_api::adminpb::whereabouts::Place;
 use drystone_api::adminpb::{Restores, Whereabouts};
-use drystone_backend::own::{OwnRecord, meta_records, standby_prefix};
-use drystone_backend::{BackendError, Read, Table};
-use std::collections::BTreeMap;
+use drystone_probe::mutant;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 /// What becomes of one tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "each is stored beside a whole record anyway")]
 pub enum Fate {
-    /// Only the source has the tenant, and it comes back.
-    Returns,
-    /// Its keys are restored, and so is its record unless the users are kept.
-    Restored,
-    /// Its keys are restored, but it keeps its record, because that says which cluster serves it.
+    /// Its keys are restored, and it keeps the record that comes with this fate.
     KeepsPlace,
-    /// It keeps its keys and its record. Either the source has no complete and current copy, or a move relies on the
-    /// present one.
+    /// It keeps its keys and its record.
     Untouched,
+    /// Only the source has the tenant, and its keys are not restored. If it `has_left`, another cluster may serve it.
+    LeftOut { has_left: bool },
+    /// Only the source has the tenant, and it comes back with the source's accounts.
+    Returns,
     /// It left this cluster and was then deleted here. Its keys come back with this record, as a stale copy.
     Departed(Tenant),
-    /// The source does not have the tenant, and no other cluster has handed it over.
+    /// The source does not have the tenant, so the source's accounts delete it.
     Missing,
+    /// Below feature level 11: its keys are restored, and so is its record unless the users are kept.
+    Restored,
 }
 
-/// The fate of each tenant, with its present record if it has one.
-pub fn fates<'a>(
-    present: impl IntoIterator<Item = &'a Tenant>,
-    source: impl IntoIterator<Item = &'a Tenant>,
+/// The fate of each tenant of either state. `is_unused` says that the cluster has never had a key.
+pub(crate) fn fates(
+    present: &Auth,
+    source: &Auth,
     state: &Restores,
     keeps_users: bool,
+    is_unused: bool,
 ) -> Vec<(Tenant, Fate)> {
-    let known = BTreeMap::from_iter(state.whereabouts.iter().map(|it| (it.tenant_id, *it)));
-    let mut source = BTreeMap::from_iter(source.into_iter().map(|it| (it.id, it)));
-    let departed = |old: &Tenant| as_departed(old, *known.get(&old.id)?).map(Fate::Departed);
-
     let mut fates = Vec::new();
-    for tenant in present {
-        // The other cluster may have given up the tenant in exchange for exactly these keys.
-        let is_sealed = tenant.phase() == Phase::Ready;
+    for tenant in present.tenants().map(|it| Tenant::clone(it)) {
+        let old = source.tenant(&tenant.name).filter(|old| tenant.is_same(old));
         let is_moved = matches!(tenant.phase(), Phase::Moved { .. });
-        let old = source.remove(&tenant.id);
-        let fate = match old
-            .filter(|old| (&old.name, &old.prefix) == (&tenant.name, &tenant.prefix))
-        {
-            None if is_sealed || is_only_here(tenant) => Fate::Untouched,
-            None => Fate::Missing,
-            Some(old) if known.contains_key(&tenant.id) && !keeps_users => {
-                departed(old).unwrap_or(Fate::Restored)
+        fates.push(match old {
+            Some(old) if is_whole(old) && is_whole(&tenant) => {
+                (with_limits_of(old, tenant), Fate::KeepsPlace)
             }
-            // Both are the same stale copy, so the switch need not write it again.
-            Some(old) if is_moved && old.transfer == tenant.transfer => Fate::KeepsPlace,
-            Some(old) if is_sealed || old.state.import().is_some() => Fate::Untouched,
-            Some(old) if !tenant.confirms_leases() || !old.confirms_leases() => Fate::KeepsPlace,
-            Some(_) => Fate::Restored,
-        };
-        fates.push((tenant.clone(), fate));
+            // Both states have the same stale copy, so the switch need not write it again.
+            Some(old) if is_moved && old.transfer == tenant.transfer => (tenant, Fate::KeepsPlace),
+            None if is_unused && !keeps_users => (tenant, Fate::Missing),
+            _ => (tenant, Fate::Untouched),
+        });
     }
 
-    let returning = source.into_values().filter(|_| !keeps_users);
-    fates.extend(returning.map(|old| (old.clone(), departed(old).unwrap_or(Fate::Returns))));
+    let known = BTreeMap::from_iter(state.whereabouts.iter().map(|it| (it.tenant_id, *it)));
+    for old in source.tenants().map(|it| &**it) {
+        if present.tenant(&old.name).is_some_and(|it| it.is_same(old)) {
+            continue;
+        }
+
+        let departed = known.get(&old.id).and_then(|known| as_departed(old, *known));
+        let fate = if keeps_users {
+            Fate::LeftOut { has_left: departed.is_some() || old.is_elsewhere() }
+        } else {
+            departed.map_or(Fate::Returns, Fate::Departed)
+        };
+        fates.push((old.clone(), fate));
+    }
     fates
 }
 
-/// Whether the tenant has moved here, and has neither left nor begun to be purged.
-fn is_only_here(tenant: &Tenant) -> bool {
-    tenant.has_arrived && !tenant.is_elsewhere() && tenant.lifecycle() != Lifecycle::PartlyDeleted
+/// Whether the tenant has all its keys, and no other cluster may serve it.
+fn is_whole(tenant: &Tenant) -> bool {
+    tenant.state.import().is_none() && tenant.confirms_leases()
+}
+
+/// The limits belong to the accounts. Whether a tenant is frozen, removed or exported does not.
+fn with_limits_of(old: &Tenant, tenant: Tenant) -> Tenant {
+    let Tenant { leases_max, watchers_max, write_rate_max, read_rate_max, .. } = *old;
+    Tenant { leases_max, watchers_max, write_rate_max, read_rate_max, ..tenant }
+}
+
+/// The prefixes below which a switch changes nothing. None of them is below another.
+#[derive(Clone, Debug, Default)]
+pub struct Untouched(BTreeSet<Vec<u8>>);
+
+impl Untouched {
+    pub(crate) fn of(fates: &[(Tenant, Fate)]) -> Self {
+        let spared =
+            fates.iter().filter(|it| matches!(it.1, Fate::Untouched | Fate::LeftOut { .. }));
+        let spared = spared.filter(|_| !mutant!("machine.new_tenant_gets_old_keys"));
+
+        let mut outermost = Self::default();
+        for prefix in BTreeSet::from_iter(spared.map(|(tenant, _)| tenant.prefix.as_bytes())) {
+            if !outermost.contains(prefix) {
+                outermost.0.insert(prefix.to_vec());
+            }
+        }
+        outermost
+    }
+
+    pub fn contains(&self, key: &[u8]) -> bool {
+        let up_to_key = (Bound::Unbounded, Bound::Included(key));
+        self.0.range::<[u8], _>(up_to_key).next_back().is_some_and(|prefix| key.starts_with(prefix))
+    }
+
+    pub fn prefixes(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.iter().map(Vec::as_slice)
+    }
 }
 
 /// `None` if `old` would not serve clients anyway, or nothing says that it must not.
-fn as_departed(old: &Tenant, known: Whereabouts) -> Option<Tenant> {
+pub(crate) fn as_departed(old: &Tenant, known: Whereabouts) -> Option<Tenant> {
     let id = known.transfer_id;
     let (state, phase) = match known.place() {
         Place::Unknown => return None,
@@ -97,17 +134,6 @@ pub(crate) fn departure(tenant: &Tenant, revision: i64) -> Option<Whereabouts> {
         Phase::Held { .. } | Phase::Restoring | Phase::Importing | Phase::Done => return None,
     };
     Some(Whereabouts { tenant_id: tenant.id, place: place.into(), transfer_id, revision })
-}
-
-pub fn parse(records: &[Bytes]) -> Vec<Tenant> {
-    records.iter().filter_map(|record| serde_json::from_slice(record).ok()).collect()
-}
-
-/// The stored tenants of a kept state, or else of the live one.
-pub fn records(store: &dyn Read, kept: Option<i64>) -> Result<Vec<Bytes>, BackendError> {
-    let state = kept.map(|id| standby_prefix(id, Table::Meta)).unwrap_or_default();
-    let found = meta_records(store, &[&state, OwnRecord::Tenant.key()].concat())?;
-    Ok(found.into_iter().map(|(_, record)| record).collect())
 }
 
 #[cfg(test)]
@@ -135,30 +161,48 @@ mod tests {
         Tenant { id: 1, state, transfer: Some(Transfer { id: 7, phase }), ..Tenant::default() }
     }
 
-    #[test]
-    fn every_pair_of_phases_is_decided() {
-        // One row per present phase, and one column per phase in the source.
-        let expected = [
-            "RRPUUUUU", "RRPUUUUU", "PPPUUUUU", "RRPUUUUU", "RRPUUUUU", "PPPUUUUU", "UUUUUUUU",
-            "PPPUUUUP",
-        ];
-        for keeps_users in [false, true] {
-            let letter = |now, then| match fates(
-                [&tenant(now)],
-                [&tenant(then)],
-                &Restores::default(),
-                keeps_users,
-            )[0]
-            .1
-            {
-                Fate::Restored => 'R',
-                Fate::KeepsPlace => 'P',
-                Fate::Untouched => 'U',
-                _ => '?',
-            };
-            let found = PHASES.map(|now| String::from_iter(PHASES.map(|then| letter(now, then))));
-            assert_eq!(found, expected);
+    fn auth(tenants: &[&Tenant]) -> Auth {
+        let mut auth = Auth::default();
+        for tenant in tenants {
+            auth.set_tenant(&mut drystone_backend::Batch::new(), Tenant::clone(tenant));
         }
+        auth
+    }
+
+    #[test]
+    fn keys_are_restored_only_if_the_tenant_is_complete_and_here_in_both_states() {
+        let is_here = |phase| matches!(phase, Phase::Done | Phase::Held { .. });
+        for (now, then) in PHASES.into_iter().flat_map(|now| PHASES.map(|then| (now, then))) {
+            let is_same_copy = now == then && matches!(now, Phase::Moved { .. });
+            let expected = if is_here(now) && is_here(then) || is_same_copy {
+                Fate::KeepsPlace
+            } else {
+                Fate::Untouched
+            };
+            for keeps_users in [false, true] {
+                let [present, source] = [now, then].map(|phase| auth(&[&tenant(phase)]));
+                let found = fates(&present, &source, &Restores::default(), keeps_users, false);
+                let [(record, fate)] = &found[..] else { panic!("{found:?}") };
+                assert_eq!((record.phase(), fate), (now, &expected), "from {then:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn nothing_changes_below_the_nested_prefixes_of_different_tenants() {
+        let named = |id: i64, prefix: &str| Tenant {
+            id,
+            name: id.to_string(),
+            prefix: prefix.to_owned(),
+            ..Tenant::default()
+        };
+        let present = auth(&[&named(1, "/a/"), &named(2, "/b/x/"), &named(5, "/c/")]);
+        let source = auth(&[&named(3, "/a/x/"), &named(4, "/b/"), &named(5, "/c/")]);
+        let untouched = Untouched::of(&fates(&present, &source, &Restores::default(), true, false));
+
+        assert_eq!(Vec::from_iter(untouched.prefixes()), [b"/a/", b"/b/"]);
+        let keys = ["/a", "/a/y", "/b/y", "/c/y"];
+        assert_eq!(keys.map(|key| untouched.contains(key.as_bytes())), [false, true, true, false]);
     }
 
     #[test]
@@ -168,7 +212,7 @@ mod tests {
             let state = Restores { whereabouts, ..Restores::default() };
             for old in PHASES.map(tenant) {
                 let ((_, Fate::Departed(after)) | (after, _)) =
-                    fates([], [&old], &state, false).remove(0);
+                    fates(&auth(&[]), &auth(&[&old]), &state, false, false).remove(0);
                 let expected = purged.confirms_leases() && old.confirms_leases();
                 assert_eq!(after.confirms_leases(), expected, "{purged:?} from {old:?}");
             }

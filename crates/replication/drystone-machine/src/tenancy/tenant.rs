@@ -82,6 +82,12 @@ impl Tenant {
         u64::from_le_bytes(hash[..].as_chunks().0[0]).max(1).cast_signed()
     }
 
+    /// Whether both records are of one tenant. A name or a prefix can be used again, and a move can change them.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        (self.id, &self.name, &self.prefix) == (other.id, &other.name, &other.prefix)
+    }
+
     /// The tenant's key range in the store.
     #[must_use]
     pub fn range(&self) -> KeyRange {

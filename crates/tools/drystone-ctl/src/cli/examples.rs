@@ -83,8 +83,8 @@ const OF_CTL: &[Example] = &[
     ),
     ("Undo the last restore", "cluster rollback"),
     (
-        "Roll back to previous state 1042, but keep the current users",
-        "cluster rollback 1042 --keep-users",
+        "Roll back to previous state 1042, including its users",
+        "cluster rollback 1042 --restore-users",
     ),
     ("Delete previous state 1042", "cluster drop 1042"),
     ("Cancel an unfinished restore", "cluster drop staged"),

@@ -1,8 +1,9 @@
 //! `cluster …`, `member replace` and `member can-stop`: what they share. `drystone-admin` makes the decisions.
 
+mod access;
 mod admin;
-mod lockout;
 mod members;
+mod objections;
 mod plan;
 mod restore;
 mod states;
@@ -19,7 +20,6 @@ use crate::context::{Context, Limit, Settings};
 use crate::exit::{Exit, Failure};
 use crate::print::Format;
 use admin::Admin;
-use drystone_api::adminpb::ClusterSurvey;
 use drystone_inspect::Progress;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -86,15 +86,16 @@ impl<'a, 'b> Task<'a, 'b> {
         self.settings.printer.format == Format::Json
     }
 
-    /// The value of `--include-owned`, which older members would ignore.
-    fn includes_owned(&self, survey: &ClusterSurvey) -> Result<bool, Failure> {
-        let is_set = self.context.flags.bool("include-owned");
-        if is_set && !drystone_admin::restore::has_safe_switch(survey) {
-            return Err(Failure::arguments(
-                "--include-owned requires feature level 9: upgrade all members first",
-            ));
+    /// Whether the operator wants the current accounts to stay. `None` if neither flag is set.
+    fn keeps_users(&self) -> Result<Option<bool>, Failure> {
+        let flags = &self.context.flags;
+        match (flags.bool("keep-users"), flags.bool("restore-users")) {
+            (true, true) => {
+                Err(Failure::arguments("specify only one of --keep-users and --restore-users"))
+            }
+            (false, false) => Ok(None),
+            (keeps, _) => Ok(Some(keeps)),
         }
-        Ok(is_set)
     }
 
     /// Fails with the objection, unless `--force` turns it into a warning in the plan.

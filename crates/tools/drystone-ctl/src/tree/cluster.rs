@@ -6,8 +6,14 @@ use crate::cli::{Command, Flag, Kind};
 const YES: Flag = Flag::bool("yes", "Skip the confirmation prompt").short('y');
 const DRY_RUN: Flag =
     Flag::bool("dry-run", "Run the checks and show the plan without changing anything");
-const KEEP_USERS: Flag =
-    Flag::bool("keep-users", "Keep the current users, roles, tenants and quotas");
+const KEEP_USERS: Flag = Flag::bool(
+    "keep-users",
+    "Keep the current users, roles, tenants and quotas (the default once the cluster has had a key)",
+);
+const RESTORE_USERS: Flag = Flag::bool(
+    "restore-users",
+    "Also restore the users, roles, tenants and quotas, including revoked passwords",
+);
 const INCLUDE_OWNED: Flag = Flag::bool(
     "include-owned",
     "Also bring back deleted keys of leases that are still active, except for locks",
@@ -63,11 +69,12 @@ that cluster.",
             ),
             Flag::text("backup-timeline", "", "Use only this backup timeline"),
             KEEP_USERS,
+            RESTORE_USERS,
             INCLUDE_OWNED,
             Flag::bool(
                 "force",
                 "Restore even if the source is empty or has no checksum, or if the restore would \
-                 lock you out or disable authentication",
+                 lock you out or leave authentication off",
             ),
             DRY_RUN,
             YES,
@@ -82,11 +89,11 @@ To roll back to a different previous state, pass its number as shown by `cluster
 current state is kept as well, so you can return to it. Repeating a rollback changes nothing.",
         &[
             KEEP_USERS,
+            RESTORE_USERS,
             INCLUDE_OWNED,
             Flag::bool(
                 "force",
-                "Roll back even if the previous state would lock you out, or has authentication \
-                 disabled",
+                "Roll back even if that would lock you out or leave authentication off",
             ),
             DRY_RUN,
             YES,

@@ -372,7 +372,7 @@ async fn a_cluster_restore_never_changes_where_a_tenant_is_served() {
     run(&new, &format!("ada put a new; ada put l 1 --lease {GRANT}"));
     let pairs = run(&new, PAIRS);
 
-    for flag in ["", "--keep-users"] {
+    for flag in ["", "--restore-users"] {
         let plan = run(&new, &format!("ctl cluster restore during.db -y {flag} 2>&1"));
         assert!(plan.contains("keep their current keys"), "{plan}");
         assert_eq!(run(&new, PAIRS), pairs);
@@ -381,9 +381,9 @@ async fn a_cluster_restore_never_changes_where_a_tenant_is_served() {
     }
 
     for (command, expected) in
-        [("restore before.db", "moved"), ("rollback", ""), ("restore before.db", "moved")]
+        [("restore before.db", "moved"), ("rollback", "moved"), ("restore before.db", "moved")]
     {
-        run(&old, &format!("ctl cluster {command} -y"));
+        run(&old, &format!("ctl cluster {command} -y --restore-users"));
         assert_eq!(state(&old), expected);
     }
 
@@ -392,7 +392,7 @@ async fn a_cluster_restore_never_changes_where_a_tenant_is_served() {
     assert_eq!(run(&old, PAIRS), pairs);
     run(
         &old,
-        "ctl tenant remove ada -y; ctl tenant purge ada -y; ctl cluster restore before.db -y",
+        "ctl tenant remove ada -y; ctl tenant purge ada -y; ctl cluster restore before.db -y --restore-users",
     );
     assert_eq!(run(&old, "ada get a"), "a\nold\n");
 }
@@ -415,24 +415,25 @@ async fn a_tenant_that_moved_in_outlasts_the_restore_of_an_earlier_state() {
     let state = format!("{PAIRS}; ctl tenant list | awk 'NF {{print $1, $2, $(NF - 2), $NF}}'");
     let expected = run(&new, &state);
 
-    for (command, other) in
-        [("restore before.db", 1), ("rollback", 2), ("restore name.db --keep-users", 2)]
-    {
+    for (command, other) in [
+        ("restore before.db --restore-users", 1),
+        ("rollback --restore-users", 2),
+        ("restore name.db", 2),
+    ] {
         run(&new, &format!("ctl cluster {command} -y"));
         assert_eq!(run(&new, &state), expected);
         assert_eq!(run(&new, "ctl get other"), format!("other\n{other}\n"));
     }
     for source in ["quota", "name"] {
         for mode in ["--dry-run", "-y"] {
-            fails(&new, &format!("ctl cluster restore {source}.db {mode}"), "Pass --keep-users");
+            fails(
+                &new,
+                &format!("ctl cluster restore {source}.db --restore-users {mode}"),
+                "Pass --keep-users",
+            );
         }
         assert_eq!(run(&new, &state), expected);
     }
-
-    // A rollback undoes a restore that brought it back after a purge.
-    run(&new, "ctl snapshot save after.db; ctl tenant remove ada -y; ctl tenant purge ada -y");
-    run(&new, "ctl cluster restore after.db -y; ada get a; ctl cluster rollback -y");
-    assert!(!run(&new, "ctl tenant list").contains("ada"));
 }
 
 #[tokio::test]

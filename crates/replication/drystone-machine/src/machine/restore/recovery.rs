@@ -5,6 +5,7 @@
 //! TTL, so its keys stay for that long, under a lease that the holder cannot renew.
 
 use crate::machine::{Machine, MachineError};
+use crate::restore::rules::LostLocks;
 use crate::tenancy::{replacement_id, translate_lease};
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
@@ -44,7 +45,7 @@ impl Machine {
 
     /// Ends all leases, and returns the new lease of each of their keys.
     fn replace_leases(&mut self, salt: u64, now: Duration) -> BTreeMap<Bytes, LeaseId> {
-        let keeps_ids_taken = self.has_client_safe_switch();
+        let keeps_ids_taken = self.restore_rules().lost_locks == LostLocks::KeepTheirIds;
         let mut leases = self.leases.lock();
         let mut earlier = leases.lessor.list();
         earlier.retain(|_| !mutant!("machine.recovery_keeps_leases"));

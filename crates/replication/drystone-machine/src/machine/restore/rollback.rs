@@ -3,6 +3,7 @@
 
 use crate::machine::{Machine, MachineError};
 use crate::restore::reserved_for_copy;
+use drystone_api::adminpb::CopyKeys;
 use drystone_mvcc::Store;
 use drystone_mvcc::scope::Revisions;
 use drystone_types::Revision;
@@ -26,9 +27,10 @@ impl KeptCopy {
 }
 
 impl Machine {
-    pub(super) fn copy_kept_keys(&mut self, keys_max: u32) -> Result<(), MachineError> {
+    pub(super) fn copy_kept_keys(&mut self, step: CopyKeys) -> Result<(), MachineError> {
+        let min_revision = if self.restore_rules().stages_ahead { step.min_revision } else { 0 };
         let standby = &mut self.standby;
-        let prepared = standby.state.prepared.as_mut().expect("it was checked");
+        let mut prepared = standby.state.prepared.expect("it was checked");
         let originals = match standby.copy.as_mut().and_then(|copy| copy.originals.take()) {
             Some(originals) => originals,
             None => {
@@ -40,17 +42,18 @@ impl Machine {
         };
 
         if prepared.first_revision == 0 {
-            prepared.first_revision = self.store.revision() + 1;
+            prepared.first_revision = self.store.taken_revision().max(min_revision) + 1;
             prepared.keys = originals.len() as u64;
-            let reserved = reserved_for_copy(*prepared).expect("the copy has begun");
-            self.store.reserve(&mut self.batch, reserved.clone());
-            standby.copy = Some(KeptCopy::new(self.store.open_standby(reserved.into())?));
+            let reserved = reserved_for_copy(prepared).expect("the copy has begun");
+            self.reserve(reserved.clone(), min_revision);
+            self.standby.copy = Some(KeptCopy::new(self.store.open_standby(reserved.into())?));
         }
         assert_eq!(originals.len() as u64, prepared.keys, "a kept state never changes");
 
         let (mut pairs, mut bytes) = (Vec::new(), 0);
         let offset = usize::try_from(prepared.copied_keys).expect("the keys are in memory");
-        for revision in originals[offset..].iter().take(keys_max.clamp(1, STEP_KEYS_MAX) as usize) {
+        let keys_max = step.keys_max.clamp(1, STEP_KEYS_MAX) as usize;
+        for revision in originals[offset..].iter().take(keys_max) {
             let pair = self.store.stored_pair(*revision)?;
             bytes += pair.key.len() + pair.value.len();
             pairs.push(pair);
@@ -59,10 +62,11 @@ impl Machine {
             }
         }
 
-        let copy = standby.copy.as_mut().expect("the copy has begun");
+        let copy = self.standby.copy.as_mut().expect("the copy has begun");
         copy.store.stage(&mut self.batch, &pairs)?;
         copy.originals = Some(originals);
         prepared.copied_keys += pairs.len() as u64;
+        self.standby.state.prepared = Some(prepared);
         self.track_lookalikes(&pairs)
     }
 }

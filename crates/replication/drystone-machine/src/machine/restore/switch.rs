@@ -12,19 +12,22 @@
 
 use crate::machine::{Machine, MachineError};
 use crate::restore::incoming::{Incoming, tables};
-use crate::restore::tenants::{Fate, fates};
-use crate::restore::{TABLES, is_copied, reserved, reserved_for_copy, standby_id, standby_records};
+use crate::restore::rules::{LostLocks, OwnedKeys, Tenants};
+use crate::restore::tenants::{Fate, Untouched};
+use crate::restore::{
+    TABLES, is_copied, owned, reserved, reserved_for_copy, standby_id, standby_records,
+};
 use crate::tenancy::{Tenancy as _, Tenant, replacement_id};
 use crate::{AuthReader, Output, TokenChange};
 use bytes::Bytes;
 use drystone_api::adminpb::{Kept, Switch, Switched};
 use drystone_backend::own::{OwnRecord, records, standby_prefix};
-use drystone_backend::{BackendError, Batch, Table};
+use drystone_backend::{BackendError, Table};
 use drystone_mvcc::scope::Revisions;
 use drystone_mvcc::{KeyValue, Store};
 use drystone_probe::{mark, mutant};
-use drystone_types::LeaseId;
 use drystone_types::lease_rule::{LeasedKey, Verdict, is_compactor_key};
+use drystone_types::{KeyRange, LeaseId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -46,52 +49,44 @@ impl Machine {
         now: Duration,
         output: &mut Output,
     ) -> Result<bool, MachineError> {
+        let rules = self.restore_rules();
         let staged =
             self.standby.state.staged.as_ref().filter(|_| switch.kept_revision == 0).cloned();
         let standby_id = standby_id(&self.standby.state, switch);
         let tables = tables(&standby_records(&*self.backend, standby_id)?);
         let Some(incoming) = Incoming::parse(&tables) else { return Ok(false) };
-        let fates = self.tenant_fates(&incoming, switch.keeps_users);
+        let Some(fates) = self.tenant_fates(&incoming, switch.keeps_users) else {
+            return Ok(false);
+        };
         let staying = if switch.keeps_users { &[] } else { &fates[..] };
-        let Some(incoming) = self.with_arrivals(incoming, tables, staying)? else {
+        let Some(incoming) = self.with_staying_tenants(incoming, tables, staying)? else {
             return Ok(false);
         };
 
         let (mut next, numbered_at) = self.take_standby_store(switch.kept_revision)?;
         next.succeed(&mut self.batch, &self.store);
 
-        let mut untouched = BTreeSet::new();
-        for (tenant, fate) in &fates {
-            if *fate == Fate::Untouched {
-                self.keep_keys_of(tenant, &mut next)?;
-                untouched.insert(tenant.id);
-            } else if *fate == Fate::Missing
-                && switch.keeps_users
-                && self.has_client_safe_switch()
-                && !mutant!("machine.new_tenant_gets_old_keys")
-            {
-                // Whatever the source has below its prefix was somebody else's.
-                self.leave_out_keys_of(tenant, &mut next)?;
-            }
-        }
-        let unheld = self.revoke_stand_ins(&untouched);
+        let owned_keys = self.owned_keys(&next)?;
+        let untouched = Untouched::of(&fates);
+        self.keep_untouched_keys(&mut next, &fates, &untouched, switch.keeps_users)?;
+        let unheld = self.revoke_stand_ins(&fates, &untouched);
         let omitted_keys =
             self.apply_lease_rule(&mut next, &incoming, &unheld, (id, switch), now)?;
         let leased_keys = self.keep_leased_keys(&mut next, &unheld)?;
 
         // Clients kept writing while the keys were staged or copied.
-        if self.has_safe_switch() && !mutant!("machine.switch_lowers_mod_revisions") {
+        if rules.keeps_mod_revisions && !mutant!("machine.switch_lowers_mod_revisions") {
             for revision in next.outdated_revisions(&self.store, numbered_at) {
                 next.carry_over(&mut self.batch, self.store.stored_pair(revision)?)?;
             }
         }
 
-        if self.has_client_safe_switch() {
-            self.keep_compactor_keys(&mut next, staying)?;
-            if !mutant!("machine.restored_keys_look_unchanged") {
-                for revision in next.changed_revisions(&self.store) {
-                    next.carry_over(&mut self.batch, self.store.stored_pair(revision)?)?;
-                }
+        self.keep_owned_keys(&mut next, owned_keys, staying)?;
+        if let Some(bytes_max) = rules.renumbering.bytes_max()
+            && !mutant!("machine.restored_keys_look_unchanged")
+        {
+            for revision in next.changed_revisions(&self.store, bytes_max) {
+                next.carry_over(&mut self.batch, self.store.stored_pair(revision)?)?;
             }
         }
 
@@ -112,45 +107,13 @@ impl Machine {
             revision: next.revision(),
             keys: next.count_keys().0,
             leased_keys,
-            omitted_keys: if self.has_safe_switch() { omitted_keys } else { 0 },
-            is_acknowledged: switch.is_acknowledged && self.has_safe_switch(),
+            omitted_keys: if rules.has_options { omitted_keys } else { 0 },
+            is_acknowledged: switch.is_acknowledged && rules.has_options,
+            restored_users: !switch.keeps_users && rules.reports_accounts,
             rolled_back_to: switch.kept_revision,
         });
         self.replace_store(next);
         Ok(true)
-    }
-
-    /// Adds the accounts of the tenants that have moved here since the source was saved.
-    fn with_arrivals(
-        &self,
-        source: Incoming,
-        mut tables: Batch,
-        fates: &[(Tenant, Fate)],
-    ) -> Result<Option<Incoming>, BackendError> {
-        let mut has_changed = false;
-        for (tenant, _) in fates.iter().filter(|(_, fate)| *fate == Fate::Untouched) {
-            if !source.has(tenant) {
-                if !source.has_place_for(tenant, &*self.backend)? {
-                    return Ok(None);
-                }
-                self.add_account_of(tenant, &mut tables)?;
-                has_changed = true;
-            }
-        }
-        Ok(if has_changed { Incoming::parse(&tables) } else { Some(source) })
-    }
-
-    fn tenant_fates(&self, incoming: &Incoming, keeps_users: bool) -> Vec<(Tenant, Fate)> {
-        let [present, source] = [&self.auth, &incoming.auth].map(|it| it.tenants().map(|it| &**it));
-        if self.has_safe_switch() {
-            return fates(present, source, &self.standby.state, keeps_users);
-        }
-
-        // Level 8 only keeps a tenant that has moved away from being served in two places.
-        let is_restored =
-            |it: &Tenant| incoming.auth.tenant(&it.name).is_some_and(|old| old.id == it.id);
-        let moved = present.filter(|it| !it.confirms_leases() && is_restored(it));
-        moved.map(|tenant| (tenant.clone(), Fate::KeepsPlace)).collect()
     }
 
     /// Also returns the revision that the live state had when the keys got their revisions.
@@ -193,7 +156,7 @@ impl Machine {
             revisions,
             keys,
             bytes,
-            leased_bytes: self.has_client_safe_switch().then_some(leased_bytes),
+            leased_bytes: self.restore_rules().measures_leased_keys.then_some(leased_bytes),
             replaced_at_ms,
             is_auth_enabled: self.auth.is_enabled(),
         });
@@ -225,7 +188,7 @@ impl Machine {
                 has_live_lease: self.leases.lock().lessor.exists(old),
                 is_lock: queue.is_some(),
                 may_still_be_held: is_foreign && queue.is_some_and(|it| !self.store.has_keys(it)),
-                includes_owned: switch.includes_owned && self.has_safe_switch(),
+                includes_owned: switch.includes_owned && self.restore_rules().has_options,
             };
 
             let lease = match facts.verdict() {
@@ -270,17 +233,38 @@ impl Machine {
         Ok(leased.len() as u64)
     }
 
-    /// Gives `next` the compaction keys of running API servers, unless their tenants are deleted.
-    fn keep_compactor_keys(
+    /// The present keys that running programs own without a lease. `next` must not have been changed yet.
+    fn owned_keys(&self, next: &Store) -> Result<Vec<Bytes>, MachineError> {
+        let first_pairs = |range: &KeyRange| {
+            let mut pairs = Vec::new();
+            for state in [&self.store, next] {
+                if let Some(key) = state.first_keys(range).first() {
+                    pairs.extend(state.pair(key)?);
+                }
+            }
+            Ok::<_, MachineError>(pairs)
+        };
+
+        match self.restore_rules().owned_keys {
+            OwnedKeys::None => Ok(Vec::new()),
+            OwnedKeys::All if !mutant!("machine.lease_object_restored") => {
+                owned::confirm(self.store.keys_where(owned::is_candidate), first_pairs)
+            }
+            OwnedKeys::All | OwnedKeys::Compactor => Ok(self.store.keys_where(is_compactor_key)),
+        }
+    }
+
+    /// Gives `next` these keys, unless their tenants are deleted.
+    fn keep_owned_keys(
         &mut self,
         next: &mut Store,
+        keys: Vec<Bytes>,
         fates: &[(Tenant, Fate)],
     ) -> Result<(), MachineError> {
-        for key in self.store.keys_where(is_compactor_key) {
-            let is_deleted = |(tenant, fate): &(Tenant, Fate)| {
-                *fate == Fate::Missing && key.starts_with(tenant.prefix.as_bytes())
-            };
-            let is_kept = !fates.iter().any(is_deleted) && !mutant!("machine.compactor_key_lost");
+        let deleted = Vec::from_iter(fates.iter().filter(|(_, fate)| *fate == Fate::Missing));
+        for key in keys {
+            let is_deleted = deleted.iter().any(|(it, _)| key.starts_with(it.prefix.as_bytes()));
+            let is_kept = !is_deleted && !mutant!("machine.compactor_key_lost");
 
             // The lease rule has decided a key that has a lease in either state.
             if is_kept && !self.store.is_leased(&key) && !next.is_leased(&key) {
@@ -290,18 +274,38 @@ impl Machine {
         Ok(())
     }
 
-    /// Returns their keys, which stay in the state that is being replaced.
-    fn revoke_stand_ins(&mut self, spared_tenants: &BTreeSet<i64>) -> BTreeSet<Bytes> {
-        let mut keys = BTreeSet::new();
+    /// Returns the keys that have lost their stand-ins. They stay in the state that is being replaced.
+    fn revoke_stand_ins(
+        &mut self,
+        fates: &[(Tenant, Fate)],
+        untouched: &Untouched,
+    ) -> BTreeSet<Bytes> {
+        let spared_tenants = fates.iter().filter(|(_, fate)| *fate == Fate::Untouched);
+        let spared_tenants = BTreeSet::from_iter(spared_tenants.map(|(tenant, _)| tenant.id));
+        let spares_prefixes = self.restore_rules().tenants == Tenants::SharedOnly;
+
+        let mut unheld = BTreeSet::new();
         let mut leases = self.leases.lock();
         for id in leases.lessor.list() {
             let is_spared =
                 leases.owners.owner_of(id).is_some_and(|it| spared_tenants.contains(&it));
-            if leases.owners.is_stand_in(id) && !is_spared {
-                keys.extend(leases.revoke(&mut self.batch, id).expect("it was listed"));
+            if is_spared || !leases.owners.is_stand_in(id) {
+                continue;
             }
+
+            let keys = leases.lessor.keys(id).expect("it was listed");
+            let (spared, others): (Vec<_>, Vec<_>) =
+                keys.into_iter().partition(|key| spares_prefixes && untouched.contains(key));
+            if spared.is_empty() {
+                leases.revoke(&mut self.batch, id).expect("it was listed");
+            } else {
+                for key in &others {
+                    leases.lessor.attach(key, id, LeaseId(0)).expect("no lease has to exist");
+                }
+            }
+            unheld.extend(others);
         }
-        keys
+        unheld
     }
 
     /// Grants a new lease for the locks, or else the other keys, of one that has ended.
@@ -314,12 +318,13 @@ impl Machine {
     ) -> Option<LeaseId> {
         let ttl = incoming.leases.time_to_live(old, now, false)?.granted_seconds;
         let owner = incoming.owner_of(old);
+        let rule = self.restore_rules().lost_locks;
         let mut leases = self.leases.lock();
-        if is_lock && self.has_client_safe_switch() {
+        if is_lock && rule == LostLocks::KeepTheirIds {
             return Some(leases.grant_for_lost_locks(&mut self.batch, (old, owner), ttl, now));
         }
 
-        let new = if is_lock && !self.has_safe_switch() {
+        let new = if is_lock && rule == LostLocks::Unmarked {
             LeaseId(old.0 ^ (salt >> 1).cast_signed())
         } else {
             replacement_id(owner, is_lock, salt, number)
@@ -344,7 +349,7 @@ impl Machine {
 
         let mut auth = incoming.auth;
         let ended = auth.succeed(&mut self.batch, &self.auth);
-        if self.has_safe_defaults() && self.auth.was_disabled() {
+        if self.restore_rules().remembers_auth_disable && self.auth.was_disabled() {
             // Authentication stays off because of `auth disable`, whatever the source has.
             auth.keep_was_disabled(&mut self.batch, true);
         }

@@ -2,7 +2,7 @@
 
 use drystone_admin::restore::Target;
 use drystone_admin::source::Source;
-use drystone_admin::survey::healthiest;
+use drystone_admin::survey::{healthiest, label, surveyor};
 use drystone_api::adminpb::{self as pb, admin_client::AdminClient};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
@@ -77,18 +77,28 @@ impl Admin {
             .map_err(explain)
     }
 
-    /// [`Self::describe`] with all that a plan needs, also about the kept or staged state `kept_revision` and one of
-    /// its users. 0 stands for no such state.
+    /// [`Self::describe`] with all that a plan needs, also about the kept or staged state `kept_revision` (0 for none)
+    /// and the `prefixes` of a source's tenants.
     pub(super) async fn describe_for_plan(
         &self,
         kept_revision: i64,
-        user: &str,
+        prefixes: &[String],
     ) -> Result<pb::RestoresDescription, String> {
-        let user = user.to_owned();
-        let request = pb::DescribeRestoresRequest { kept_revision, user, wants_outline: true };
-        persistently(|| call!(self.client, describe_restores, request.clone()))
+        let prefixes = prefixes.to_vec();
+        let request = pb::DescribeRestoresRequest { kept_revision, prefixes, wants_outline: true };
+        let cluster = persistently(|| call!(self.client, describe_restores, request.clone()))
             .await
-            .map_err(explain)
+            .map_err(explain)?;
+        if cluster.outline.is_some() {
+            return Ok(cluster);
+        }
+
+        let survey = self.survey().await?;
+        Err(format!(
+            "this requires a higher feature level, and {} runs an older release. Upgrade all \
+             members, or remove the old ones with `drystone ctl member remove`",
+            surveyor(&survey).map_or_else(|| "the endpoint".to_owned(), label)
+        ))
     }
 
     /// How many keys of `source` have a lease that is still active, and that no longer has them.

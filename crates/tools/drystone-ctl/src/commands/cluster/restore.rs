@@ -1,16 +1,19 @@
 //! `cluster restore`.
 
 use super::Task;
+use super::objections::{Caller, exposure};
 use super::plan::Plan;
-use super::states::conclude;
+use super::states::{conclude, require_same_plan};
 use crate::commands::{exact_args, inspect};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
-use drystone_admin::restore::{Restore, Target as _, plan, switch};
-use drystone_admin::revisions::revision_after_loss;
+use drystone_admin::restore::{Restore, Target as _, is_unused, plan, switch};
+use drystone_admin::revisions::{revision_after_loss, staging_revision};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::{ClusterSurvey, RestoresDescription, Switch};
 use drystone_inspect::{Backup, Point, Progress, format_time, now_ms, snapshot_records};
+use drystone_machine::tenancy::Tenancy as _;
+use drystone_types::text::shell_word;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -31,25 +34,57 @@ enum Location {
 }
 
 impl Location {
-    /// A database has whole sectors, and a snapshot adds its SHA-256.
-    fn objection(&self) -> Option<String> {
-        let Self::Snapshot(path) = self else { return None };
-        path.metadata().ok()?.len().is_multiple_of(512).then(|| {
-            "the file has no checksum, so corruption would go unnoticed. Use a file from `snapshot save`".to_owned()
-        })
+    /// Why restoring `source` from here needs `--force`.
+    fn objection(&self, source: &Source) -> Option<String> {
+        // A database has whole sectors, and a snapshot adds its SHA-256.
+        let lacks_checksum =
+            |path: &PathBuf| path.metadata().is_ok_and(|it| it.len().is_multiple_of(512));
+        let objection = match self {
+            _ if source.description.keys == 0 => {
+                "the source has no keys. Check that you chose the right snapshot or backup"
+            }
+            Self::Snapshot(path) if lacks_checksum(path) => {
+                "the file has no checksum, so corruption would go unnoticed. Use a file from \
+                 `snapshot save`"
+            }
+            _ => return None,
+        };
+        Some(objection.to_owned())
+    }
+
+    /// The flags that make `tenant export` read `source` from here.
+    fn export_flags(&self, source: &Source) -> String {
+        let backup = match self {
+            Self::Snapshot(path) => {
+                return format!("--snapshot {}", shell_word(path.as_os_str().as_encoded_bytes()));
+            }
+            Self::Backup(backup, _) => backup,
+        };
+
+        let flags = [("backup", &backup.url)]
+            .into_iter()
+            .chain(backup.key_files.iter().map(|it| ("backup-key-file", it)))
+            .chain(backup.cluster.iter().map(|it| ("backup-cluster", it)))
+            .chain(backup.timeline.iter().map(|it| ("backup-timeline", it)));
+        let flags =
+            Vec::from_iter(flags.map(|(name, value)| format!("--{name} {}", shell_word(value))));
+        format!("--snapshot backup:{} {}", source.description.revision, flags.join(" "))
     }
 }
 
 pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let location = locate(context)?;
-    let keeps_users = context.flags.bool("keep-users");
     let mut task = Task::new(context)?;
+    let keeps_users = task.keeps_users()?;
     let admin = task.connect_for_change().await?;
 
     // Reading a backup can take minutes, so the cluster is described again afterwards.
     let cluster = task.wait(admin.describe()).await?;
     let source = task.wait(open(&location, &cluster, admin.progress.clone())).await?;
-    let cluster = task.wait(admin.describe_for_plan(0, "")).await?;
+    let prefixes = Vec::from_iter(source.auth.tenants().map(|it| it.prefix.clone()));
+    let state = &cluster.restores.unwrap_or_default();
+    let resumed = Restore { source: &source, state }.resumed().map_or(0, |it| it.first_revision);
+    let cluster = task.wait(admin.describe_for_plan(resumed, &prefixes)).await?;
     let restore = Restore { source: &source, state: &cluster.restores.clone().unwrap_or_default() };
     let unreported = restore.already_switched();
     if let Some(done) = unreported.filter(|done| cluster.revision == done.revision) {
@@ -76,14 +111,17 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         cluster: &cluster,
         survey: &survey,
         effects: &effects,
-        credentials: &admin.client.config().credentials,
-        keeps_users,
-        includes_owned: task.includes_owned(&survey)?,
+        export_flags: location.export_flags(&source),
+        includes_owned: task.context.flags.bool("include-owned"),
         released_keys: task.wait(admin.count_released_keys(&source)).await?,
     };
     let mut lines = plan.lines();
-    task.require_force(&mut lines, plan.objection())?;
-    task.require_force(&mut lines, location.objection())?;
+    let caller = Caller::new(&admin.client.config().credentials, &cluster);
+    let lockout = caller.lockout(&effects, "the source");
+    let is_acknowledged = lockout.is_some();
+    for objection in [location.objection(&source), exposure(&effects, "the source"), lockout] {
+        task.require_force(&mut lines, objection)?;
+    }
     if !task.approve(&lines).await? {
         return Ok(Exit::SUCCESS);
     }
@@ -100,13 +138,16 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     };
     let staged = async {
         let new_id = rand::random_range(2..u64::MAX);
-        let id = restore.stage(&admin, new_id, chunk_bytes, min_revision).await?;
+        let ahead = staging_revision(cluster.revision, now_ms()).max(min_revision);
+        let id = restore.stage(&admin, new_id, chunk_bytes, ahead).await?;
 
         // Staging takes minutes, in which disks fill and tenants change.
         let state = admin.describe().await?.restores.unwrap_or_default();
         if let Some(staged) = state.staged.filter(|it| it.id == id) {
-            let cluster = admin.describe_for_plan(staged.first_revision, "").await?;
-            check(&source, &cluster, &admin.survey().await?, keeps_users)?;
+            let cluster = admin.describe_for_plan(staged.first_revision, &[]).await?;
+            let survey = admin.survey().await?;
+            let (now, _) = check(&source, &cluster, &survey, Some(effects.keeps_users))?;
+            require_same_plan(&effects, &now)?;
         }
         Ok::<_, String>(id)
     };
@@ -121,10 +162,11 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let request = Switch {
         kept_revision: 0,
         min_revision,
-        keeps_users,
+        keeps_users: effects.keeps_users,
+        restores_users: !effects.keeps_users,
         time_ms: now_ms(),
         includes_owned: plan.includes_owned,
-        is_acknowledged: plan.lockout().is_some(),
+        is_acknowledged,
     };
     let switched = task.wait(switch(&admin, id, request)).await;
     let advice = if request.is_acknowledged {
@@ -144,14 +186,14 @@ fn check(
     source: &Source,
     cluster: &RestoresDescription,
     survey: &ClusterSurvey,
-    keeps_users: bool,
+    keeps_users: Option<bool>,
 ) -> Result<(plan::Plan, usize), String> {
     let refuse = |reason: String| format!("cannot restore: {reason}");
-    let effects = plan::plan(cluster, &source.as_earlier(), keeps_users)
+    let restore = Restore { source, state: &cluster.restores.clone().unwrap_or_default() };
+    let effects = plan::plan(cluster, &restore.as_earlier(cluster), keeps_users)
         .map_err(|it| refuse(it.to_string()))?;
 
-    let restore = Restore { source, state: &cluster.restores.clone().unwrap_or_default() };
-    let chunk_bytes = restore.check(survey, &effects).map_err(refuse)?;
+    let chunk_bytes = restore.check(survey, effects.cost).map_err(refuse)?;
     Ok((effects, chunk_bytes))
 }
 
@@ -224,10 +266,8 @@ async fn open(
             // An archive can have several clusters. This one is meant, unless it has never had a key, as after a total loss.
             let mut flags = Vec::from_iter(point.clone());
             if backup.cluster.is_none() {
-                let has_had_keys = cluster.keys > 0
-                    || cluster.revision > 1
-                        && cluster.restores.as_ref().is_none_or(|it| it.staged.is_none());
-                let flag = if has_had_keys { "prefer-cluster" } else { "avoid-cluster" };
+                let is_new = is_unused(cluster.revision);
+                let flag = if is_new { "avoid-cluster" } else { "prefer-cluster" };
                 flags.push(format!("--{flag}={:x}", cluster.cluster_id));
             }
             backup.records(&flags, &progress).await?

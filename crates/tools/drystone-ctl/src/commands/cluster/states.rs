@@ -2,17 +2,19 @@
 
 use super::Task;
 use super::admin::Admin;
-use super::lockout::Caller;
-use super::tenants;
+use super::objections::{Caller, exposure};
+use super::{access, tenants};
 use crate::commands::exact_args;
 use crate::commands::inspect::keys;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use drystone_admin::restore::plan::{Earlier, Plan, plan};
+use drystone_admin::restore::tenants::Fate;
 use drystone_admin::restore::{
-    Target as _, check_rollback, has_safe_switch, prepare_rollback, step, switch,
+    Target as _, bytes_to_copy, check_rollback, check_way_back, prepare_rollback, step, switch,
     unfinished_rollback,
 };
+use drystone_admin::revisions::staging_revision;
 use drystone_admin::survey::{label, problem};
 use drystone_api::adminpb::restore_step::Action;
 use drystone_api::adminpb::{
@@ -26,17 +28,32 @@ use serde_json::json;
 const LONG_PAUSE_BYTES: u64 = 128 << 20;
 
 const EFFECT_ON_CLIENTS: &str = "Watches and pending lock requests will fail with a compaction error. Active leases keep \
-     their keys, so locks keep their holders.\n\
-     The current state is kept, so you can roll back to it.";
+     their keys, so locks keep their holders.";
 
-/// The end of the plan of a restore or a rollback.
-pub(super) fn effects_on_clients(effects: &Plan, survey: &ClusterSurvey) -> Vec<String> {
+/// The end of the plan of a restore or a rollback, which writes `written_bytes` before its switch.
+pub(super) fn effects(plan: &Plan, survey: &ClusterSurvey, written_bytes: u64) -> Vec<String> {
     let mut lines = vec![EFFECT_ON_CLIENTS.to_owned()];
-    if effects.copied_bytes > LONG_PAUSE_BYTES {
+    if plan.lease_objects > 0 {
         lines.push(format!(
-            "Warning: clients will wait while the members copy up to {}, mostly leased keys and \
-             tenants that keep their keys. Clients with short leases may give them up.",
-            format_bytes(effects.copied_bytes)
+            "Kubernetes Lease objects that stay as they are: {}.",
+            plan.lease_objects
+        ));
+    }
+    lines.push(match check_way_back(survey, plan, written_bytes) {
+        Ok(()) => "The current state is kept, so you can roll back to it.".to_owned(),
+        Err(reason) => format!(
+            "Warning: the current state is kept, but a rollback may be refused until there is more \
+             space: {reason}."
+        ),
+    });
+
+    let copied_bytes = plan.cost.copied_bytes;
+    if copied_bytes > LONG_PAUSE_BYTES {
+        lines.push(format!(
+            "Warning: clients will wait for about {} seconds while the members copy up to {}. \
+             Clients with short leases may give them up.",
+            2 * copied_bytes / LONG_PAUSE_BYTES,
+            format_bytes(copied_bytes)
         ));
     }
 
@@ -48,6 +65,25 @@ pub(super) fn effects_on_clients(effects: &Plan, survey: &ClusterSurvey) -> Vec<
         )
     }));
     lines
+}
+
+/// Copying the keys takes minutes. A password that is revoked meanwhile must not return unannounced, and neither must
+/// clients wait for long.
+pub(super) fn require_same_plan(approved: &Plan, now: &Plan) -> Result<(), String> {
+    let changes = |plan: &Plan| (access::restored(plan), tenants::lines(plan));
+    if !approved.keeps_users && changes(approved) != changes(now) {
+        return Err("the users, roles or tenants have changed since the plan was shown".to_owned());
+    }
+
+    let is_long = |plan: &Plan| plan.cost.copied_bytes > LONG_PAUSE_BYTES;
+    if is_long(now) && !is_long(approved) {
+        return Err(format!(
+            "the cluster has changed since the plan was shown, and clients would now wait while \
+             the members copy up to {}",
+            format_bytes(now.cost.copied_bytes)
+        ));
+    }
+    Ok(())
 }
 
 pub(super) fn describe_kept(kept: &Kept) -> String {
@@ -113,13 +149,19 @@ pub(super) async fn conclude(
         text += &format!(" Left out {count} that active leases no longer had{hint}.");
     }
     if !since.is_some_and(|state| was_dropped(state, &kept.to_string())) {
+        // Without the flag, only the accounts of an empty cluster are replaced, and nobody needs those back.
+        let flag = match (done.restored_users, task.context.flags.bool("restore-users")) {
+            (true, true) => " --restore-users",
+            (true, false) => " --keep-users",
+            (false, _) => "",
+        };
         text += &format!(
-            "\nTo undo this, run `drystone ctl cluster rollback {kept}`.\n\
+            "\nTo undo this, run `drystone ctl cluster rollback {kept}{flag}`.\n\
              To free the disk space used by the previous state, run `drystone ctl cluster drop \
              {kept}`."
         );
     }
-    let exit = task.finish(&text, &json!({"revision": revision, "keys": done.keys, "leased_keys": leased_keys, "omitted_keys": done.omitted_keys, "previous_state": kept}))?;
+    let exit = task.finish(&text, &json!({"revision": revision, "keys": done.keys, "leased_keys": leased_keys, "omitted_keys": done.omitted_keys, "previous_state": kept, "restored_users": done.restored_users}))?;
 
     // If this fails, the next run finds out whether keys have been written since.
     if !task.context.flags.bool("dry-run") && !done.is_acknowledged {
@@ -131,8 +173,9 @@ pub(super) async fn conclude(
 pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let usage = "expected at most one argument: a state number from `cluster status`";
     let given = (!context.args().is_empty()).then(|| exact_args(context, usage)).transpose()?;
-    let keeps_users = context.flags.bool("keep-users");
     let mut task = Task::new(context)?;
+    let keeps_users = task.keeps_users()?;
+    let includes_owned = task.context.flags.bool("include-owned");
     let admin = task.connect_for_change().await?;
     let cluster = task.wait(admin.describe()).await?;
     let state = cluster.restores.clone().unwrap_or_default();
@@ -142,7 +185,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let is_repeated = last.source.is_none()
         && given.as_ref().is_none_or(|[name]| *name == last.rolled_back_to.to_string());
     if state.last.is_some() && is_repeated {
-        if last.omitted_keys > 0 && task.context.flags.bool("include-owned") {
+        if last.omitted_keys > 0 && includes_owned {
             return Err(format!(
                 "nothing was changed: this rollback has already been done without --include-owned, \
                  and its state is gone. The {} that it left out must be written again by their \
@@ -150,6 +193,14 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
                 keys(last.omitted_keys)
             )
             .into());
+        }
+        if keeps_users == Some(false) && !last.restored_users {
+            return Err(
+                "nothing was changed: this rollback has already been done, and its state is \
+                        gone. To get the earlier users back, restore a backup with --restore-users"
+                    .to_owned()
+                    .into(),
+            );
         }
         if cluster.revision > last.revision {
             task.context.err(
@@ -170,58 +221,39 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let [name] = given.unwrap_or_else(|| [last.kept_revision.to_string()]);
     let kept = find_kept(&state, &name)?;
     let survey = task.wait(admin.survey()).await?;
-    let includes_owned = task.includes_owned(&survey)?;
-    let caller = Caller::new(&admin.client.config().credentials, &cluster);
-    let described = task.wait(admin.describe_for_plan(kept.revision, caller.name)).await?;
-    let effects = check(kept, &described, &survey, keeps_users)?;
+    let described = task.wait(admin.describe_for_plan(kept.revision, &[])).await?;
+    let approved = check(kept, &described, &survey, keeps_users)?;
 
-    let users = if keeps_users {
-        "are not changed"
-    } else {
-        "are rolled back too. To keep the current ones, pass --keep-users"
-    };
-    let mut plan = vec![
-        format!("Roll the cluster back to state {}.", describe_kept(kept)),
-        format!("Users, passwords, roles and tenants {users}."),
-    ];
-    plan.extend(effects_on_clients(&effects, &survey));
-    if has_safe_switch(&survey) {
-        let earlier = Earlier::standby(&described, kept).tenants;
-        plan.extend(tenants::lines(&effects.tenants, &earlier, keeps_users));
-        if !includes_owned && described.outline.is_none_or(|it| it.has_leases) {
-            plan.push(
-                "Keys that active leases had in that state, but no longer have, will be lost for \
-                 good unless you pass --include-owned now."
-                    .to_owned(),
-            );
-        }
-    } else {
-        plan.push("Restart clients that cache keys afterward: until all members are upgraded, a rollback lowers modification revisions.".to_owned());
-    }
-    let lockout = caller
-        .objection("the previous state", kept.is_auth_enabled, described.kept_user)
-        .filter(|_| !keeps_users);
+    let has_leases = described.outline.as_ref().is_some_and(|it| it.has_leases);
+    let mut plan = describe_rollback(kept, &approved, &survey, has_leases && !includes_owned);
+    let caller = Caller::new(&admin.client.config().credentials, &cluster);
+    let lockout = caller.lockout(&approved, "the previous state");
     let is_acknowledged = lockout.is_some();
-    task.require_force(&mut plan, lockout)?;
+    for objection in [exposure(&approved, "the previous state"), lockout] {
+        task.require_force(&mut plan, objection)?;
+    }
     if !task.approve(&plan).await? {
         return Ok(Exit::SUCCESS);
     }
 
     let resumed = unfinished_rollback(&state).filter(|it| it.kept_revision == kept.revision);
     let id = resumed.map_or_else(|| rand::random_range(2..u64::MAX), |it| it.id);
-    task.wait(prepare_rollback(&admin, id, kept.revision, u32::MAX)).await?;
+    let ahead = staging_revision(described.revision, now_ms());
+    task.wait(prepare_rollback(&admin, id, kept.revision, u32::MAX, ahead)).await?;
 
     // Copying takes minutes, in which disks fill and tenants change.
-    let described = task.wait(admin.describe_for_plan(kept.revision, "")).await?;
+    let described = task.wait(admin.describe_for_plan(kept.revision, &[])).await?;
     let survey = task.wait(admin.survey()).await?;
-    check(kept, &described, &survey, keeps_users).map_err(|reason| {
-        format!("{reason}. To free the copy so far, run `drystone ctl cluster drop staged`")
+    let now = check(kept, &described, &survey, Some(approved.keeps_users));
+    now.and_then(|now| require_same_plan(&approved, &now)).map_err(|reason| {
+        format!("{reason}. Run the command again to continue, or free the copy with `drystone ctl cluster drop staged`")
     })?;
 
     let request = Switch {
         kept_revision: kept.revision,
         min_revision: 0,
-        keeps_users,
+        keeps_users: approved.keeps_users,
+        restores_users: !approved.keeps_users,
         time_ms: now_ms(),
         includes_owned,
         is_acknowledged,
@@ -230,15 +262,42 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     conclude(&mut task, &admin, "Rolled back", &done, None).await
 }
 
+fn describe_rollback(
+    kept: &Kept,
+    plan: &Plan,
+    survey: &ClusterSurvey,
+    loses_released_keys: bool,
+) -> Vec<String> {
+    let mut lines = vec![format!("Roll the cluster back to state {}.", describe_kept(kept))];
+    lines.extend(access::lines(plan, |_| true));
+    lines.extend(tenants::lines(plan));
+
+    let left_out = plan.tenants.iter().filter(|it| matches!(it.1, Fate::LeftOut { .. }));
+    lines.extend(access::list(
+        "Warning: the rollback uses up that state, and with it the keys of these tenants",
+        left_out.map(|(tenant, _)| &tenant.name),
+    ));
+    if loses_released_keys {
+        lines.push(
+            "Keys that active leases had in that state, but no longer have, will be lost for good \
+             unless you pass --include-owned now."
+                .to_owned(),
+        );
+    }
+
+    lines.extend(effects(plan, survey, bytes_to_copy(survey, kept)));
+    lines
+}
+
 fn check(
     kept: &Kept,
     cluster: &RestoresDescription,
     survey: &ClusterSurvey,
-    keeps_users: bool,
+    keeps_users: Option<bool>,
 ) -> Result<Plan, String> {
     plan(cluster, &Earlier::standby(cluster, kept), keeps_users)
         .map_err(|refusal| refusal.to_string())
-        .and_then(|plan| check_rollback(survey, kept, &plan).map(|()| plan))
+        .and_then(|plan| check_rollback(survey, kept, plan.cost).map(|()| plan))
         .map_err(|reason| format!("cannot roll back: {reason}"))
 }
 

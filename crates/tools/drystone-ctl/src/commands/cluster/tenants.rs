@@ -1,60 +1,88 @@
 //! What the plan of a restore or a rollback says about tenants.
 
-use drystone_admin::restore::tenants::{Fate, parse};
-use drystone_api::adminpb::RestoresDescription;
-use drystone_machine::tenancy::Tenant;
-use std::collections::{BTreeMap, BTreeSet};
+use super::access::list;
+use drystone_admin::restore::plan::Plan;
+use drystone_admin::restore::tenants::Fate;
+use drystone_admin::source::Source;
+use drystone_machine::Auth;
+use drystone_machine::tenancy::{Tenancy as _, Tenant};
+use drystone_types::text::shell_word;
+use std::collections::BTreeMap;
 
-/// Names each tenant that does not simply get its keys from `source`.
-pub(super) fn lines(fates: &[(Tenant, Fate)], source: &[Tenant], keeps_users: bool) -> Vec<String> {
+/// Names each tenant that does not simply get its keys from the source.
+pub(super) fn lines(plan: &Plan) -> Vec<String> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
-    let prefixes = BTreeSet::from_iter(fates.iter().map(|(it, _)| &it.prefix));
-    for gone in source.iter().filter(|it| keeps_users && !prefixes.contains(&it.prefix)) {
-        let effect =
-            "come back only without --keep-users, which restores their keys but not the tenants";
-        groups.entry(effect).or_default().push(gone.name.clone());
-    }
-
-    for (tenant, fate) in fates {
-        let effect = match fate {
-            Fate::Missing if keeps_users => {
-                "will lose their keys, because they did not exist in that state"
-            }
-            Fate::Missing => "will be deleted",
+    for (tenant, fate) in &plan.tenants {
+        let title = match fate {
+            Fate::KeepsPlace | Fate::Restored => continue,
             Fate::Untouched => {
-                "keep their current keys, because they were elsewhere or incomplete in that state, or are being moved here"
+                "Tenants that keep their current keys, because this cluster does not serve a \
+                 complete copy in both states"
             }
+            Fate::LeftOut { .. } => {
+                "Tenants whose keys are not restored, because this cluster no longer has them"
+            }
+            Fate::Missing => "Tenants that will be deleted",
             Fate::Returns if tenant.confirms_leases() && tenant.transfer.is_some() => {
-                "will be restored and served here, and so must not have been resumed on another cluster"
+                "Tenants that will be restored and served here, and so must not have been resumed \
+                 on another cluster"
             }
-            Fate::Returns if tenant.confirms_leases() => "will be restored",
-            Fate::Restored => continue,
-            Fate::KeepsPlace if tenant.confirms_leases() => continue,
-            Fate::Returns | Fate::KeepsPlace | Fate::Departed(_) => {
-                "will be restored only as inactive copies, because another cluster may serve them"
+            Fate::Returns if tenant.confirms_leases() => "Tenants that will be restored",
+            Fate::Returns | Fate::Departed(_) => {
+                "Tenants that will be restored only as inactive copies, because another cluster \
+                 may serve them"
             }
         };
-        groups.entry(effect).or_default().push(tenant.name.clone());
+        groups.entry(title).or_default().push(match (fate, tenant.status()) {
+            (Fate::Returns, status) if status != "active" => format!("{} ({status})", tenant.name),
+            _ => tenant.name.clone(),
+        });
     }
+    groups.into_iter().filter_map(|(title, names)| list(title, names)).collect()
+}
 
-    let line = |(effect, mut names): (&str, Vec<String>)| {
-        names.sort();
-        format!("Tenants that {effect}: {}.", names.join(", "))
+/// The commands that bring back each purged tenant. `flags` make `tenant export` read the source.
+pub(super) fn how_to_bring_back(plan: &Plan, source: &Source, flags: &str) -> Vec<String> {
+    let is_purged = |(tenant, fate): &&(Tenant, Fate)| {
+        *fate == Fate::LeftOut { has_left: false } && tenant.state.import().is_none()
     };
-    groups.into_iter().map(line).collect()
+
+    let mut lines = Vec::new();
+    for (Tenant { name, prefix, .. }, _) in plan.tenants.iter().filter(is_purged) {
+        let quota = source.quotas.iter().find(|it| it.prefix == *prefix);
+        let quota = quota.map_or_else(|| "SIZE".to_owned(), |it| it.bytes.to_string());
+
+        // Whoever has the name or the prefix now must not get these keys.
+        let (new_name, place) = if is_free(&plan.present, name, prefix) {
+            (name.clone(), format!(" --prefix {}", shell_word(prefix)))
+        } else {
+            let mut names = (1_u32..).map(|number| format!("{name}-restored-{number}"));
+            let free = names.find(|it| plan.present.user(it).is_none());
+            (free.expect("there are more names than users"), String::new())
+        };
+        lines.extend([
+            format!("To bring back tenant {name}, run:"),
+            format!("  drystone ctl tenant export {name} {new_name}.db {flags}"),
+            format!("  drystone ctl tenant add {new_name} --quota {quota}{place}"),
+            format!("  drystone ctl tenant import {new_name} {new_name}.db"),
+        ]);
+    }
+    lines
+}
+
+fn is_free(auth: &Auth, name: &str, prefix: &str) -> bool {
+    let overlaps = |other: &str| other.starts_with(prefix) || prefix.starts_with(other);
+    auth.user(name).is_none()
+        && auth.role(name).is_none()
+        && !auth.tenants().any(|it| overlaps(&it.prefix))
 }
 
 /// For a source from before a recovery or a total loss. The cluster has missed the moves since then, and only the other
 /// cluster knows how they ended.
-pub(super) fn missed_moves(
-    cluster: &RestoresDescription,
-    source: &[Tenant],
-    keeps_users: bool,
-) -> Vec<String> {
-    let present = parse(&cluster.tenant_records);
-    let present = BTreeMap::from_iter(present.iter().map(|it| (it.id, it)));
+pub(super) fn missed_moves(present: &Auth, source: &Auth, keeps_users: bool) -> Vec<String> {
+    let present = BTreeMap::from_iter(present.tenants().map(|it| (it.id, it)));
     let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for old in source {
+    for old in source.tenants() {
         let now = present.get(&old.id);
         let is_newer = now.is_some_and(|now| old.version > now.version);
         let advice = match (now.map(|now| now.is_elsewhere()), old.is_elsewhere()) {
@@ -67,8 +95,9 @@ pub(super) fn missed_moves(
                  one, the copy here is stale: run `drystone ctl tenant remove` here"
             }
             (Some(true), false) if is_newer => {
-                "had moved back here in the source. If no other cluster serves one, the restored \
-                 copy is the newest: run `drystone ctl tenant resume --force` here, and not on \
+                "had moved back here in the source. If no other cluster serves one, the source \
+                 has the newest copy: remove and purge the tenant here, restore with \
+                 --restore-users, and run `drystone ctl tenant resume --force` here, and not on \
                  the other cluster"
             }
             _ => continue,
@@ -87,6 +116,17 @@ mod tests {
     use super::*;
     use drystone_machine::tenancy::{Phase, Transfer};
 
+    /// A record gets the revision of its `Auth` as its version.
+    fn auth(tenant: Option<Tenant>) -> Auth {
+        let mut auth = Auth::default();
+        if let Some(tenant) = tenant {
+            for _ in 0..tenant.version {
+                auth.set_tenant(&mut drystone_auth::backend::Batch::new(), tenant.clone());
+            }
+        }
+        auth
+    }
+
     #[test]
     fn a_move_is_reported_as_missed_only_if_the_source_has_the_newer_record() {
         let tenant = |version, phase| {
@@ -103,10 +143,7 @@ mod tests {
             (Some(tenant(3, moved)), tenant(2, here), None),
             (Some(tenant(1, here)), tenant(2, here), None),
         ] {
-            let records = now.iter().map(|it| serde_json::to_vec(it).unwrap().into());
-            let cluster =
-                RestoresDescription { tenant_records: records.collect(), ..Default::default() };
-            let lines = missed_moves(&cluster, &[old], false);
+            let lines = missed_moves(&auth(now.clone()), &auth(Some(old)), false);
             assert_eq!(lines.len(), usize::from(expected.is_some()), "{now:?}: {lines:?}");
             assert!(
                 lines.iter().zip(expected).all(|(line, part)| line.contains(part)),
