@@ -251,6 +251,11 @@ pub const MUTANTS: &[Mutant] = &[
          member knows (etcd #14571).",
     ),
     mutant(
+        "machine.lease_object_restored",
+        "restores",
+        "A switch overwrites the Lease object of a running Kubernetes election.",
+    ),
+    mutant(
         "machine.lease_of_another_tenant",
         "tenants",
         "A tenant can use and revoke the lease of another one.",

@@ -12,6 +12,7 @@ mod restore;
 mod revocation;
 mod running_clients;
 mod setup;
+mod switch;
 
 use crate::DRYSTONE;
 use drystone_process::{Process, Signal, awaited};

@@ -226,7 +226,7 @@ impl Replay {
             Target::Revision(target) => {
                 // An entry that waits makes at most one revision, so most need no look at the store.
                 let most = self.revision().saturating_add(waiting.len() as i64);
-                if most < target {
+                if most < target.min(self.machine.reader().next_reserved()) {
                     return Ok(false);
                 }
                 self.write(waiting)?;

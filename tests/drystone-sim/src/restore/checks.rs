@@ -48,6 +48,8 @@ pub(super) fn watchers(stream: &WatchStream, switches: &[i64]) -> Result<(), Bro
             && eras.remove(&response.watch_id).is_some_and(|it| it < era(response.compact_revision))
         {
             drystone_probe::mark!("sim.watcher_canceled_by_switch");
+            let has_ended = !matches!(stream.end, StreamEnd::Drained);
+            ensure(has_ended, "a switch ends the streams of its watchers", response)?;
         }
     }
 

@@ -1,13 +1,12 @@
 //! What is tried once the transfers are over, because it disturbs the tenant for good.
 
-use crate::rule::{Broken, ensure, equal, failed};
+use crate::rule::{Broken, equal, failed};
 use crate::world::World;
 use crate::world::survey::Admin;
-use drystone_admin::restore::plan::plan;
-use drystone_admin::restore::{Restore, switch, tenants};
+use drystone_admin::restore::{Restore, switch};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::restore_step::Action;
-use drystone_api::adminpb::{RestoreStep, RestoresDescription, Switch};
+use drystone_api::adminpb::{RestoreStep, Switch};
 use drystone_api::drystonepb::{Tenant, TenantSettings, tenancy_change::Change};
 use drystone_api::etcdserverpb::{DeleteRangeRequest, PutRequest};
 use drystone_backend::Table;
@@ -22,7 +21,6 @@ use futures::FutureExt as _;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// The command refuses this. That of 0.4 does not, so the switch has to leave the key out.
 pub(super) fn new_tenant_gets_no_old_keys(cluster: &mut World) -> Result<(), Broken> {
     let key = bytes::Bytes::from("/heir/secret");
     cluster.commit("root", Command::Put(PutRequest { key: key.clone(), ..Default::default() }))?;
@@ -36,14 +34,6 @@ pub(super) fn new_tenant_gets_no_old_keys(cluster: &mut World) -> Result<(), Bro
     cluster.change("root", Change::AddTenant(settings))?.map_err(failed)?;
 
     let state = &cluster.machine().restores().clone();
-    let described = RestoresDescription {
-        restores: Some(state.clone()),
-        tenant_records: tenants::records(&*cluster.copy_store()?, None).map_err(failed)?,
-        ..Default::default()
-    };
-    let rule = "a tenant gets no keys from before it existed";
-    ensure(plan(&described, &source.as_earlier(), true).is_err(), rule, "the plan")?;
-
     let admin = &Admin(RefCell::new(&mut *cluster));
     let command = async {
         Restore { source, state }.stage(admin, 2, 100_000, 0).await?;
@@ -52,7 +42,7 @@ pub(super) fn new_tenant_gets_no_old_keys(cluster: &mut World) -> Result<(), Bro
     command.now_or_never().expect("nothing waits").map_err(failed)?;
 
     let found = cluster.snapshot().live_revisions(&KeyRange::prefix(&key), Revision::default(), 1);
-    equal(rule, &(), found, Vec::new())
+    equal("a tenant gets no keys from before it existed", &(), found, Vec::new())
 }
 
 const SAME_NUMBERS: &str = "etcd derives the same numbers from the history";

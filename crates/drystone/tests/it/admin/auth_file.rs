@@ -98,7 +98,7 @@ fn auth_disable_counts_without_root_and_across_restores() {
     site.start(1, "");
     site.wait_for_voters(1);
 
-    site.ok("ctl cluster restore -y open.db");
+    site.ok("ctl cluster restore -y open.db --restore-users");
     site.restart_with_file();
     site.wait_for_voters(1);
     assert!(site.ok("ctl auth status").contains("Status: false"));
