@@ -16,6 +16,11 @@ pub(super) struct Filter {
     needles: [Vec<Finder<'static>>; 3],
     /// The lines that say what is missing, which every search returns.
     omissions: [Finder<'static>; 2],
+    /// The operations that were asked for by name. Any of their keys may have the prefix.
+    named: Vec<Finder<'static>>,
+    /// Whether other operations count for the keys that they put, and for those that they delete.
+    wants_puts: bool,
+    wants_deletes: bool,
     /// With escapes.
     prefix: String,
     before: Option<(String, u64)>,
@@ -45,16 +50,15 @@ impl Filter {
             users.push(field("user", &request.user));
         }
 
+        let names = &request.operations;
+        let named = Vec::from_iter(names.iter().map(|name| field("operation", name.as_bytes())));
+
         // Kubernetes does all its writes in transactions.
-        let mut operations = Vec::new();
-        for name in &request.operations {
-            operations.push(field("operation", name.as_bytes()));
-            match name.as_str() {
-                "put" => operations.push(finder(br#","put":["#)),
-                "delete" => operations.push(finder(br#","deleted":["#)),
-                _ => {}
-            }
-        }
+        let wants_puts = names.iter().any(|name| name == "put");
+        let wants_deletes = names.iter().any(|name| name == "delete");
+        let mut operations = named.clone();
+        operations.extend(wants_puts.then(|| finder(br#","put":["#)));
+        operations.extend(wants_deletes.then(|| finder(br#","deleted":["#)));
 
         let mut prefixes = Vec::new();
         if !request.prefix.is_empty() {
@@ -67,6 +71,9 @@ impl Filter {
             from: format_time(request.from_ms),
             to: format_time(if request.to_ms == 0 { u64::MAX } else { request.to_ms }),
             needles: [users, operations, prefixes],
+            named,
+            wants_puts,
+            wants_deletes,
             omissions: [field("operation", b"gap"), field("operation", b"start")],
             prefix: escape(&request.prefix),
             before: (request.before_index > 0)
@@ -89,7 +96,11 @@ impl Filter {
 
     fn has_key(&self, line: &[u8]) -> bool {
         let Keys { put, deleted } = serde_json::from_slice(line).unwrap_or_default();
-        put.iter().chain(&deleted).any(|key| key.starts_with(&self.prefix))
+        let has_prefix = |keys: &[String]| keys.iter().any(|key| key.starts_with(&self.prefix));
+        let is_named = self.named.is_empty() || self.named.iter().any(|it| it.find(line).is_some());
+
+        (is_named || self.wants_puts) && has_prefix(&put)
+            || (is_named || self.wants_deletes) && has_prefix(&deleted)
     }
 
     fn was_returned(&self, line: &[u8]) -> bool {

@@ -2,6 +2,7 @@
 
 use super::Site;
 use drystone_api::activitypb::AuditRequest;
+use drystone_api::etcdserverpb::{self as pb, InternalRaftRequest, request_op::Request};
 use drystone_audit::{AuditLog, Rotation};
 use serde_json::Value;
 
@@ -37,6 +38,31 @@ fn each_filter_matches_only_its_own_field() {
         (AuditRequest { from_ms: 2, to_ms: 3, ..all() }, &[2, 3]),
         (AuditRequest { prefix: "/a/".into(), newest: 2, ..all() }, &[5, 4]),
     ] {
+        assert_eq!(indexes(&audit, &request), expected, "{request:?}");
+    }
+}
+
+#[test]
+fn an_operation_and_a_prefix_must_match_the_same_key_of_a_transaction() {
+    let mut site = Site::new();
+    site.put("/old/a");
+    let put = pb::PutRequest { key: "/new/a".into(), ..Default::default() };
+    let delete = pb::DeleteRangeRequest { key: "/old/a".into(), ..Default::default() };
+    let success = [Request::RequestPut(put), Request::RequestDeleteRange(delete)]
+        .map(|request| pb::RequestOp { request: Some(request) });
+    let txn = Some(pb::TxnRequest { success: success.into(), ..Default::default() });
+    site.propose(InternalRaftRequest { txn, ..Default::default() });
+    let audit = site.run(0);
+
+    for (operations, prefix, expected) in [
+        ("delete", "/new/", &[][..]),
+        ("delete", "/old/", &[2]),
+        ("put", "/old/", &[1]),
+        ("put", "/new/", &[2]),
+        ("txn,delete", "/new/", &[2]),
+    ] {
+        let operations = operations.split(',').map(str::to_owned).collect();
+        let request = AuditRequest { operations, prefix: prefix.into(), ..Default::default() };
         assert_eq!(indexes(&audit, &request), expected, "{request:?}");
     }
 }
