@@ -15,6 +15,10 @@ pub struct IdentifyResponse {
     /// The caller, if authentication is on and it lacks the role root.
     #[prost(string, tag = "4")]
     pub restricted_user: ::prost::alloc::string::String,
+    /// Changes whenever the caller's password is set, and is empty while authentication is off. Missing if the
+    /// caller has no user, and before version 0.6.
+    #[prost(string, optional, tag = "5")]
+    pub password_tag: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecentRequest {

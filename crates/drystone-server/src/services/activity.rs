@@ -5,6 +5,7 @@ use crate::member::times::Times;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::slots::{Eviction, Slots};
+use drystone_access::tokens::password_tag;
 use drystone_api::activitypb::{self as pb, activity_server::Activity};
 use drystone_api::errors::EtcdError;
 use drystone_audit::{AuditLog, OPERATIONS};
@@ -67,14 +68,18 @@ impl Activity for ActivityService {
         let tenant = authority.tenant().map_or(0, |it| Tenant::public_id(it.id).cast_unsigned());
         let history_id = self.cluster.membership().history().0;
 
-        let is_root = self.cluster.auth().decide(authority.who(), &[Need::Root]).is_ok();
+        let auth = self.cluster.auth();
+        let is_root = auth.decide(authority.who(), &[Need::Root]).is_ok();
         let restricted_user =
             authority.who().filter(|_| !is_root).map(|who| who.user.clone()).unwrap_or_default();
+        let user = authority.who().and_then(|who| auth.user(&who.user));
+        let tag = user.map(|user| password_tag(user.password_hash()).into_owned());
         Ok(Response::new(pb::IdentifyResponse {
             time_ms: Times::now_ms(),
             history_id,
             tenant,
             restricted_user,
+            password_tag: if auth.is_enabled() { tag } else { Some(String::new()) },
         }))
     }
 
