@@ -10,6 +10,7 @@ use drystone_inspect::Member;
 use maud::{Html, html};
 
 const BASIC: &str = "Only basic checks are possible. The others need the monitor privilege";
+const ASK_OPERATOR: &str = "Contact the cluster's operator if this persists";
 
 /// The members that a basic survey misses, although nothing shows that they are down.
 fn unseen(health: &Health) -> Vec<u64> {
@@ -35,12 +36,14 @@ pub(crate) fn of(health: &Health) -> Vec<Finding> {
     });
 
     let notice = |finding| Finding { severity: Severity::Notice, ..finding };
+    let is_tenant = health.permissions.is_tenant;
     for member in &health.members {
         let listed = health.survey.members.iter().find(|it| it.id == member.id);
         match &member.reached {
             // A basic survey has no sizes.
             Ok(reached)
                 if is_basic(&health.survey)
+                    && !is_tenant
                     && found
                         .iter()
                         .all(|it| !matches!(it.check, Check::QuotaLow | Check::Alarm)) =>
@@ -60,6 +63,15 @@ pub(crate) fn of(health: &Health) -> Vec<Finding> {
             _ => {}
         }
     }
+
+    if !health.is_for_operator() {
+        for finding in &mut found {
+            finding.text = format!("{}. {ASK_OPERATOR}", cause_and_advice(&finding.text).0);
+        }
+    }
+    if is_tenant {
+        found.extend(of_tenant_quota(health));
+    }
     if is_basic(&health.survey)
         && health.members.iter().any(|it| health.is_drystone(it.id) == Some(true))
     {
@@ -70,6 +82,22 @@ pub(crate) fn of(health: &Health) -> Vec<Finding> {
     found
 }
 
+fn of_tenant_quota(health: &Health) -> Option<Finding> {
+    let uses = health.statuses().filter_map(|(member, it)| health.quota_use(member.id, it));
+    let (used, quota) = uses.max()?;
+    let quota = nearly_used_quota(used, quota)?;
+    let text = format!(
+        "Your keys and their history use over 90% of your quota of {quota}. History is compacted \
+         when a write needs the room. If writes fail, delete keys, or ask the cluster's operator \
+         to raise your quota"
+    );
+    Some(Finding { text, ..Check::QuotaLow.found(None, "") })
+}
+
+fn cause_and_advice(text: &str) -> (&str, &str) {
+    text.split_once(". ").unwrap_or((text, ""))
+}
+
 fn why_no_status(health: &Health, member: &Member, error: &Error) -> String {
     let name = &member.name;
     if error.kind() == ErrorKind::Denied {
@@ -78,10 +106,12 @@ fn why_no_status(health: &Health, member: &Member, error: &Error) -> String {
 
     let peers = if health.is_seen_by_peers(member) { ", but its peers reach it" } else { "" };
     let cause = if error.is_deadline() { "it did not respond in time" } else { &error.to_string() };
-    format!(
-        "{name} is unreachable from the console{peers}. To see its status and metrics, add its \
-         address to `--endpoints`. Error: {cause}"
-    )
+    let advice = if health.is_endpoint(member) {
+        "Check that it is running, and check the network in between"
+    } else {
+        "To see its status and metrics, add its address to `--endpoints`"
+    };
+    format!("{name} is unreachable from the console{peers}. {advice}. Error: {cause}")
 }
 
 pub(crate) fn tone(severity: Severity) -> &'static str {
@@ -92,14 +122,15 @@ pub(crate) fn tone(severity: Severity) -> &'static str {
     }
 }
 
-pub(crate) fn show(finding: &Finding) -> Html {
+pub(crate) fn show(health: &Health, finding: &Finding) -> Html {
     let text =
         finding.text.strip_prefix("the ").map_or(finding.text.clone(), |it| format!("The {it}"));
-    let (cause, advice) = text.split_once(". ").unwrap_or((&text, ""));
+    let (cause, advice) = cause_and_advice(&text);
     let more = match finding.check {
+        Check::Alarm | Check::QuotaLow => Some(("space", "See what is using the space")),
+        _ if health.permissions.is_restricted => None,
         Check::NoQuorum => Some(("help#quorum", "Recover from permanent quorum loss")),
         Check::MemberUnreachable | Check::Quarantined => Some(("help#replace", "Replace a member")),
-        Check::Alarm | Check::QuotaLow => Some(("space", "See what is using the space")),
         Check::MemoryShort | Check::ApplyLag => Some(("load", "See which clients cause the load")),
         _ => None,
     };

@@ -1,6 +1,7 @@
 //! What the members report.
 
-use drystone_admin::survey::{combine, details, surveyor};
+use crate::permissions::Permissions;
+use drystone_admin::survey::{combine, details, is_basic, surveyor};
 use drystone_api::adminpb::{ClusterSurvey, Report};
 use drystone_api::etcdserverpb::StatusResponse;
 use drystone_client::ErrorKind;
@@ -21,6 +22,10 @@ pub(crate) struct Health {
     pub(crate) recent: Option<Recent>,
     /// Without details for etcd, and for a user without the monitor privilege.
     pub(crate) survey: ClusterSurvey,
+    /// Those of the user who asked. A tenant gets its own sizes and quota in place of a member's.
+    pub(crate) permissions: Permissions,
+    /// The console's `--endpoints`.
+    endpoints: Vec<String>,
 }
 
 async fn scrape(member: &Member) -> Option<(u64, Scrape)> {
@@ -30,16 +35,31 @@ async fn scrape(member: &Member) -> Option<(u64, Scrape)> {
 }
 
 impl Health {
-    pub(crate) async fn of(cluster: &Cluster) -> Result<Self> {
+    pub(crate) async fn of(cluster: &Cluster, permissions: Permissions) -> Result<Self> {
         let (members, surveys, _) = cluster.surveys(Duration::ZERO).await?;
         let metrics = join_all(Vec::from_iter(members.iter().map(scrape)));
         let (metrics, recent) = tokio::join!(metrics, timeout(ANSWER_MAX, Recent::of(&members)));
+        let endpoints = cluster.client().config().endpoints.iter();
         Ok(Self {
+            permissions,
+            endpoints: endpoints.map(|it| it.as_str().to_owned()).collect(),
             metrics: metrics.into_iter().flatten().collect(),
             recent: recent.ok().and_then(Result::ok),
             members,
             survey: combine(&Vec::from_iter(&surveys)).unwrap_or_default(),
         })
+    }
+
+    /// Whether the user has root or the monitor privilege, and so can be expected to look after the members.
+    pub(crate) fn is_for_operator(&self) -> bool {
+        !self.permissions.is_restricted || !is_basic(&self.survey)
+    }
+
+    /// Whether `--endpoints` has a client URL of this member, with or without its scheme.
+    pub(crate) fn is_endpoint(&self, member: &Member) -> bool {
+        let listed = self.survey.members.iter().filter(|it| it.id == member.id);
+        let mut urls = listed.flat_map(|it| &it.client_urls);
+        urls.any(|url| self.endpoints.iter().any(|endpoint| url.ends_with(endpoint)))
     }
 
     /// Whether neither the console nor the member's peers reach it. Through a forwarded port, the console alone

@@ -159,19 +159,37 @@ fn sidebar(visit: &Visit) -> Html {
     }
 }
 
-pub(crate) fn login(refusal: Option<&str>) -> Html {
-    let body = html! {
-        main.login {
-            .brand { img src="icon.svg" alt=""; "Drystone" }
-            form.card.fields method="post" {
-                h1 { "Log in" }
-                p.muted { "Log in with a user of this cluster. The console will have that user's permissions." }
-                @if let Some(error) = refusal { p.notice.bad role="alert" { (error) } }
-                label { "User" input name="user" autocomplete="username" required autofocus; }
-                label { "Password" input name="password" type="password" autocomplete="current-password" required; }
-                button.primary { "Log in" }
+/// `user` is the name that was typed before.
+pub(crate) fn login(user: &str, refusal: Option<&str>) -> Html {
+    let form = html! {
+        form.card.fields method="post" {
+            h1 { "Log in" }
+            p.muted { "Log in with a user of this cluster. The console will have that user's permissions." }
+            @if let Some(error) = refusal { p.notice.bad role="alert" { (error) } }
+            label { "User" input name="user" value=(user) autocomplete="username" required autofocus[user.is_empty()]; }
+            label { "Password" input name="password" type="password" autocomplete="current-password" required autofocus[!user.is_empty()]; }
+            button.primary { "Log in" }
+        }
+    };
+    without_session("Log in", &form)
+}
+
+/// In place of every page, while the cluster rejects the password from the console's command line.
+pub(crate) fn password_rejected(user: &str) -> Html {
+    let title = "The console cannot log in";
+    let card = html! {
+        .card.fields {
+            h1 { (title) }
+            p.notice.bad role="alert" {
+                "The cluster rejects the console's password for user " (escape(user.as_bytes())) ". The password "
+                "was changed, or the user was deleted. Restart " code { "drystone ui" } " with a current user and password."
             }
         }
     };
-    document("Log in", &Html::default(), &body)
+    without_session(title, &card)
+}
+
+fn without_session(title: &str, content: &Html) -> Html {
+    let body = html! { main.login { .brand { img src="icon.svg" alt=""; "Drystone" } (content) } };
+    document(title, &Html::default(), &body)
 }

@@ -49,7 +49,7 @@ pub(crate) fn failure(error: &Error) -> Html {
         _ if error.is_denied() => ("Permission denied", " Use an account with more permissions."),
         Error::Call(error) if error.is_transient() => (
             "The cluster is not responding",
-            " Check the endpoints, and make sure that a majority of the members is running.",
+            " Either a majority of the members is down, or the console cannot reach them.",
         ),
         Error::Call(_) => ("The cluster rejected the request", ""),
         Error::Invalid(_) => ("Invalid request", ""),
@@ -99,6 +99,19 @@ pub(crate) fn live(visit: &Visit, pause_ms: u32, content: Html) -> Html {
         return content;
     }
     html! { .stack data-live=(visit.with(&[("live", "1")])) data-pause=(pause_ms) { (content) } }
+}
+
+/// [`live`] for a page that may open while the cluster is not responding, and must notice when it is again.
+pub(crate) fn live_through_outage(
+    visit: &Visit,
+    pause_ms: u32,
+    content: Result<Html, Error>,
+) -> Result<Html, Error> {
+    let content = content.or_else(|error| match &error {
+        Error::Call(cause) if cause.is_transient() => Ok(failure(&error)),
+        _ => Err(error),
+    })?;
+    Ok(live(visit, pause_ms, content))
 }
 
 /// A table in a card, or `empty` if there are no rows. `#` before a title marks a column of numbers.

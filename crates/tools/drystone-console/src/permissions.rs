@@ -15,6 +15,7 @@ const AGE_MAX: Duration = Duration::from_secs(30);
 const READ_MAX: Duration = Duration::from_secs(3);
 const ROLES_MAX: usize = 20;
 const PREFIXES_MAX: usize = 20;
+const RANGES_MAX: usize = 100;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Permissions {
@@ -23,57 +24,58 @@ pub(crate) struct Permissions {
     pub(crate) is_tenant: bool,
     /// The prefixes that it may read. Empty if it may read all keys.
     pub(crate) prefixes: Vec<Bytes>,
+    /// The same with its single keys and other ranges. They may overlap.
+    pub(crate) ranges: Vec<KeyRange>,
     read_at: Option<Instant>,
 }
 
 impl Permissions {
     /// Reads them again if they are old. `login` is the name with which the session has logged in.
-    pub(crate) async fn refreshed(self, inspector: &Inspector, login: Option<&str>) -> Self {
+    pub(crate) async fn refreshed(mut self, inspector: &Inspector, login: Option<&str>) -> Self {
         if self.read_at.is_some_and(|at| at.elapsed() < AGE_MAX) {
             return self;
         }
 
-        let read = tokio::time::timeout(READ_MAX, Self::read(inspector, login)).await;
-        Self { read_at: Some(Instant::now()), ..read.ok().and_then(Result::ok).unwrap_or(self) }
+        // Who the user is can be read without a quorum, and is kept even if its roles cannot.
+        drop(tokio::time::timeout(READ_MAX, self.read(inspector, login)).await);
+        Self { read_at: Some(Instant::now()), ..self }
     }
 
-    async fn read(inspector: &Inspector, login: Option<&str>) -> Result<Self> {
+    async fn read(&mut self, inspector: &Inspector, login: Option<&str>) -> Result<()> {
         let cluster = inspector.cluster()?;
         let caller = cluster.introduce().await?;
-        let mut permissions = Permissions {
-            is_restricted: caller.as_ref().is_some_and(|it| !it.restricted_user.is_empty()),
-            is_tenant: caller.as_ref().is_some_and(|it| it.tenant != 0),
-            ..Permissions::default()
-        };
+        self.is_restricted = caller.as_ref().is_some_and(|it| !it.restricted_user.is_empty());
+        self.is_tenant = caller.as_ref().is_some_and(|it| it.tenant != 0);
 
         // etcd does not say who the caller is.
         let user =
             caller.map_or_else(|| login.unwrap_or_default().to_owned(), |it| it.restricted_user);
+        let mut ranges = BTreeSet::new();
         if !user.is_empty()
+            && !self.is_tenant
             && cluster.check_readable(&KeyRange::all()).await.is_err_and(|it| it.is_denied())
         {
-            permissions.is_restricted = true;
-            permissions.prefixes = readable_prefixes(cluster.client(), user).await?;
+            self.is_restricted = true;
+            ranges = readable_ranges(cluster.client(), user).await?;
         }
-        Ok(permissions)
+
+        let prefixes = ranges.iter().filter(|it| **it == KeyRange::prefix(&it.start));
+        self.prefixes = prefixes.map(|it| it.start.clone()).collect();
+        self.prefixes.dedup_by(|inner, outer| inner.starts_with(outer));
+        self.prefixes.truncate(PREFIXES_MAX);
+        self.ranges = ranges.into_iter().take(RANGES_MAX).collect();
+        Ok(())
     }
 }
 
-async fn readable_prefixes(client: &Client, name: String) -> Result<Vec<Bytes>> {
-    let mut prefixes = BTreeSet::new();
+async fn readable_ranges(client: &Client, name: String) -> Result<BTreeSet<KeyRange>> {
+    let mut ranges = BTreeSet::new();
     for role in
         client.user_get(pb::AuthUserGetRequest { name }).await?.roles.into_iter().take(ROLES_MAX)
     {
-        for granted in client.role_get(pb::AuthRoleGetRequest { role }).await?.perm {
-            let range = KeyRange::from_fields(granted.key.clone(), granted.range_end.clone());
-            if granted.perm_type() != Type::Write && range == KeyRange::prefix(&range.start) {
-                prefixes.insert(range.start);
-            }
-        }
+        let granted = client.role_get(pb::AuthRoleGetRequest { role }).await?.perm;
+        let readable = granted.into_iter().filter(|it| it.perm_type() != Type::Write);
+        ranges.extend(readable.map(|it| KeyRange::from_fields(it.key, it.range_end)));
     }
-
-    let mut outermost = Vec::from_iter(prefixes);
-    outermost.dedup_by(|inner, outer| inner.starts_with(outer));
-    outermost.truncate(PREFIXES_MAX);
-    Ok(outermost)
+    Ok(ranges)
 }

@@ -7,7 +7,8 @@ use crate::pages::{
     palette, plan, reverts, space, status, tail, tenants, tree,
 };
 use crate::parts::{self, cut, failure};
-use crate::sessions::Sessions;
+use crate::password::is_wrong_password;
+use crate::sessions::{Session, Sessions, cookie, secret_in};
 use crate::settings::Settings;
 use crate::uploads::{FILE_BYTES_MAX, Uploads};
 use crate::visit::{Params, Reply, Visit};
@@ -41,6 +42,11 @@ const LOGIN_FORM_TIME_MAX: Duration = Duration::from_secs(10);
 const TURN_WAIT_MAX: Duration = Duration::from_secs(120);
 /// What the log has of a text that anybody can send.
 const LOGGED_BYTES_MAX: usize = 256;
+
+const SESSION_ENDED: &str = "Your session has ended. That happens after eight hours, when your \
+    password changes or your user is deleted, and when the console restarts.";
+const NOT_SAVED: &str = "Your session has ended, so nothing was changed. Log in, and go back to \
+    make the change again.";
 
 /// The other end of a connection.
 #[derive(Clone)]
@@ -123,32 +129,39 @@ async fn respond(
     }
     let session = console.sessions.find(request.headers());
     let is_post = request.method() == Method::POST;
-    if let (Some(session), "progress") = (&session, &*page) {
-        return Ok(session.inspector.progress().text().into_response());
+    if page == "logout" {
+        return Ok(log_out(&console, visitor, session, is_post));
     }
+
+    let here = address_after_login(&page, &request);
     let Some(session) = session else {
-        let here = format!("./{page}?{}", request.uri().query().unwrap_or_default());
         if !is_post {
-            return Ok(login_page(None));
+            return Ok(login_page("", secret_in(request.headers()).map(|_| SESSION_ENDED)));
         }
         let form = read_login_form(request).await?;
-        let _turn = take_turn(&console.logins).await?;
-        return Ok(log_in(&console, visitor, form, &here).await);
+        return log_in(&console, visitor, form, &here, None).await;
     };
+    if page == "progress" {
+        let holds = console.sessions.holds(&session).await;
+        let text = session.inspector.progress().text();
+        return Ok(if holds { text.into_response() } else { ended(&session, false) });
+    }
 
     let turn = take_turn(&console.turns).await?;
     let is_upload = is_post && page == "upload" && console.settings.may_write;
     let params = timeout(FORM_TIME_MAX, read_params(&console, request, is_upload)).await;
     let params = params.or(Err(StatusCode::REQUEST_TIMEOUT))??;
-    if session.is_login
-        && let Some(user) = session.user()
-    {
-        visitor.name = Some(escape(user.as_bytes()));
+    // Another tab has logged in since this one showed the login form.
+    if is_post && session.is_login && params.contains_key("password") {
+        drop(turn);
+        return log_in(&console, visitor, params, &here, Some(session)).await;
     }
-    if is_post && page == "logout" {
-        console.sessions.log_out(&session);
-        visitor.log("logout", &json!({}));
-        return Ok(Redirect::to("./").into_response());
+    if !console.sessions.holds(&session).await {
+        return Ok(ended(&session, is_post));
+    }
+
+    if session.is_login {
+        visitor.name = session.user().map(|user| escape(user.as_bytes()));
     }
     let settings = console.settings.clone();
     let uploads = console.uploads.clone();
@@ -157,7 +170,7 @@ async fn respond(
         if !visit.is_part() {
             visit.session.refresh_permissions().await;
         }
-        return Ok(render(&console, &visit, get(&visit).await).await);
+        return Ok(render(&visit, get(&visit).await).await);
     }
     if !visit.may_write() {
         return Err(
@@ -167,7 +180,7 @@ async fn respond(
     // A revert goes on if its tab is closed.
     let posting = tokio::spawn(async move {
         let _turn = turn;
-        render(&console, &visit, post(&visit).await).await
+        render(&visit, post(&visit).await).await
     });
     Ok(posting.await.or(Err(StatusCode::INTERNAL_SERVER_ERROR))?)
 }
@@ -205,26 +218,85 @@ async fn read_params(
     Ok(params)
 }
 
-/// The form is shown and posted at the address that the visitor wants.
-async fn log_in(console: &Console, mut visitor: Visitor, mut form: Params, here: &str) -> Response {
-    let (Some(user), Some(password)) = (form.remove("user"), form.remove("password")) else {
-        return login_page(None);
-    };
-    visitor.name = Some(escape(cut(&user, LOGGED_BYTES_MAX).as_bytes()));
-    match console.sessions.log_in(user, password, &console.guard.path()).await {
-        Ok(cookie) => {
-            visitor.log("login", &json!({}));
-            ([(SET_COOKIE, cookie)], Redirect::to(here.trim_end_matches('?'))).into_response()
-        }
-        Err(error) => {
-            visitor.log("login", &json!({ "error": error.to_string() }));
-            login_page(Some(&error.to_string()))
-        }
+/// The login form is shown and posted at the address that the visitor wants.
+fn address_after_login(page: &str, request: &Request) -> String {
+    match request.uri().query() {
+        Some(query) => format!("./{page}?{query}"),
+        None => format!("./{page}"),
     }
 }
 
-fn login_page(refusal: Option<&str>) -> Response {
-    (StatusCode::UNAUTHORIZED, Html(layout::login(refusal).into_string())).into_response()
+/// `replaced` is the session that the browser has now.
+async fn log_in(
+    console: &Console,
+    mut visitor: Visitor,
+    mut form: Params,
+    here: &str,
+    replaced: Option<Arc<Session>>,
+) -> axum::response::Result<Response> {
+    let (Some(user), Some(password)) = (form.remove("user"), form.remove("password")) else {
+        return Ok(login_page("", Some(NOT_SAVED)));
+    };
+    let _turn = take_turn(&console.logins).await?;
+    let shown = cut(&user, LOGGED_BYTES_MAX).to_owned();
+    visitor.name = Some(escape(shown.as_bytes()));
+
+    let secret = match console.sessions.log_in(user, password).await {
+        Ok(secret) => secret,
+        Err(error) => {
+            visitor.log("login", &json!({ "error": error.to_string() }));
+            return Ok(login_page(&shown, Some(&why_no_login(&error))));
+        }
+    };
+    visitor.log("login", &json!({}));
+    if let Some(replaced) = replaced {
+        console.sessions.log_out(&replaced);
+    }
+    Ok(([(SET_COOKIE, cookie(&secret, &console.guard.path()))], Redirect::to(here)).into_response())
+}
+
+fn why_no_login(error: &Error) -> String {
+    match error {
+        _ if is_wrong_password(error) => "The user name or password is incorrect.".to_owned(),
+        Error::Call(error) if error.is_transient() => format!(
+            "The cluster is not responding ({error}). Logging in requires a majority of its \
+             members. Try again later."
+        ),
+        _ => format!("{error}."),
+    }
+}
+
+/// Also works for a session that has ended, so that the login form is never at this address.
+fn log_out(
+    console: &Console,
+    mut visitor: Visitor,
+    session: Option<Arc<Session>>,
+    is_post: bool,
+) -> Response {
+    let home = Redirect::to("./");
+    if !is_post {
+        return home.into_response();
+    }
+
+    if let Some(session) = session.filter(|session| session.is_login) {
+        console.sessions.log_out(&session);
+        visitor.name = session.user().map(|user| escape(user.as_bytes()));
+        visitor.log("logout", &json!({}));
+    }
+    ([(SET_COOKIE, cookie("", &console.guard.path()))], home).into_response()
+}
+
+/// The response for a session that no longer holds. Its status makes the script reload the page.
+fn ended(session: &Session, is_post: bool) -> Response {
+    if session.is_login {
+        return login_page("", Some(if is_post { NOT_SAVED } else { SESSION_ENDED }));
+    }
+    let page = layout::password_rejected(session.user().unwrap_or_default());
+    (StatusCode::UNAUTHORIZED, Html(page.into_string())).into_response()
+}
+
+fn login_page(user: &str, refusal: Option<&str>) -> Response {
+    (StatusCode::UNAUTHORIZED, Html(layout::login(user, refusal).into_string())).into_response()
 }
 
 async fn get(visit: &Visit) -> Result<Reply> {
@@ -262,7 +334,7 @@ async fn get(visit: &Visit) -> Result<Reply> {
         "access" => access::page(visit).await,
         "audit" => return Ok(audit::page(visit).await),
         "tenants" => tenants::page(visit).await,
-        "help" => Ok(help::page()),
+        "help" => Ok(help::page(visit)),
         _ => return Ok(not_found()),
     };
     content.map(Reply::from)
@@ -282,7 +354,7 @@ fn not_found() -> Reply {
     Reply::Page(StatusCode::NOT_FOUND, html! { p.empty { "This page does not exist." } })
 }
 
-async fn render(console: &Console, visit: &Visit, reply: Result<Reply>) -> Response {
+async fn render(visit: &Visit, reply: Result<Reply>) -> Response {
     let (code, content) = match reply {
         Ok(Reply::Redirect(to)) => return Redirect::to(&to).into_response(),
         Ok(Reply::Download { name, bytes }) => {
@@ -302,12 +374,6 @@ async fn render(console: &Console, visit: &Visit, reply: Result<Reply>) -> Respo
     };
     if visit.is_part() {
         return (code, Html(content.into_string())).into_response();
-    }
-    if !code.is_success() && visit.session.is_revoked().await {
-        console.sessions.log_out(&visit.session);
-        return login_page(Some(
-            "You were logged out because your user was deleted or your password was changed.",
-        ));
     }
     visit.inspector().progress().clear();
     (code, Html(layout::page(visit, &content).into_string())).into_response()

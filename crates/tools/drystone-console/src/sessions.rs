@@ -2,13 +2,12 @@
 
 use crate::counters::Counters;
 use crate::guard::{is_secret, new_secret};
+use crate::password::{Owner, Password};
 use crate::permissions::Permissions;
 use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
-use drystone_api::etcdserverpb::AuthenticateRequest;
-use drystone_api::etcdserverpb::auth_client::AuthClient;
-use drystone_client::{Client, Config, Credentials, EtcdError};
-use drystone_inspect::{Error, Inspector, LoadWindow, Progress, Result};
+use drystone_client::{Client, Config, Credentials};
+use drystone_inspect::{Cluster, Error, Inspector, LoadWindow, Progress, Result};
 use maud::Html;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -16,8 +15,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const COOKIE_NAME: &str = "__Secure-drystone=";
-/// Another login ends the oldest.
-const LOGINS_MAX: usize = 32;
+/// At either limit, a login replaces the oldest of the same user. So the total can exceed its limit by one per user.
+const LOGINS_PER_USER_MAX: usize = 32;
+const LOGINS_MAX: usize = 128;
 const LOGIN_AGE_MAX: Duration = Duration::from_secs(8 * 3_600);
 /// After this time a page shows what one member has.
 const QUORUM_WAIT: Duration = Duration::from_millis(700);
@@ -31,6 +31,8 @@ pub(crate) struct Session {
     /// The pages of the last reverts with their ids, the newest first.
     pub(crate) results: Mutex<VecDeque<(String, Html)>>,
     permissions: Mutex<Permissions>,
+    /// `None` if the client has none.
+    password: Option<Arc<Password>>,
     pub(crate) is_login: bool,
     secret: String,
     began: Instant,
@@ -49,6 +51,9 @@ impl Session {
 
     fn new(inspector: Inspector, is_login: bool) -> Arc<Self> {
         let inspector = inspector.with_quorum_wait(QUORUM_WAIT).protecting_authors();
+        let owner = if is_login { Owner::Visitor } else { Owner::Console };
+        let cluster = inspector.cluster().ok().filter(|cluster| user_of(cluster).is_some());
+        let password = cluster.map(|cluster| Password::new(cluster.clone(), owner));
         Arc::new(Self {
             inspector,
             counters: Mutex::default(),
@@ -56,6 +61,7 @@ impl Session {
             status: Mutex::default(),
             results: Mutex::default(),
             permissions: Mutex::default(),
+            password,
             is_login,
             secret: new_secret(),
             began: Instant::now(),
@@ -64,34 +70,28 @@ impl Session {
 
     /// `None` also for the user of a certificate or a token.
     pub(crate) fn user(&self) -> Option<&str> {
-        match &self.inspector.cluster().ok()?.client().config().credentials {
-            Credentials::Password { user, .. } => Some(user),
-            _ => None,
-        }
-    }
-
-    /// Whether the user of this login was deleted, or has another password now.
-    pub(crate) async fn is_revoked(&self) -> bool {
-        if !self.is_login {
-            return false;
-        }
-        let Ok(cluster) = self.inspector.cluster() else {
-            return false;
-        };
-        let refusal = authenticate(cluster.client()).await.err();
-        matches!(refusal, Some(Error::Call(error)) if error.is(EtcdError::AuthFailed))
+        user_of(self.inspector.cluster().ok()?)
     }
 }
 
-/// The client's own login accepts any password while auth is off.
-async fn authenticate(client: &Client) -> Result<()> {
-    let Credentials::Password { user, password } = client.config().credentials.clone() else {
-        unreachable!("the client of a login has a password");
-    };
-    let attempt =
-        |transport, request| async move { AuthClient::new(transport).authenticate(request).await };
-    client.read_with("authenticate", AuthenticateRequest { name: user, password }, attempt).await?;
-    Ok(())
+fn user_of(cluster: &Cluster) -> Option<&str> {
+    match &cluster.client().config().credentials {
+        Credentials::Password { user, .. } => Some(user),
+        _ => None,
+    }
+}
+
+/// The secret of a login, which may have ended.
+pub(crate) fn secret_in(headers: &HeaderMap) -> Option<&str> {
+    let mut cookies =
+        headers.get_all(COOKIE).iter().flat_map(|it| it.as_bytes().split(|byte| *byte == b';'));
+    cookies.find_map(|it| str::from_utf8(it).ok()?.trim().strip_prefix(COOKIE_NAME))
+}
+
+/// The value of `Set-Cookie`. An empty secret removes the cookie.
+pub(crate) fn cookie(secret: &str, path: &str) -> String {
+    let age = if secret.is_empty() { "; Max-Age=0" } else { "" };
+    format!("{COOKIE_NAME}{secret}; Path={path}; Secure; HttpOnly; SameSite=Lax{age}")
 }
 
 pub(crate) struct Sessions {
@@ -111,39 +111,57 @@ impl Sessions {
         if !self.needs_login {
             return Some(self.own.clone());
         }
-        let mut cookies =
-            headers.get_all(COOKIE).iter().flat_map(|it| it.as_bytes().split(|byte| *byte == b';'));
-        let given =
-            cookies.find_map(|it| str::from_utf8(it).ok()?.trim().strip_prefix(COOKIE_NAME))?;
+        let given = secret_in(headers)?;
         let mut logins = self.logins.lock();
         logins.retain(|session| session.began.elapsed() < LOGIN_AGE_MAX);
         logins.iter().find(|session| is_secret(given, &session.secret)).cloned()
     }
 
-    /// Returns the cookie to set for `path`.
-    pub(crate) async fn log_in(
-        &self,
-        user: String,
-        password: String,
-        path: &str,
-    ) -> Result<String> {
+    /// Whether a session may still be served. If not, a login ends here.
+    pub(crate) async fn holds(&self, session: &Arc<Session>) -> bool {
+        let Some(password) = &session.password else { return true };
+        let holds = password.holds().await;
+        if !holds {
+            self.log_out(session);
+        }
+        holds
+    }
+
+    /// Returns the secret of the new session.
+    pub(crate) async fn log_in(&self, user: String, password: String) -> Result<String> {
         let own = &self.own.inspector;
         let credentials = Credentials::Password { user, password };
-        let client =
-            Client::new(Config { credentials, ..own.cluster()?.client().config().clone() })?;
-        authenticate(&client).await?;
-        // Without a token, calls would be made as the user of the console's certificate.
-        client.log_in().await?;
-        let session = Session::new(
-            Inspector::of_cluster(client, own.backup().cloned(), Progress::default()),
-            true,
-        );
-        let cookie =
-            format!("{COOKIE_NAME}{}; Path={path}; Secure; HttpOnly; SameSite=Lax", session.secret);
+        let config = Config { credentials, ..own.cluster()?.client().config().clone() };
+        let client = Client::connect(config).await?;
+        // The client accepts any password while authentication is off.
+        if client.token().is_none() {
+            return Err(Error::Invalid(
+                "Nobody can log in, because authentication is not enabled on this cluster. Ask \
+                 its operator to enable it"
+                    .into(),
+            ));
+        }
+
+        let inspector = Inspector::of_cluster(client, own.backup().cloned(), Progress::default());
+        let session = Session::new(inspector, true);
+        let secret = session.secret.clone();
+        // The first check binds the session to this account. The next page reports a refusal.
+        if self.holds(&session).await {
+            self.add(session);
+        }
+        Ok(secret)
+    }
+
+    fn add(&self, session: Arc<Session>) {
         let mut logins = self.logins.lock();
+        let is_same_user = |other: &Arc<Session>| other.user() == session.user();
+        let of_user = logins.iter().filter(|it| is_same_user(it)).count();
+        if (of_user >= LOGINS_PER_USER_MAX || logins.len() >= LOGINS_MAX)
+            && let Some(oldest) = logins.iter().rposition(is_same_user)
+        {
+            logins.remove(oldest);
+        }
         logins.insert(0, session);
-        logins.truncate(LOGINS_MAX);
-        Ok(cookie)
     }
 
     pub(crate) fn log_out(&self, session: &Arc<Session>) {

@@ -15,6 +15,10 @@ use drystone_types::text::leading_folders;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+const POLLING_METHODS: [&str; 5] = ["Identify", "MemberList", "Recent", "Status", "Survey"];
+/// Of one method. An open tab of the console makes about two calls per second and member.
+const POLLS_PER_SECOND_MAX: f64 = 100.0;
+
 /// The load of a cluster.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -239,6 +243,20 @@ impl Load {
                 ..CallSample::default()
             })
         });
+    }
+
+    /// Removes the calls with which the console and other tools poll the members, unless there are enough of them
+    /// to be a load. Returns their rate.
+    pub fn remove_polling(&mut self) -> Rate {
+        let mut methods = self.by(Grouping::Method, Measure::Calls);
+        methods.retain(|(name, rate)| {
+            POLLING_METHODS.contains(&name.as_str()) && rate.calls < POLLS_PER_SECOND_MAX
+        });
+
+        let mut removed = Rate::default();
+        let is_polling = |it: &mut CallSample| methods.iter().any(|(name, _)| *name == it.method);
+        self.samples.extract_if(.., is_polling).for_each(|sample| removed.add(&sample));
+        removed
     }
 
     /// The name of a client, such as `alice@10.0.0.7:51234`.

@@ -77,7 +77,13 @@ pub(crate) fn own_prefixes(visit: &Visit) -> Html {
 /// What the session's user may touch, which every user may ask.
 pub(crate) async fn own_keys(visit: &Visit) -> Result<Html> {
     let Some(user) = visit.session.user() else { return Ok(Html::default()) };
-    let (row, _) = read(visit.client()?, vec![user.to_owned()], &[]).await?;
+    // A tenant's role names its prefix, which the tenant itself does not see.
+    let row = if visit.session.permissions().is_tenant {
+        let name = escape(user.as_bytes());
+        html! { tr { td { strong.key { (name) } } td.key { (name) } td { a href="./keys" { "all keys of this tenant" } } } }
+    } else {
+        read(visit.client()?, vec![user.to_owned()], &[]).await?.0
+    };
     Ok(table("Your permissions", &["User", "Roles", "Permissions"], "", row))
 }
 

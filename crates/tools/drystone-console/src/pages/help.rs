@@ -1,7 +1,11 @@
 //! What an operator needs where the manual is not at hand.
 
 use crate::parts::with_commands;
+use crate::visit::Visit;
 use maud::{Html, html};
+
+/// The cards after these are about procedures that require root.
+const CARDS_FOR_ALL: usize = 3;
 
 /// The id of each card, its title, and its items.
 const CARDS: [(&str, &str, &[&str]); 6] = [
@@ -32,11 +36,11 @@ const CARDS: [(&str, &str, &[&str]); 6] = [
         &[
             "The Recently deleted page shows who deleted what. Click Restore to see a plan. \
              Nothing is written until you confirm it.",
-            "To restore keys that were deleted before the last compaction, start the console \
-             with `--backup`.",
+            "Keys that were deleted before the last compaction can be restored only if the \
+             console runs with `--backup`.",
             "The Reverts page lists restores, imports and folder deletions, and lets you undo each one.",
-            "The Audit page shows every change that a user made. The page requires the members to \
-             run with `--audit-log-path`.",
+            "The Audit page shows every change that a user made. The page requires the root \
+             role, and members that run with `--audit-log-path`.",
         ],
     ),
     (
@@ -82,10 +86,12 @@ const CARDS: [(&str, &str, &[&str]); 6] = [
     ),
 ];
 
-pub(crate) fn page() -> Html {
+pub(crate) fn page(visit: &Visit) -> Html {
+    let is_restricted = visit.session.permissions().is_restricted;
+    let cards = if is_restricted { &CARDS[..CARDS_FOR_ALL] } else { &CARDS[..] };
     html! {
-        @for (id, title, items) in CARDS {
-            section.card id=(id) { h2 { (title) } ul.steps { @for item in items { li { (with_commands(item)) } } } }
+        @for (id, title, items) in cards {
+            section.card id=(id) { h2 { (title) } ul.steps { @for item in *items { li { (with_commands(item)) } } } }
         }
         p.muted { "The console includes CodeMirror and uPlot. See " a href="licenses.txt" { "their licenses" } "." }
     }

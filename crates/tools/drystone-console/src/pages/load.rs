@@ -25,6 +25,13 @@ struct Table {
     param: &'static str,
 }
 
+impl Table {
+    /// Members keep no connections or single keys of the past.
+    fn is_recorded(&self) -> bool {
+        !matches!(self.grouping, Grouping::Connection | Grouping::Key)
+    }
+}
+
 const TABLES: [Table; 5] = [
     Table {
         title: "Clients",
@@ -53,7 +60,9 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
         .into_iter()
         .find(|(name, _)| *name == visit.text("window"))
         .unwrap_or(DEFAULT_WINDOW);
-    let scopes = Vec::from_iter(TABLES.iter().filter(|table| visit.has(table.param)));
+    let filters = TABLES.iter().filter(|table| visit.has(table.param));
+    let (scopes, unusable): (Vec<_>, Vec<_>) =
+        filters.partition(|table| !visit.has("from") || table.is_recorded());
     let narrow = |load: &mut Load| {
         for table in &scopes {
             load.narrow_to(&Scope {
@@ -70,7 +79,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
         let (mut load, seconds) = kept.mean(Duration::from_secs(seconds));
         narrow(&mut load);
         return Ok(
-            html! { (content(visit, &load, measure, seconds)) @if let Ok(recent) = recent { (slow_calls(&recent)) } },
+            html! { (content(visit, load, measure, seconds)) @if let Ok(recent) = recent { (slow_calls(&recent)) } },
         );
     }
 
@@ -85,7 +94,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
             }
             let (mut load, seconds) = cluster.past_load(from_ms, to_ms).await?;
             narrow(&mut load);
-            Some(period(visit, &load, measure, seconds, [from_ms, to_ms]))
+            Some(period(visit, load, measure, seconds, [from_ms, to_ms]))
         }
         None => None,
     };
@@ -93,7 +102,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
         .bar {
             nav.tabs aria-label="Period" {
                 @for (from, title) in PERIODS {
-                    a href=(link("load", &[("from", from), ("sort", visit.text("sort"))])) aria-current=[(from == visit.text("from")).then_some("page")] { (title) }
+                    a href=(visit.with(&[("from", from), ("to", "")])) aria-current=[(from == visit.text("from")).then_some("page")] { (title) }
                 }
             }
             (tabs(visit, "Order", "sort", sort, Measure::NAMED.iter().map(|(name, _)| (*name, format!("By {name}")))))
@@ -107,6 +116,9 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
                 a.button href=(visit.with(&TABLES.map(|table| (table.param, "")))) { "Show all" }
             }
         }
+        @for Table { param, .. } in unusable {
+            (notice("info", &format!("The filter by {param} applies only to the live view"), "Members record past requests by client, method and prefix."))
+        }
         @if let Some(past) = past { (past) } @else {
             // Without a pause, so that no second is missed.
             .stack data-live=(visit.with(&[("live", "1")])) data-pause="0" data-at-once { p.card.empty { "Measuring…" } }
@@ -114,17 +126,16 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     })
 }
 
-/// Members keep no connections or single keys of the past.
 fn period(
     visit: &Visit,
-    load: &Load,
+    mut load: Load,
     measure: Measure,
     seconds: u64,
     [from_ms, to_ms]: [u64; 2],
 ) -> Html {
     let [calls, bytes, _] = load.total().texts();
     let [from, to] = [from_ms, to_ms].map(format_time);
-    let is_kept = |it: &&Table| !matches!(it.grouping, Grouping::Connection | Grouping::Key);
+    let polling = remove_polling(visit, &mut load);
     html! {
         .bar {
             p { "From " (time(from_ms)) " to " (time(to_ms)) }
@@ -134,9 +145,26 @@ fn period(
             }
         }
         @for reason in &load.missing { (notice("warn", "Data from a member is missing", reason)) }
-        (facts(&[("Requests per second", count(calls)), ("Bytes per second", bytes), ("Recorded for", format!("{seconds} s"))]))
-        .columns { @for it in TABLES.iter().filter(is_kept) { (groups(visit, load, measure, it)) } }
+        @if seconds == 0 {
+            (notice("warn", "The members have no records of this period", "Choose a period within the last hour, while they were running."))
+        } @else {
+            (facts(&[("Requests per second", count(calls)), ("Bytes per second", bytes), ("Recorded for", format!("{seconds} s"))]))
+            .columns { @for it in TABLES.iter().filter(|it| it.is_recorded()) { (groups(visit, &load, measure, it)) } }
+            (polling)
+        }
         p.muted { "These figures are estimated from samples. Members record the busiest clients, methods and prefixes every ten seconds, and keep these records for one hour." }
+    }
+}
+
+/// On a quiet cluster, the console itself would be the busiest client. Returns a note on what was removed.
+fn remove_polling(visit: &Visit, load: &mut Load) -> Html {
+    if visit.has("method") {
+        return Html::default();
+    }
+
+    let calls = load.remove_polling().calls;
+    html! {
+        @if calls > 0.0 { p.muted { "The tables leave out " (format!("{calls:.1}")) " routine status requests per second, such as those of this console." } }
     }
 }
 
@@ -158,13 +186,14 @@ fn groups(visit: &Visit, load: &Load, measure: Measure, kind: &Table) -> Html {
     table(
         kind.title,
         &[kind.column, "#Requests/s", "#Bytes/s", "#Time/s"],
-        "No requests in this window.",
+        "No requests to list.",
         rows,
     )
 }
 
-fn content(visit: &Visit, load: &Load, measure: Measure, seconds: usize) -> Html {
+fn content(visit: &Visit, mut load: Load, measure: Measure, seconds: usize) -> Html {
     let [calls, bytes, _] = load.total().texts();
+    let polling = remove_polling(visit, &mut load);
     let streams = html! {
         @for (member, stream) in load.watch_streams.iter().take(ROWS_MAX) {
             tr {
@@ -179,9 +208,10 @@ fn content(visit: &Visit, load: &Load, measure: Measure, seconds: usize) -> Html
         @for reason in &load.missing { (notice("warn", "Data from a member is missing", reason)) }
         (facts(&[("Requests per second", count(calls)), ("Bytes per second", bytes), ("Watchers", count(load.watchers)), ("Measured for", format!("{seconds} s"))]))
         .columns {
-            @for it in &TABLES { (groups(visit, load, measure, it)) }
+            @for it in &TABLES { (groups(visit, &load, measure, it)) }
             (table("Watch streams", &["Slowest watcher", "#Watchers", "#Revisions behind", "#Queued"], "No active watches.", streams))
         }
+        (polling)
     }
 }
 

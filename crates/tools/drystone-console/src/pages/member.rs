@@ -1,9 +1,9 @@
 //! One member.
 
 use super::load::slow_calls;
-use super::overview::{REFRESH_MS, program, role};
+use super::overview::{REFRESH_MS, program, role, whose_sizes};
 use crate::health::{ANSWER_MAX, Health};
-use crate::parts::{count, facts, live};
+use crate::parts::{count, facts, live_through_outage};
 use crate::visit::Visit;
 use crate::{charts, findings};
 use drystone_go::format_bytes;
@@ -11,7 +11,11 @@ use drystone_inspect::{Error, Member, Reached, Recent, Result};
 use maud::{Html, html};
 
 pub(crate) async fn page(visit: &Visit) -> Result<Html> {
-    let health = Health::of(visit.inspector().cluster()?).await?;
+    live_through_outage(visit, REFRESH_MS, content(visit).await)
+}
+
+async fn content(visit: &Visit) -> Result<Html> {
+    let health = Health::of(visit.inspector().cluster()?, visit.session.permissions()).await?;
     let is_wanted =
         |it: &&Member| format!("{:x}", it.id) == visit.text("id") || it.name == visit.text("name");
     let member = health.members.iter().find(is_wanted);
@@ -20,13 +24,12 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let recent = Recent::of(std::slice::from_ref(member)).await.ok();
     let offset_ms = tokio::time::timeout(ANSWER_MAX, member.clock_offset_ms()).await.ok().flatten();
     let own = findings::of(&health).into_iter().filter(|it| it.member == Some(member.id));
-    let content = html! {
+    Ok(html! {
         p { strong { (member.name) } " " (role(&health, member)) " " (program(&health, member)) " " code.muted { (format!("{:x}", member.id)) } }
-        @for finding in own { (findings::show(&finding)) }
-        @if let Ok(reached) = &member.reached { (figures(&health, member.id, reached, offset_ms)) }
+        @for finding in own { (findings::show(&health, &finding)) }
+        @if let Ok(reached) = &member.reached { (figures(&health, member.id, reached, offset_ms)) (whose_sizes(&health)) }
         @if let Some(recent) = &recent { (charts::of_recent(recent, &[])) (slow_calls(recent)) }
-    };
-    Ok(live(visit, REFRESH_MS, content))
+    })
 }
 
 fn figures(health: &Health, id: u64, reached: &Reached, clock_offset_ms: Option<i64>) -> Html {

@@ -16,7 +16,7 @@ pub(super) const REFRESH_MS: u32 = 2_000;
 
 pub(crate) async fn page(visit: &Visit) -> Result<Html> {
     let Ok(cluster) = visit.inspector().cluster() else { return snapshot(visit).await };
-    let content = match Health::of(cluster).await {
+    let content = match Health::of(cluster, visit.session.permissions()).await {
         Ok(health) => {
             let reverts_ms = reverts::recent_times_ms(visit, cluster_id(&health.survey)).await;
             content(visit, &health, &reverts_ms)
@@ -40,6 +40,7 @@ fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Html {
     visit.session.counters.lock().add(&health.metrics);
     status::keep(visit, health);
     let counters = visit.session.counters.lock();
+    let is_restricted = health.permissions.is_restricted;
     let found = &findings::of(health);
     let titles = [
         "Name",
@@ -53,15 +54,23 @@ fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Html {
         "#Quota used",
     ];
     html! {
-        @for finding in found { (findings::show(finding)) }
+        @for finding in found { (findings::show(health, finding)) }
         @if found.is_empty() { (notice("good", "The cluster is healthy", "All members are responding and following the leader. There are no alarms.")) }
         (summary(health))
         (table("Members", &titles, "", html! { @for member in &health.members { (row(health, member)) } }))
-        @if let Some(client) = busiest_client(&health.survey) { p { "Busiest client: " a href="load" { (client) } } }
+        (whose_sizes(health))
+        @if let Some(client) = busiest_client(&health.survey) {
+            p { "Busiest client: " @if is_restricted { (client) } @else { a href="load" { (client) } } }
+        }
         @if let Some(recent) = &health.recent { (charts::of_recent(recent, reverts_ms)) }
+        @else if health.metrics.is_empty() && is_restricted { p.muted { "On this cluster, charts require the root role." } }
         @else if health.metrics.is_empty() { p.muted { "Charts are unavailable because no member serves /metrics on its client URL." } }
         @else { (charts::of_counters(&counters)) }
     }
+}
+
+pub(super) fn whose_sizes(health: &Health) -> Html {
+    html! { @if health.permissions.is_tenant { p.muted { "The sizes and the quota are your own, not those of the whole member." } } }
 }
 
 fn summary(health: &Health) -> Html {

@@ -2,9 +2,12 @@
 
 use crate::layout::sections;
 use crate::listing::{Entry, Listing, Search};
-use crate::parts::key;
+use crate::parts::{key, key_name};
 use crate::visit::{Visit, link};
+use bytes::Bytes;
 use drystone_inspect::Result;
+use drystone_inspect::text::escape;
+use futures::future::try_join_all;
 use maud::{Html, html};
 
 const KEYS_MAX: usize = 12;
@@ -30,8 +33,20 @@ pub(crate) async fn matches(visit: &Visit) -> Result<Html> {
                 Entry::Key(found) => (key("key", &found.name, 0)),
             }
         }
-        @if !text.is_empty() { a href=(link("keys", &[("search", text)])) { "Search all keys for " code { (text) } } }
+        @if !text.is_empty() {
+            @for prefix in readable_prefixes(visit) {
+                a href=(link("keys", &[("prefix", &escape(&prefix)), ("search", text)])) {
+                    "Search " @if prefix.is_empty() { "all keys" } @else { (key_name(&prefix, 0)) } " for " code { (text) }
+                }
+            }
+        }
     })
+}
+
+/// The empty prefix for a user who may read all keys.
+fn readable_prefixes(visit: &Visit) -> Vec<Bytes> {
+    let prefixes = visit.session.permissions().prefixes;
+    if prefixes.is_empty() { vec![Bytes::new()] } else { prefixes }
 }
 
 /// What begins with the text, or else what a short search finds.
@@ -40,12 +55,18 @@ async fn find(visit: &Visit) -> Result<Vec<Entry>> {
     if text.is_empty() {
         return Ok(Vec::new());
     }
-    let view = visit.inspector().now(&text).await?;
-    let completions = Listing::of_folder(&view, &text, text.clone()).await?.entries;
-    if !completions.is_empty() {
-        return Ok(completions);
+
+    let prefixes = readable_prefixes(visit);
+    let view = visit.inspector().now(&prefixes[0]).await?;
+    if prefixes.iter().any(|prefix| text.starts_with(prefix)) {
+        let completions = Listing::of_folder(&view, &text, text.clone()).await?.entries;
+        if !completions.is_empty() {
+            return Ok(completions);
+        }
     }
-    Ok(Listing::of_search(&view, b"", bytes::Bytes::new(), &Search::new(&text, false))
-        .await?
-        .entries)
+
+    let search = Search::new(&text, false);
+    let searches = prefixes.iter().map(|it| Listing::of_search(&view, it, it.clone(), &search));
+    let listings = try_join_all(Vec::from_iter(searches)).await?;
+    Ok(listings.into_iter().flat_map(|listing| listing.entries).collect())
 }

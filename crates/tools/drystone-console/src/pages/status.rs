@@ -29,7 +29,9 @@ pub(crate) async fn refresh(visit: &Visit) -> Html {
     if let Some(content) = kept(visit, REUSED_MAX) {
         return content;
     }
-    match async { Health::of(visit.inspector().cluster()?).await }.await {
+    match async { Health::of(visit.inspector().cluster()?, visit.session.permissions()).await }
+        .await
+    {
         Ok(health) => keep(visit, &health),
         Err(error) => {
             html! { strong { (name(visit, 0)) } a.tag.bad href="./" title=(error) { "no status" } }

@@ -2,16 +2,22 @@
 
 use crate::parts::{count, facts, key, notice, table};
 use crate::visit::{Visit, link, prefix_link};
+use drystone_admin::findings::nearly_used_quota;
 use drystone_api::drystonepb::Tenant;
 use drystone_go::format_bytes;
-use drystone_inspect::Result;
 use drystone_inspect::tenancy::Tenancy;
+use drystone_inspect::{Error, Result};
 use maud::{Html, html};
 
 const ROWS_MAX: usize = 100;
 
 pub(crate) async fn page(visit: &Visit) -> Result<Html> {
-    let tenancy = visit.inspector().cluster()?.tenancy().await?;
+    let tenancy = match visit.inspector().cluster()?.tenancy().await {
+        Err(Error::Invalid(_)) if visit.session.permissions().is_restricted => {
+            return Err(Error::NeedsRoot);
+        }
+        tenancy => tenancy?,
+    };
     let start = visit.number::<usize>("start")?.unwrap_or(0);
     let mut tenants = Vec::from_iter(&tenancy.0.tenants);
     tenants.sort_by(|a, b| {
@@ -45,6 +51,8 @@ fn row(tenancy: &Tenancy, tenant: &Tenant) -> Html {
     let prefix = tenant.prefix.as_bytes();
     let used = tenancy.use_of(prefix);
     let state = tenancy.status(tenant);
+    // Below that, the cluster makes room for a write by compacting the tenant's history.
+    let is_full = nearly_used_quota(used.live_bytes, used.quota_bytes).is_some();
     let sizes = [
         ("live", used.live_bytes),
         ("history", used.used_bytes.saturating_sub(used.live_bytes)),
@@ -57,7 +65,10 @@ fn row(tenancy: &Tenancy, tenant: &Tenant) -> Html {
                 p { (key("keys", prefix, 0)) }
                 progress value=(fullness(tenancy, tenant)) aria-label="quota used by live data" {}
             }
-            td.short { span.tag.(if state == "active" { "good" } else { "warn" }) { (state) } }
+            td.short {
+                span.tag.(if state == "active" && !is_full { "good" } else { "warn" }) { (state) }
+                @if is_full { " " span.tag.bad { "over 90% full" } }
+            }
             @for (name, bytes) in sizes { td.number data-name=(name) { (format_bytes(bytes)) } }
             td.short.muted {
                 p { (count(tenant.max_leases)) " leases, " (count(tenant.max_watches)) " watches" }
