@@ -129,8 +129,14 @@ async fn the_command_does_not_outlive_the_lease_of_a_killed_or_suspended_holder(
     let script = "trap '' TERM; . ./worker & timeout 600 sh -c \"trap '' TERM; . ./worker\"; wait";
     // Here, that worker has also lost its parent.
     let orphan = "(timeout 600 sh -c \"trap '' TERM; sleep 2; . ./worker\" &); sleep 600";
-    for (signal, script) in [(Signal::KILL, script), (Signal::STOP, script), (Signal::KILL, orphan)]
-    {
+    // Here, it has a session of its own, as under `su -c`.
+    let session = "setsid --wait --fork sh -c \"trap '' TERM; . ./worker\"";
+    for (signal, script) in [
+        (Signal::KILL, script),
+        (Signal::STOP, script),
+        (Signal::KILL, orphan),
+        (Signal::STOP, session),
+    ] {
         let site = Site::start(1).await;
         let (holder, waiter) = site.holder_and_waiter(&["--ttl=6"], script).await;
 
@@ -227,6 +233,16 @@ async fn a_command_that_fails_leaves_no_worker_beside_the_next_holder() {
     fs::write(site.dir.path().join("fail"), "").unwrap();
     assert_fails(holder, 3, "exit status 3");
     site.assert_no_overlap(waiter);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_fails_spares_a_daemon() {
+    let site = Site::start(1).await;
+    let script = "setsid --fork sh worker; until [ -e work ]; do sleep 0.05; done; exit 3";
+    assert_fails(site.lock("holder", &[], script), 3, "exit status 3");
+
+    fs::write(site.dir.path().join("work"), "").unwrap();
+    site.wait_for("work", "first");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -59,8 +59,8 @@ impl Job {
         drop(drystone_go::process::signal(SignalKind::child())?);
         let mut signals = stream::select_all([listen(SIGINT)?, listen(SIGTERM)?]);
 
-        let has_terminal = File::open("/dev/tty").is_ok();
-        let witness = has_terminal.then(Witness::start).transpose()?;
+        let shares_group = File::open("/dev/tty").is_ok() && processes::can_find_descendants();
+        let witness = shares_group.then(Witness::start).transpose()?;
         let mut channel = guard::insert(&mut command, lease, witness)?;
         let guard = spawn_blocking(move || command.status());
         let command = match channel.receive() {

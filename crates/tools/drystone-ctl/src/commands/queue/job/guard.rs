@@ -213,9 +213,10 @@ impl Guard {
                 && !(is_duplicate && group == self.lock_group)
         });
 
-        // A suspended process would not act on the signal.
         if is_for_all {
+            // A suspended process would not act on the signal.
             found.send(SIGCONT, |_| true);
+            self.processes.accept_no_new_daemons();
         }
     }
 

@@ -1,4 +1,4 @@
-//! Finds and signals the processes of a command. A daemon has started a session of its own, and does not count.
+//! Finds and signals the processes of a command. A daemon does not count: it has left both its parent and the session.
 //!
 //! Only [`Processes::new`] allocates memory, because the guard uses the rest after a fork.
 
@@ -17,6 +17,8 @@ pub(super) struct Processes {
     found: Vec<Pid>,
     /// The groups that only the command uses. Signaling a group also reaches a child that is just being forked.
     groups: Vec<Pid>,
+    daemon_sessions: Vec<Pid>,
+    accepts_new_daemons: bool,
 }
 
 impl Processes {
@@ -27,11 +29,25 @@ impl Processes {
             lock_group: getpgrp(),
             found: Vec::with_capacity(PROCESSES_MAX),
             groups: Vec::with_capacity(PROCESSES_MAX + 1),
+            daemon_sessions: Vec::with_capacity(PROCESSES_MAX),
+            accepts_new_daemons: true,
         })
     }
 
     /// Finds the command, the group that it leads, and the descendants of `root`.
     pub(super) fn find(&mut self, root: Pid, command: Pid) -> &Processes {
+        if self.accepts_new_daemons {
+            self.daemon_sessions.clear();
+            for_each_child(root, |child| {
+                if let Ok(session) = getsid(Some(child))
+                    && ![self.session, command].contains(&session)
+                    && self.daemon_sessions.len() < PROCESSES_MAX
+                {
+                    self.daemon_sessions.push(session);
+                }
+            });
+        }
+
         self.found.clear();
         self.add(command);
         for_each_child(root, |child| self.add(child));
@@ -40,10 +56,6 @@ impl Processes {
             for_each_child(parent, |child| self.add(child));
             next += 1;
         }
-        // The search passes through other sessions, because the guard of a nested `lock` has one.
-        self.found.retain(|process| {
-            getsid(Some(*process)).is_ok_and(|it| it == self.session || it == command)
-        });
 
         self.groups.clear();
         if killpg(command, None) != Err(Errno::ESRCH) {
@@ -58,9 +70,15 @@ impl Processes {
     }
 
     fn add(&mut self, process: Pid) {
-        if self.found.len() < PROCESSES_MAX && !self.found.contains(&process) {
+        let counts = getsid(Some(process)).is_ok_and(|it| !self.daemon_sessions.contains(&it));
+        if counts && self.found.len() < PROCESSES_MAX && !self.found.contains(&process) {
             self.found.push(process);
         }
+    }
+
+    /// Call when parents are about to be killed. The child of `su -c` or `setsid -w` would then look like a daemon.
+    pub(super) fn accept_no_new_daemons(&mut self) {
+        self.accepts_new_daemons = false;
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -78,6 +96,11 @@ impl Processes {
             let _ = killpg(group, signal);
         }
     }
+}
+
+/// Without this, only the command and the group that it leads are found.
+pub(super) fn can_find_descendants() -> bool {
+    std::path::Path::new("/proc/thread-self/children").exists()
 }
 
 #[cfg(target_os = "linux")]
@@ -108,6 +131,5 @@ fn for_each_child(parent: Pid, mut visit: impl FnMut(Pid)) {
     }
 }
 
-/// Other systems find only the command and the group that it leads.
 #[cfg(not(target_os = "linux"))]
 fn for_each_child(_: Pid, _: impl FnMut(Pid)) {}
