@@ -55,7 +55,6 @@ pub(crate) enum LostLocks {
 }
 
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "the rules are independent")]
 pub(crate) struct Rules {
     pub(crate) tenants: Tenants,
     pub(crate) owned_keys: OwnedKeys,

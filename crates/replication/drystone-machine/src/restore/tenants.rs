@@ -89,11 +89,10 @@ impl Untouched {
     pub(crate) fn of(fates: &[(Tenant, Fate)]) -> Self {
         let spared =
             fates.iter().filter(|it| matches!(it.1, Fate::Untouched | Fate::LeftOut { .. }));
-        let spared = spared.filter(|_| !mutant!("machine.new_tenant_gets_old_keys"));
 
         let mut outermost = Self::default();
         for prefix in BTreeSet::from_iter(spared.map(|(tenant, _)| tenant.prefix.as_bytes())) {
-            if !outermost.contains(prefix) {
+            if !outermost.contains(prefix) && !mutant!("machine.new_tenant_gets_old_keys") {
                 outermost.0.insert(prefix.to_vec());
             }
         }

@@ -17,15 +17,17 @@ pub(super) fn lines(plan: &Plan, has_keys: impl Fn(KeyRange) -> bool) -> Vec<Str
         return restored(plan);
     }
 
-    // A tenant gets only the keys that it had itself.
-    let Plan { present, .. } = plan;
-    let gains = |user: &&str| present.tenant(user).is_none() && gains_keys(plan, user, &has_keys);
-    let readers = list(
-        "Users who can then read keys that they could not read in the source",
-        present.users().filter(|_| present.is_enabled()).filter(gains),
-    );
-    let kept = "The current users, roles, tenants and quotas are kept.".to_owned();
-    [kept].into_iter().chain(readers).collect()
+    let present = &plan.present;
+    let mut lines = vec!["The current users, roles, tenants and quotas are kept.".to_owned()];
+    if present.is_enabled() {
+        // A tenant gets only the keys that it had itself.
+        let users = present.users().filter(|user| present.tenant(user).is_none());
+        lines.extend(list(
+            "Users who can then read keys that they could not read in the source",
+            users.filter(|user| gains_keys(plan, user, &has_keys)),
+        ));
+    }
+    lines
 }
 
 /// Names everything that the source's accounts give, and that nobody has now.

@@ -195,12 +195,9 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
             .into());
         }
         if keeps_users == Some(false) && !last.restored_users {
-            return Err(
-                "nothing was changed: this rollback has already been done, and its state is \
-                        gone. To get the earlier users back, restore a backup with --restore-users"
-                    .to_owned()
-                    .into(),
-            );
+            let reason = "nothing was changed: this rollback has already been done, and its state \
+                 is gone. To get the earlier users back, restore a backup with --restore-users";
+            return Err(reason.to_owned().into());
         }
         if cluster.revision > last.revision {
             task.context.err(
@@ -246,7 +243,10 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let survey = task.wait(admin.survey()).await?;
     let now = check(kept, &described, &survey, Some(approved.keeps_users));
     now.and_then(|now| require_same_plan(&approved, &now)).map_err(|reason| {
-        format!("{reason}. Run the command again to continue, or free the copy with `drystone ctl cluster drop staged`")
+        format!(
+            "{reason}. Run the command again to continue, or free the copy with \
+             `drystone ctl cluster drop staged`"
+        )
     })?;
 
     let request = Switch {
