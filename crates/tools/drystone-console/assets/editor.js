@@ -52,7 +52,9 @@ export function attach(place) {
   if (area) {
     // The form still sends the text area.
     const copy = cm.EditorView.updateListener.of((update) => {
-      if (update.docChanged) area.value = update.state.sliceDoc();
+      if (!update.docChanged) return;
+      area.value = update.state.sliceDoc();
+      area.dispatchEvent(new Event("input", { bubbles: true }));
     });
     const view = create(area.value, place, [cm.history(), copy, cm.EditorView.domEventHandlers({ beforeinput })]);
     area.hidden = true;

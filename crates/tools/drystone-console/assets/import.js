@@ -9,7 +9,8 @@ async function upload(input) {
   if (!file) return;
   if (file.size > Number(input.dataset.bytesMax)) return showTrouble(all("#too-large")[0].innerHTML);
 
-  const response = await fetch(input.dataset.upload ?? "", { method: "POST", body: file }).catch(() => undefined);
+  const address = `${input.dataset.upload}&${new URLSearchParams({ file: file.name })}`;
+  const response = await fetch(address, { method: "POST", body: file }).catch(() => undefined);
   // The same file may be corrected and chosen again.
   input.value = "";
   if (!response) return showTrouble(NO_ANSWER);

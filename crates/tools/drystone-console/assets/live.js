@@ -1,8 +1,8 @@
 // Parts of a page that are fetched later, or again and again.
 
 import { NO_ANSWER, all, announce, fetchPart, parse, sleep } from "./dom.js";
+import { addRows } from "./tail.js";
 
-const TAIL_ROWS_MAX = 500;
 const PROGRESS_PAUSE_MS = 700;
 const STATUS_PAUSE_MS = 3_000;
 /** After a failure, and while nothing is fetched. */
@@ -36,16 +36,6 @@ function replace(part, html) {
   }
 }
 
-/** As `fold_newest` in `tail.rs`. @param {HTMLElement} row @param {HTMLElement} list */
-function fold(row, list) {
-  const earlier = all("[data-heartbeat]", list).find((it) => it.dataset.heartbeat === row.dataset.heartbeat);
-  if (!earlier) return;
-  const folded = Number(row.dataset.folded) + Number(earlier.dataset.folded) + 1;
-  row.dataset.folded = String(folded);
-  all(".folded", row)[0].textContent = `and ${folded.toLocaleString("en-US")} similar earlier updates`;
-  earlier.remove();
-}
-
 /** False if it has failed. @param {HTMLElement} part @param {URL} url */
 async function refresh(part, url) {
   const { ok, isRefused, html } = await fetchPart(url);
@@ -60,9 +50,7 @@ async function refresh(part, url) {
   }
   if (rows) {
     url.searchParams.set("after", rows.getAttribute("data-after") ?? "");
-    all("[data-heartbeat]", rows).forEach((row) => fold(row, part));
-    part.prepend(...rows.children);
-    while (part.children.length > TAIL_ROWS_MAX) part.lastElementChild?.remove();
+    addRows(part, all(":scope > li", rows));
     announce(part);
   } else {
     replace(part, html);
@@ -91,12 +79,14 @@ export async function keepLive(part) {
   }
 }
 
-/** Never reloads the page, which may have an editor. @param {HTMLElement} part */
+/** Shows the login page when the login has ended, but not over a form that is being filled in. @param {HTMLElement} part */
 export async function keepStatus(part) {
   const tag = (/** @type {string} */ text) => `${part.querySelector("strong")?.outerHTML}<span class="tag bad">${text}</span>`;
   for (let shown = ""; ; await sleep(STATUS_PAUSE_MS)) {
     if (document.hidden && shown) continue;
-    const html = await fetchPart("status").then((it) => (it.isRefused ? tag("logged out") : it.html), () => tag("console offline"));
+    const answer = await fetchPart("status").catch(() => undefined);
+    if (answer?.isRefused && all("form[data-draft]:not([hidden])").length === 0) return location.reload();
+    const html = answer?.isRefused ? tag("logged out") : (answer?.html ?? tag("console offline"));
     if (html !== shown && !isPaused) replace(part, (shown = html));
   }
 }

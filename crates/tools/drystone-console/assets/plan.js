@@ -20,6 +20,22 @@ function update(form) {
   for (const number of all("[data-deletions]", form)) number.textContent = String(Number(number.dataset.deletions) - unticked("[data-action=delete]"));
 }
 
+/**
+ * Unchecks what the draft has unchecked. The rest of the form is the plan as the page shows it now.
+ * @param {HTMLFormElement} form @param {Record<string, string>} fields
+ */
+export function restoreBoxes(form, fields) {
+  for (const name of Object.keys(fields).filter((it) => it.startsWith("listed."))) {
+    const boxName = name.replace("listed.", "ticked.");
+    if (boxName in fields) continue;
+    const box = form.elements.namedItem(boxName);
+    if (box instanceof HTMLInputElement) box.checked = false;
+    // The key stays excluded, although this page does not list it.
+    else form.append(Object.assign(document.createElement("input"), { type: "hidden", name }));
+  }
+  update(form);
+}
+
 /** @param {HTMLElement} form */
 export function followBoxes(form) {
   form.onchange = ({ target }) => {

@@ -1,10 +1,11 @@
 // Starts the scripts that a page needs, and handles the keyboard and the theme.
 
 import { all } from "./dom.js";
+import { keepDraft, restoreFields } from "./draft.js";
 import { followFile } from "./import.js";
 import { keepLive, keepStatus, loadLater, showProgress } from "./live.js";
 import { openPalette } from "./palette.js";
-import { followBoxes } from "./plan.js";
+import { followBoxes, restoreBoxes } from "./plan.js";
 import { addZoneToAddress, localize, updateAges } from "./times.js";
 
 const AGES_PAUSE_MS = 10_000;
@@ -54,7 +55,6 @@ function switchTheme() {
   dispatchEvent(new Event("theme"));
 }
 
-addZoneToAddress();
 // In a narrow window the menu is one row that scrolls.
 all(".sidebar nav [aria-current]").forEach((link) => link.parentElement?.scrollTo({ left: link.offsetLeft - innerWidth / 3 }));
 all("#theme")[0].onclick = switchTheme;
@@ -67,3 +67,5 @@ all("[data-live]").forEach(keepLive);
 all("#status").forEach(keepStatus);
 if (all("#tree").length > 0) void import("./tree.js");
 void enhance(document.body);
+// After the checkboxes of a plan have their handler, and before the editor reads the text.
+if (!addZoneToAddress()) keepDraft(all("form.plan").length > 0 ? restoreBoxes : restoreFields);

@@ -56,11 +56,12 @@ export function localize(root) {
   for (const field of all("input[name=zone]", root)) field.setAttribute("value", zone());
 }
 
-/** An address that was typed or bookmarked has times without a zone. */
+/** An address that was typed or bookmarked has times without a zone. True if the page is being replaced. */
 export function addZoneToAddress() {
   const url = new URL(location.href);
   const hasTime = ["from", "to", "since"].some((name) => /\d:\d\d(:[\d.]+)?$|^\d{4}-\d\d-\d\d$|^(yesterday|today)$/.test(url.searchParams.get(name) ?? ""));
-  if (!hasTime || url.searchParams.get("zone")) return;
+  if (!hasTime || url.searchParams.get("zone")) return false;
   url.searchParams.set("zone", zone());
   location.replace(url);
+  return true;
 }

@@ -5,14 +5,12 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { get } from "node:https";
-import { join, resolve } from "node:path";
-import { after, before, describe, it } from "node:test";
-import { Cluster, WAIT_MS_MAX, call, eventually, kill } from "./cluster.js";
+import { join } from "node:path";
+import { WAIT_MS_MAX, call, eventually, kill } from "./cluster.js";
 import { behindProxy } from "./proxy.js";
-import { Tab, launch } from "./tab.js";
+import { ETCD, suite, test } from "./suite.js";
 
-const { DRYSTONE_ETCD_BIN, DRYSTONE_MANY_KEYS } = process.env;
-assert(DRYSTONE_ETCD_BIN || !process.env.CI, "DRYSTONE_ETCD_BIN must be set in CI, where no test may be skipped");
+const { DRYSTONE_MANY_KEYS } = process.env;
 const MARKUP = `"'></textarea></title><marquee><script>alert(1)</script>&amp;`;
 const ALL_BYTES = String.fromCharCode(...Array(256).keys());
 const CONFIG = '{"replicas": 2, "password": "hunter2"}';
@@ -26,24 +24,7 @@ const POD = `k8s\0${field(1, field(1, "v1") + field(2, "Pod"))}${field(2, field(
 /** An object as Kubernetes stores it in JSON. */
 const object = (kind, metadata = {}) => JSON.stringify({ apiVersion: "example.com/v1", kind, metadata });
 
-let browser;
-
-/** `body` starts at the overview of a console with `--write`. */
-function test(name, body, options = {}) {
-  it(name, { skip: options.skip, timeout: options.timeout ?? 5 * WAIT_MS_MAX }, async (context) => {
-    const [store, tab] = [new Cluster(), new Tab()];
-    context.after(() => Promise.all([tab.page?.close(), store.stop()]));
-    await Promise.all([store.start(options), tab.start(browser, options.tab)]);
-    await tab.open(await store.ui("--write"));
-    // A script error comes first, since it explains why a step has failed.
-    await body(tab, store, tab.page, context).finally(() => assert.deepEqual(tab.faults, []));
-  });
-}
-
-describe("the console", { concurrency: 2 }, () => {
-  before(async () => (browser = await launch()));
-  after(() => browser?.close());
-
+suite("the console", () => {
   test("the overview is live, pauses, and names problems", async (tab, store, page) => {
     await store.put({ a: "1" });
     await eventually(async () => assert.equal(await page.locator(".chart canvas").count(), 4));
@@ -127,7 +108,7 @@ describe("the console", { concurrency: 2 }, () => {
     await page.getByLabel("Also search values").check();
     await tab.submit({ Search: "REPLICAS" }, "Find");
     assert.deepEqual(await tab.list("tbody a"), ["/shop/config"]);
-    await tab.submit({ Search: "hunter" }, "Find", /No matching keys|No more keys/);
+    await tab.submit({ Search: "hunter" }, "Find", "No matching keys");
   });
 
   test("a folder has pages and a search", async (tab, store) => {
@@ -141,7 +122,7 @@ describe("the console", { concurrency: 2 }, () => {
     assert.deepEqual(await tab.list("tbody a"), numbered("", 130));
     await tab.submit({ Search: "stock*apple", Prefix: "" }, "Find");
     assert.deepEqual(await tab.list("tbody a"), ["/shop/stock/Apples"]);
-    await tab.submit({ Search: "pears" }, "Find", /No matching keys|No more keys/);
+    await tab.submit({ Search: "pears" }, "Find", "No matching keys");
     await tab.open("nowhere", "This page does not exist");
   });
 
@@ -413,7 +394,7 @@ describe("the console", { concurrency: 2 }, () => {
     await tab.follow("Undo");
     await tab.follow("Revert 3 keys", "Reverted 3 of 3");
     await page.$eval("main", (main, html) => main.insertAdjacentHTML("beforeend", html), stale);
-    await tab.follow("Delete 3 keys", "Deleted 0 of 3");
+    await tab.follow("Delete 3 keys", "Nothing was changed", "3 to skip");
     assert.deepEqual(await store.get(), pairs);
 
     await store.ctl("del", "--prefix", "/app/");
@@ -431,7 +412,7 @@ describe("the console", { concurrency: 2 }, () => {
     await tab.follow("Undo");
     await tab.follow("Revert 3 keys", "Reverted 3 of 3");
     assert.deepEqual(await store.get(), changed);
-    assert.deepEqual(store.actions.map(({ action }) => action).filter((it) => !it.endsWith("_end")), ["delete_folder", "undo", "delete_folder", "import", "undo"]);
+    assert.deepEqual(store.actions.map(({ action }) => action).filter((it) => !it.endsWith("_end")), ["delete_folder", "undo", "import", "undo"]);
   });
 
   test("root sees the tenants, and a tenant its own deletions without an error", async (tab, store) => {
@@ -513,7 +494,9 @@ describe("the console", { concurrency: 2 }, () => {
     await tab.follow("Plan a revert", /\d+ s ago.* delete 1 key \/added .* create 1 key \/deleted .* update 2 keys/);
     await tab.audit("plan");
     await store.put({ "/raced": "theirs" });
-    await tab.follow("Revert 4 keys", "Reverted 3 of 5", "(lease is gone) /leased", "(changed since) /raced");
+    await tab.follow("Revert 4 keys", "Nothing was changed", "Different since you opened the plan Key /raced");
+    await tab.audit("plan-changed");
+    await tab.follow("Revert 3 keys", "Reverted 3 of 5", "(lease is gone) /leased", "(changed since) /raced");
     await tab.audit("reverted");
     assert.deepEqual(await store.get(), { "/changed": "old", "/deleted": "old", "/raced": "theirs" });
     await tab.follow("Show the changes");
@@ -682,7 +665,7 @@ describe("the console", { concurrency: 2 }, () => {
     }
     assert.deepEqual(await store.get(), { ...pairs, "/own/a": "edited" });
     await store.putWithLease("/private/b", "v");
-    await tab.follow("Leases and locks", /permission denied/);
+    await tab.follow("Leases and locks", "Leases of your keys");
     await tab.lacks("/private/b");
   });
 
@@ -692,7 +675,7 @@ describe("the console", { concurrency: 2 }, () => {
     await tab.open(`${await store.ui("--listen-cert=console.pem", "--listen-key=console-key.pem", "--user=root:pw")}key?key=/own/a`);
     await tab.submit({ User: "ann", Password: "pw" }, "Log in", /not enabled|auth is off/i);
     await store.enableAuth("ann", "shop");
-    await tab.submit({ User: "ann", Password: "wrong" }, "Log in", "invalid user ID or password");
+    await tab.submit({ User: "ann", Password: "wrong" }, "Log in", "user name or password is incorrect");
     await tab.audit("login");
     await tab.submit({ User: "ann", Password: "pw" }, "Log in", "apples", "ann, read-only");
     await tab.open("key?key=/private/a", "Permission denied");
@@ -813,7 +796,7 @@ describe("the console", { concurrency: 2 }, () => {
     await tab.follow("Include keys owned by programs");
     await tab.follow("Revert 1 key", "Reverted 1 of 1");
     assert.deepEqual(await store.get(), { "/a": "apples" });
-  }, DRYSTONE_ETCD_BIN ? { program: resolve(DRYSTONE_ETCD_BIN, "etcd") } : { skip: "needs DRYSTONE_ETCD_BIN" });
+  }, ETCD);
 
   test("without a quorum, pages show what one member has", async (tab, store) => {
     await eventually(() => store.put({ "/a": "apples" }));

@@ -101,7 +101,7 @@ pub(crate) fn page(visit: &Visit, content: &Html) -> Html {
             }
             .panes {
                 @if has_tree { (tree::frame()) }
-                main #main tabindex="-1" {
+                main #main tabindex="-1" data-visitor=[visit.visitor.name.as_deref()] {
                     .heading {
                         h1 { (title) }
                         button #pause type="button" hidden { "Pause" }

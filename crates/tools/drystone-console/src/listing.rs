@@ -1,11 +1,15 @@
 //! Finds the keys of one folder, or those that match a search. A folder is counted and skipped, not read.
 
+mod search;
+
+pub(crate) use search::Search;
+
 use crate::parts::age;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
 use drystone_api::mvccpb::KeyValue;
 use drystone_go::{format_bytes, format_duration};
-use drystone_inspect::{Inspector, KeySelection, Result, Secrets, View};
+use drystone_inspect::{Inspector, Result, View};
 use drystone_types::{KeyRange, prefix_end};
 use futures::{StreamExt as _, stream};
 use maud::{Html, html};
@@ -51,35 +55,6 @@ pub(crate) struct Listing {
     pub(crate) entries: Vec<Entry>,
     /// The key with which the next listing starts.
     pub(crate) next: Option<Bytes>,
-}
-
-/// What a key must contain, whatever its case. `*` is any text.
-pub(crate) struct Search {
-    wanted: KeySelection,
-    is_in_values: bool,
-}
-
-impl Search {
-    pub(crate) fn new(text: &[u8], is_in_values: bool) -> Self {
-        Self {
-            wanted: KeySelection::new(
-                "",
-                vec![[b"*", text, b"*"].concat().to_ascii_lowercase().into()],
-            ),
-            is_in_values,
-        }
-    }
-
-    /// Values are searched as they are shown, so that no search tells of a hidden secret.
-    fn matches(&self, pair: &KeyValue) -> bool {
-        let value = || {
-            drystone_values::decode(&pair.key, &pair.value, Secrets::Hidden)
-                .text
-                .to_ascii_lowercase()
-        };
-        self.wanted.contains(&pair.key.to_ascii_lowercase())
-            || (self.is_in_values && self.wanted.contains(value().as_bytes()))
-    }
 }
 
 impl Listing {

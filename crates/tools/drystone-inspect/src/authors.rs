@@ -30,6 +30,13 @@ pub fn by_whom(author: &Authorship) -> String {
     }
 }
 
+/// [`by_whom`] without the port, which differs for each run of a command.
+#[must_use]
+pub fn client_of(author: &Authorship) -> String {
+    let host = author.address.rsplit_once(':').map_or(&*author.address, |(host, _)| host);
+    by_whom(&Authorship { address: host.to_owned(), ..author.clone() })
+}
+
 /// What the members know of authors.
 #[derive(Debug, Default)]
 pub(crate) struct MemberAuthors {

@@ -1,9 +1,10 @@
 //! Recent deletions, in the groups in which a person would take them back.
 
+pub(crate) mod batches;
 mod groups;
 mod namespace;
 
-pub use groups::Deleted;
+pub use groups::{Deleted, Revisions};
 
 use crate::authors::MemberAuthors;
 use crate::backup_log::LogStart;
@@ -123,7 +124,9 @@ impl Deletions {
             if let Some(author) = authors.get(&group.author.revision) {
                 group.author = author.clone();
             }
-            group.exists_again = now.get(&group.first_keys[0]).await?.is_some();
+            for key in &group.first_keys {
+                group.recreated.extend(now.get(key).await?.map(|_| key.clone()));
+            }
         }
         Ok(Self { groups, has_more, unknown_until, now })
     }

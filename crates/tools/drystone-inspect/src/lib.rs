@@ -71,9 +71,9 @@ pub use view::{Page, View};
 #[doc(hidden)]
 pub use {
     audit::{AuditLine, AuditSearch},
-    authors::{DiffAuthors, by_whom},
+    authors::{DiffAuthors, by_whom, client_of},
     backup::snapshot_records,
-    deletions::{Deleted, Deletions},
+    deletions::{Deleted, Deletions, Revisions},
     drystone_api::activitypb::Authorship,
     identity::Identity,
     load::{LoadWindow, Scope},

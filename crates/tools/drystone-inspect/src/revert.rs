@@ -14,7 +14,7 @@ mod step;
 mod undo;
 
 pub use apply::{Outcome, Report};
-pub use plan::{Options, Plan};
+pub use plan::{Options, Plan, Recreated};
 #[doc(hidden)]
 pub use record::{Header, RecordWriter};
 #[doc(hidden)]

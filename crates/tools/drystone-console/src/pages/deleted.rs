@@ -1,12 +1,12 @@
 //! What was deleted, by whom, and the way back.
 
 use crate::parts::{
-    age, below_form, failure, field, hidden, key, keys, notice, shortened, staleness, table, tabs,
-    time, until_backup_is_read,
+    age, below_form, count, failure, field, hidden, key, keys, notice, shortened, staleness, table,
+    tabs, time, until_backup_is_read,
 };
 use crate::visit::{Reply, Visit, link};
 use drystone_inspect::text::escape;
-use drystone_inspect::{Deleted, Deletions, Result, by_whom, now_ms};
+use drystone_inspect::{Deleted, Deletions, KeySelection, Result, by_whom, now_ms};
 use maud::{Html, html};
 
 /// The value of the parameter, its title, and its hours. The first is the default.
@@ -76,6 +76,7 @@ async fn content(visit: &Visit, since_ms: u64) -> Result<Html> {
 fn row(visit: &Visit, group: &Deleted) -> Html {
     let author = by_whom(&group.author);
     let is_inferred = group.namespace.is_some() && group.is_encrypted;
+    let unnamed = group.keys.saturating_sub(group.first_keys.len() as u64);
     html! {
         tr.stacked {
             td.wide {
@@ -84,11 +85,13 @@ fn row(visit: &Visit, group: &Deleted) -> Html {
                 } @else if group.keys > 1 {
                     p { strong { (keys(group.keys)) } @if !group.prefix.is_empty() { " in " (key("keys", &group.prefix, 0)) } }
                 }
-                @for name in &group.first_keys { p { (key("history", name, 0)) } }
+                @for name in &group.first_keys {
+                    p { (key("history", name, 0)) @if group.recreated.contains(name) { " " span.tag { "re-created" } } }
+                }
+                @if unnamed > 0 { p.muted { "and " (count(unnamed)) " more" } }
                 @if is_inferred {
                     p.muted { "This namespace is encrypted, so the revision at which its deletion began is inferred from the order of changes. If objects are missing from the plan, choose a different revision." }
                 }
-                @if group.exists_again { p { span.tag { "re-created" } } }
             }
             td.short { p { (age(group.author.time_ms)) } p.muted { (time(group.author.time_ms)) } p.muted { "revision " (group.author.revision) } }
             td.short {
@@ -109,11 +112,12 @@ fn row(visit: &Visit, group: &Deleted) -> Html {
 
 fn other_versions(visit: &Visit, group: &Deleted) -> Html {
     const SHOWN_MAX: usize = 10;
-    let revisions = group.marks.iter().map(|mark| mark.revision).chain([*group.revisions().end()]);
-    let others =
-        revisions.rev().filter(|revision| *revision != group.author.revision).take(SHOWN_MAX);
+    let revisions =
+        group.marks.iter().map(|mark| mark.revision).chain([*group.revisions().span.end()]);
+    let others = Vec::from_iter(revisions.rev().filter(|it| *it != group.author.revision));
     html! {
-        @for revision in others { p { a href=(restore_link(visit, group, revision)) { "before revision " (revision) } } }
+        @for revision in others.iter().take(SHOWN_MAX) { p { a href=(restore_link(visit, group, *revision)) { "before revision " (revision) } } }
+        @if others.len() > SHOWN_MAX { p.muted { "and " (others.len() - SHOWN_MAX) " earlier revisions" } }
     }
 }
 
@@ -130,8 +134,11 @@ fn restore_link(visit: &Visit, group: &Deleted, began: i64) -> String {
 
     // The row has only the deletions that this page selects. Their folder may be wider than that selection.
     let is_folder_selected = visit.selection().is_ok_and(|selection| {
-        group.prefix.starts_with(selection.prefix())
-            && (selection.namespace().is_none() || group.revisions().count() > 1)
+        let is_in_namespace = selection.namespace().is_none_or(|name| {
+            let namespace = KeySelection::new(selection.prefix().clone(), Vec::new());
+            namespace.in_namespace(name.clone()).contains(&[&group.prefix[..], b"name"].concat())
+        });
+        group.prefix.starts_with(selection.prefix()) && is_in_namespace
     });
     let (prefix, namespace) = if is_folder_selected {
         (&*folder, "")
@@ -139,13 +146,16 @@ fn restore_link(visit: &Visit, group: &Deleted, began: i64) -> String {
         (visit.text("prefix"), visit.text("namespace"))
     };
 
-    let revisions = format!("{}-{}", group.revisions().start(), group.revisions().end());
+    let revisions = group.revisions();
+    let others = Vec::from_iter(revisions.others.iter().map(i64::to_string)).join(",");
+    let revisions = format!("{}-{}", revisions.span.start(), revisions.span.end());
     let filters = ["match", "only", "except"].map(|name| (name, visit.text(name)));
     let own = [
         ("prefix", prefix),
         ("namespace", namespace),
         ("to", &to),
         ("deleted", &revisions),
+        ("others", &others),
         ("missing", "1"),
     ];
     link("revert", &[&own[..], &filters].concat())

@@ -1,4 +1,7 @@
 //! Creates, edits and deletes a key. Each write is guarded by the revision that its form has seen.
+//!
+//! A browser would restore the typed text into a form with a newer revision. So these forms turn
+//! that off, and `draft.js` restores all of their fields together.
 
 use super::key::viewer;
 use crate::parts::{
@@ -17,6 +20,9 @@ use drystone_values::{check_edit, compact_json, decode, indent_json, why_not_edi
 use maud::{Html, html};
 use serde_json::json;
 
+const LEASE_LOST: &str = "The key had a lease, and an edit cannot attach it again. If a program uses this key as a \
+     lock or to announce itself, let that program create the key.";
+
 /// What became of a form that was posted.
 enum Posted {
     Saved,
@@ -24,33 +30,89 @@ enum Posted {
     ToReview(Box<Change>),
     /// It comes back from the review.
     ToEdit,
-    /// The key is not as the form has seen it, but so.
-    Outdated(Option<KeyValue>),
+    /// The key is not as the form has seen it. This is what saving would change now.
+    Changed(Box<Change>),
+    Deleted,
 }
 
-pub(crate) fn new(visit: &Visit) -> Html {
-    form(visit, "0", "", false, false)
+/// The content of the editor's form.
+#[derive(Default)]
+struct Editor {
+    text: String,
+    /// Of the version that the text is based on; 0 if the key does not exist.
+    revision: i64,
+    /// That version's lease in hexadecimal, if it had one.
+    lease: String,
+    has_escapes: bool,
+    is_indented: bool,
+    is_posted: bool,
+    /// Whether the form is there only for text that `draft.js` may have from an earlier visit.
+    is_hidden: bool,
 }
 
-pub(crate) async fn edit(visit: &Visit) -> Result<Html> {
-    let pair = existing(visit).await?;
-    let content = if let Some(reason) = why_not_editable(&pair.value) {
-        notice("info", "This value cannot be edited here", reason)
-    } else if decode(&pair.key, &pair.value, visit.secrets()).has_hidden_secrets {
-        html! { (notice("info", "This value contains secrets", "To edit the value, you must first show its secrets.")) .actions { (secrets_switch(visit, true)) } }
-    } else {
+impl Editor {
+    fn of(pair: &KeyValue) -> Self {
         let (text, has_escapes) = to_editor(&pair.value);
         let indented =
             if has_escapes || text.trim_end().contains('\n') { None } else { indent_json(&text) };
-        form(
-            visit,
-            &pair.mod_revision.to_string(),
-            indented.as_ref().unwrap_or(&text),
+        Self {
+            is_indented: indented.is_some(),
+            text: indented.unwrap_or(text),
+            revision: pair.mod_revision,
+            lease: lease_of(pair),
             has_escapes,
-            indented.is_some(),
-        )
+            ..Self::default()
+        }
+    }
+
+    fn posted(visit: &Visit) -> Self {
+        Self {
+            // What was posted has CRLF, for which the editor would show escapes.
+            text: visit.text("value").replace("\r\n", "\n"),
+            revision: visit.text("revision").parse().unwrap_or(0),
+            lease: visit.text("lease").to_owned(),
+            has_escapes: visit.has("escapes"),
+            is_indented: visit.has("compact"),
+            is_posted: true,
+            is_hidden: false,
+        }
+    }
+
+    /// Whether saving would turn a key that expires into one that does not.
+    fn loses_lease(&self) -> bool {
+        self.revision == 0 && !self.lease.is_empty()
+    }
+}
+
+fn lease_of(pair: &KeyValue) -> String {
+    if pair.lease == 0 { String::new() } else { format!("{:x}", pair.lease) }
+}
+
+pub(crate) fn new(visit: &Visit) -> Html {
+    form(visit, &Editor::default())
+}
+
+pub(crate) async fn edit(visit: &Visit) -> Result<Html> {
+    let crumbs = crumbs("keys", &visit.key()?);
+    let refuse = |reason: Html| {
+        let editor = Editor { is_hidden: true, ..Editor::default() };
+        Ok(html! { (crumbs) (reason) (form(visit, &editor)) })
     };
-    Ok(html! { (crumbs("keys", &pair.key)) (content) })
+
+    let Some(pair) = current(visit).await? else {
+        return refuse(notice("info", "This key does not exist", "It may have been deleted."));
+    };
+    if let Some(reason) = why_not_editable(&pair.value) {
+        return refuse(notice("info", "This value cannot be edited here", reason));
+    }
+    if decode(&pair.key, &pair.value, visit.secrets()).has_hidden_secrets {
+        let advice = "To edit the value, you must first show its secrets.";
+        return refuse(html! {
+            (notice("info", "This value contains secrets", advice))
+            .actions { (secrets_switch(visit, true)) }
+        });
+    }
+    Ok(html! { (crumbs) (form(visit, &Editor::of(&pair))) })
 }
 
 /// A text area changes carriage returns and NUL, so a value with such bytes is edited with escapes.
@@ -79,25 +141,30 @@ fn unindent(value: Bytes, old: &Bytes) -> Bytes {
     }
 }
 
-fn form(visit: &Visit, revision: &str, value: &str, has_escapes: bool, is_indented: bool) -> Html {
-    let back = if visit.page == "new" {
-        link("keys", &[])
-    } else {
-        link("key", &[("key", visit.text("key"))])
-    };
+fn form(visit: &Visit, editor: &Editor) -> Html {
+    let is_new = visit.page == "new";
+    let back = if is_new { link("keys", &[]) } else { link("key", &[("key", visit.text("key"))]) };
+    let draft = if editor.is_posted { "posted" } else { "typed" };
+    // After a reload the conflict is no longer shown, so the draft keeps the earlier revision.
+    let base = editor.is_posted.then(|| visit.text("revision"));
+    let format = decode(b"", editor.text.as_bytes(), Secrets::Shown).format;
     html! {
-        form.card.fields method="post" {
-            (hidden("revision", revision))
+        form.card.fields method="post" autocomplete="off" data-draft=(draft) data-base=[base] hidden[editor.is_hidden] {
+            p.notice.warn data-outdated hidden { "The key has changed since you began this edit. Your text is below. Click Review to see the difference." }
+            @if editor.loses_lease() { (notice("warn", "Saving would create a key that never expires", LEASE_LOST)) }
+            (hidden("revision", &editor.revision.to_string()))
+            (hidden("lease", &editor.lease))
             (hidden("secrets", visit.text("secrets")))
-            @if visit.page == "new" { (field(visit, "Key", "key", "")) } @else { (hidden("key", visit.text("key"))) }
+            @if is_new { (field(visit, "Key", "key", "")) } @else { (hidden("key", visit.text("key"))) }
             // Browsers drop a line break at the start of a text area.
-            label data-language=(language(decode(b"", value.as_bytes(), Secrets::Shown).format)) {
-                "Value" textarea name="value" rows="18" spellcheck="false" { "\n" (value) }
+            label data-language=(language(format)) {
+                "Value" textarea name="value" rows="18" spellcheck="false" { "\n" (editor.text) }
             }
-            @if is_indented { label.check { input type="checkbox" name="compact" checked; "Save as single-line JSON, like the current value" } }
-            label.check { input type="checkbox" name="escapes" checked[has_escapes]; r"Interpret escapes in the value: \xNN is a byte, and \\ is a backslash" }
+            label.check hidden[!editor.is_indented] { input type="checkbox" name="compact" checked[editor.is_indented]; "Save as single-line JSON, like the original value" }
+            label.check { input type="checkbox" name="escapes" checked[editor.has_escapes]; r"Interpret escapes in the value: \xNN is a byte, and \\ is a backslash" }
+            label.check hidden[!editor.loses_lease()] { input type="checkbox" name="permanent" checked[editor.loses_lease() && visit.has("permanent")]; "Create the key without a lease" }
             .actions {
-                @if visit.page == "new" { button.primary { "Save" } } @else { button.primary name="step" value="review" { "Review" } }
+                @if is_new { button.primary { "Save" } } @else { button.primary name="step" value="review" { "Review" } }
                 a.button href=(back) { "Cancel" }
             }
         }
@@ -105,73 +172,105 @@ fn form(visit: &Visit, revision: &str, value: &str, has_escapes: bool, is_indent
 }
 
 fn review(visit: &Visit, change: &Change) -> Html {
-    let values = change.values(visit.secrets());
+    let editor = Editor::posted(visit);
     html! {
         (crumbs("keys", &change.key))
-        section.card {
-            h2 { "Changes to be saved " span.tag { (values.format) } }
-            @if change.before == change.after { p.empty { "The value is unchanged." } } @else { (diff(&values.lines)) }
-        }
-        form.actions method="post" {
-            @for name in ["key", "revision", "secrets", "value", "escapes", "compact"] { (hidden(name, visit.text(name))) }
+        (difference(visit, "Changes to be saved", change))
+        @if editor.loses_lease() { p.notice.warn { "The key will be created without a lease, and will never expire." } }
+        @else if !editor.lease.is_empty() { p.muted { "The key keeps its lease, " (editor.lease) "." } }
+        form.actions method="post" autocomplete="off" data-draft="posted" {
+            @for name in ["key", "revision", "lease", "secrets", "value", "escapes", "compact", "permanent"] { (hidden(name, visit.text(name))) }
             button.primary { "Save" }
             button name="step" value="edit" { "Edit again" }
         }
     }
 }
 
+fn difference(visit: &Visit, title: &str, change: &Change) -> Html {
+    let values = change.values(visit.secrets());
+    html! {
+        section.card {
+            h2 { (title) " " span.tag { (values.format) } }
+            @if change.before == change.after { p.empty { "The value is unchanged." } } @else { (diff(&values.lines)) }
+        }
+    }
+}
+
 /// After a failure the form comes back with what was typed.
 pub(crate) async fn save(visit: &Visit) -> Reply {
-    let mut revision = visit.text("revision").to_owned();
+    let mut editor = Editor::posted(visit);
     let (code, problem) = match post(visit).await {
         Ok(Posted::Saved) => return done(visit, "key", "saved"),
         Ok(Posted::ToReview(change)) => return review(visit, &change).into(),
         Ok(Posted::ToEdit) => (StatusCode::OK, Html::default()),
-        Ok(Posted::Outdated(_)) if visit.page == "new" => (
-            StatusCode::CONFLICT,
-            notice(
-                "warn",
-                "This key already exists",
-                "Nothing was saved. Choose a different key, or edit the existing key.",
-            ),
-        ),
-        Ok(Posted::Outdated(pair)) => {
-            revision = pair.as_ref().map_or(0, |pair| pair.mod_revision).to_string();
-            let what = format!(
-                "Someone else has {} this key since you opened it",
-                if pair.is_some() { "changed" } else { "deleted" }
-            );
-            let advice =
-                "Nothing was saved. To write your version anyway, review and save it again.";
-            (
-                StatusCode::CONFLICT,
-                html! { (notice("warn", &what, advice)) @if let Some(pair) = pair { (shown(visit, &pair)) } },
-            )
+        Ok(Posted::Changed(_) | Posted::Deleted) if visit.page == "new" => {
+            let advice = "Nothing was saved. Choose a different key, or edit the existing key.";
+            (StatusCode::CONFLICT, notice("warn", "This key already exists", advice))
         }
+        Ok(Posted::Changed(change)) => (StatusCode::CONFLICT, changed(visit, &change, &mut editor)),
+        Ok(Posted::Deleted) => (StatusCode::CONFLICT, deleted(&mut editor)),
         Err(error) => (status(&error), unwritten(&error)),
     };
+
     let key = if visit.page == "edit" { visit.key().ok() } else { None };
-    // What was posted has CRLF, for which the editor would show escapes.
-    let typed = visit.text("value").replace("\r\n", "\n");
     Reply::Page(
         code,
-        html! { @if let Some(key) = key { (crumbs("keys", &key)) } (problem) (form(visit, &revision, &typed, visit.has("escapes"), visit.has("compact"))) },
+        html! { @if let Some(key) = key { (crumbs("keys", &key)) } (problem) (form(visit, &editor)) },
     )
+}
+
+/// Shows the other version, and bases the editor on it.
+fn changed(visit: &Visit, change: &Change, editor: &mut Editor) -> Html {
+    let theirs = change.before.as_ref().expect("a put's change has the current pair");
+    let earlier_lease = std::mem::replace(&mut editor.lease, lease_of(theirs));
+    editor.revision = theirs.mod_revision;
+
+    let lease = match &*editor.lease {
+        lease if lease == earlier_lease => "",
+        "" => " The key no longer has a lease, so it will never expire.",
+        _ => " The key now has a different lease, which it will keep.",
+    };
+    let advice = format!(
+        "Nothing was saved.{lease} To write your version anyway, review and save it again."
+    );
+    html! {
+        (notice("warn", "Someone else has changed this key since you opened it", &advice))
+        (difference(visit, "What your version would change", change))
+        (shown(visit, theirs))
+    }
+}
+
+/// Says that the key is gone, and lets the editor create it.
+fn deleted(editor: &mut Editor) -> Html {
+    editor.revision = 0;
+    if editor.loses_lease() {
+        let what = "Someone else has deleted this key, or its lease has ended";
+        return notice("warn", what, "Nothing was saved.");
+    }
+    let advice = "Nothing was saved. To write your version anyway, review and save it again.";
+    notice("warn", "Someone else has deleted this key since you opened it", advice)
 }
 
 async fn post(visit: &Visit) -> Result<Posted> {
     if visit.text("step") == "edit" {
         return Ok(Posted::ToEdit);
     }
+    if Editor::posted(visit).loses_lease() && !visit.has("permanent") {
+        return Err(Error::Invalid(
+            "this key had a lease, which it would lose. To save it anyway, check \"Create the key \
+             without a lease\""
+                .into(),
+        ));
+    }
+
     let key = visit.key()?;
-    let value = Bytes::from(from_editor(visit.text("value"), visit.has("escapes"))?);
+    let mut value = Bytes::from(from_editor(visit.text("value"), visit.has("escapes"))?);
     let revision = visit.number::<i64>("revision")?.unwrap_or(0);
     // A new key needs no read, which its user may not be allowed.
     let old = if revision > 0 { current(visit).await? } else { None };
-    let value = match &old {
-        Some(old) if visit.has("compact") => unindent(value, &old.value),
-        _ => value,
-    };
+    if visit.has("compact") {
+        value = unindent(value, &old.as_ref().map(|old| old.value.clone()).unwrap_or_default());
+    }
 
     if old.as_ref().map_or(0, |old| old.mod_revision) == revision {
         check_edit(old.as_ref().map_or(&[], |old| &old.value), &value)
@@ -201,7 +300,8 @@ async fn post(visit: &Visit) -> Result<Posted> {
     Ok(match current(visit).await? {
         // The form was sent twice.
         Some(pair) if pair.value == value => Posted::Saved,
-        other => Posted::Outdated(other),
+        Some(pair) => Posted::Changed(Box::new(Change::by_put(pair, value))),
+        None => Posted::Deleted,
     })
 }
 
@@ -215,20 +315,32 @@ fn unwritten(error: &Error) -> Html {
 }
 
 pub(crate) async fn ask_to_delete(visit: &Visit) -> Result<Html> {
-    let pair = existing(visit).await?;
-    Ok(html! {
+    Ok(match current(visit).await? {
+        Some(pair) => delete_form(visit, &pair, "seen"),
+        None => {
+            html! { (crumbs("keys", &visit.key()?)) p.card.empty { "This key does not exist." } }
+        }
+    })
+}
+
+/// `draft` is the form's `data-draft`.
+fn delete_form(visit: &Visit, pair: &KeyValue, draft: &str) -> Html {
+    html! {
         (crumbs("keys", &pair.key))
         @if pair.lease != 0 {
             (notice("warn", "This key has a lease", "A running program may be using this key to hold a lock or leadership. If you delete the key, a second program could take over while the first is still working."))
         }
-        form.actions method="post" {
+        form.stack method="post" autocomplete="off" data-draft=(draft) {
+            p.notice.warn data-outdated hidden { "The key has changed since you first opened this page." }
             (hidden("key", visit.text("key")))
             (hidden("revision", &pair.mod_revision.to_string()))
-            button.danger { "Delete this key" }
-            a.button href=(key_link("key", &pair.key)) { "Cancel" }
+            .actions {
+                button.danger { "Delete this key" }
+                a.button href=(key_link("key", &pair.key)) { "Cancel" }
+            }
         }
-        (shown(visit, &pair))
-    })
+        (shown(visit, pair))
+    }
 }
 
 pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
@@ -236,13 +348,14 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
     if write(visit, "delete", Request::RequestDeleteRange(delete)).await? {
         return Ok(done(visit, "history", "deleted"));
     }
-    let again = ask_to_delete(visit).await?;
+    let Some(pair) = current(visit).await? else { return Ok(done(visit, "history", "gone")) };
+
     let problem = notice(
         "warn",
         "Someone else has changed this key since you opened it",
         "The key was not deleted.",
     );
-    Ok(Reply::Page(StatusCode::CONFLICT, html! { (problem) (again) }))
+    Ok(Reply::Page(StatusCode::CONFLICT, html! { (problem) (delete_form(visit, &pair, "posted")) }))
 }
 
 /// False if the key has changed.
@@ -274,10 +387,6 @@ async fn write(visit: &Visit, action: &str, request: Request) -> Result<bool> {
 async fn current(visit: &Visit) -> Result<Option<KeyValue>> {
     let key = visit.key()?;
     visit.inspector().now(&key).await?.get(&key).await
-}
-
-async fn existing(visit: &Visit) -> Result<KeyValue> {
-    current(visit).await?.ok_or_else(|| Error::Invalid("the key does not exist".into()))
 }
 
 fn shown(visit: &Visit, pair: &KeyValue) -> Html {

@@ -106,8 +106,7 @@ pub(crate) fn choose_file(visit: &Visit) -> Result<Html> {
 /// A link to the plan, which `import.js` follows.
 pub(crate) fn uploaded(visit: &Visit) -> Result<Reply> {
     pairs(visit)?;
-    let plan =
-        link("revert", &[("prefix", visit.text("prefix")), ("import", visit.text("import"))]);
+    let plan = link("revert", &["prefix", "import", "file"].map(|name| (name, visit.text(name))));
     Ok(html! { a href=(plan) { "Plan" } }.into())
 }
 

@@ -4,7 +4,7 @@ use super::deleted;
 use crate::listing::time_to_live;
 use crate::parts::{
     age, authorship, crumbs, cut, diff, facts, failure, language, notice, secrets_switch,
-    staleness, state, tabs, until_backup_is_read,
+    staleness, state, tabs, until_backup_is_read, with_commands,
 };
 use crate::visit::{Reply, Visit, key_link, link};
 use bytes::Bytes;
@@ -30,6 +30,7 @@ fn heading(visit: &Visit, key: &[u8], actions: &Html) -> Html {
         @match visit.text("done") {
             "saved" => (notice("good", "Saved", "")),
             "deleted" => (notice("good", "Deleted", "You can restore the key from this page until the next compaction. After that, you need a backup.")),
+            "gone" => (notice("info", "The key was already deleted", "")),
             _ => {}
         }
         .bar {
@@ -189,7 +190,7 @@ pub(crate) async fn history(visit: &Visit) -> Result<Html> {
         @for version in &versions { (version) }
         @if versions.is_empty() { p.card.empty { "There is no history for this key." } }
         .actions {
-            @if let Some(limit) = history.limit_of_history() { p.muted { (limit) } }
+            @if let Some(limit) = history.limit_of_history() { p.muted { (with_commands(&limit)) } }
             @if let Some(older) = history.older() {
                 a.button rel="next" href=(visit.with(&[("to", &older.to_string()), ("backup", "")])) { "Older versions" }
             }

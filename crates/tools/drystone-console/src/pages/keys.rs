@@ -1,7 +1,7 @@
 //! The keys of one folder, and the search.
 
 use crate::listing::{Entry, Listing, Search};
-use crate::parts::{count, crumbs, field, key, keys, staleness, table};
+use crate::parts::{count, crumbs, failure, field, key, keys, staleness, table};
 use crate::visit::{Visit, key_link, link, prefix_link};
 use drystone_inspect::Result;
 use drystone_inspect::text::escape;
@@ -9,16 +9,18 @@ use drystone_types::KeyRange;
 use maud::{Html, html};
 
 pub(crate) async fn page(visit: &Visit) -> Result<Html> {
-    let prefix = visit.bytes("prefix")?;
+    let prefix = match visit.bytes("prefix") {
+        Ok(prefix) => prefix,
+        Err(error) => return Ok(html! { (form(visit)) (failure(&error)) }),
+    };
     let view = visit.inspector().now(&prefix).await?;
     let start = visit.bytes("start")?.max(prefix.clone());
     let total = view.count(KeyRange::prefix(&prefix)).await?;
-    let mut listing = match visit.bytes("search")? {
-        text if text.is_empty() => Listing::of_folder(&view, &prefix, start).await?,
-        text => {
-            Listing::of_search(&view, &prefix, start, &Search::new(&text, visit.has("values")))
-                .await?
-        }
+    let mut listing = if visit.has("search") {
+        let search = Search::new(visit.text("search").as_bytes(), visit.has("values"));
+        Listing::of_search(&view, &prefix, start, &search).await?
+    } else {
+        Listing::of_folder(&view, &prefix, start).await?
     };
     listing.add_details(visit.inspector(), &view).await;
     let Listing { entries, next } = listing;
@@ -27,11 +29,14 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
         if visit.has("search") { "Matches among " } else { "" },
         keys(total.unsigned_abs())
     );
+    // `none` says that the earlier pages were empty too.
+    let is_first_find = !visit.has("start") || visit.has("none");
+    let none = if is_first_find && entries.is_empty() { "1" } else { "" };
     let empty = match (total, &next) {
         (0, _) => "No keys have this prefix.",
         (_, Some(_)) => "No matches yet.",
-        _ if visit.has("start") => "No more keys.",
-        _ => "No matching keys.",
+        _ if is_first_find => "No matching keys.",
+        _ => "No more keys.",
     };
     Ok(html! {
         (staleness(&view))
@@ -49,18 +54,25 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
                 @if visit.may_write() { a.button.primary href=(key_link("new", &prefix)) { "New key" } }
             }
         }
+        (form(visit))
+        (table(&title, &["Name", "#Keys", "#Size", "#Changed", "#TTL"], empty, html! { @for entry in &entries { (row(entry, prefix.len())) } }))
+        @if visit.has("search") && visit.has("values") { p.muted { "Hidden secrets and the content of encrypted values are not searched." } }
+        @if let Some(next) = next {
+            // The script follows this link until something is found.
+            .actions { a.button rel="next" data-follow[entries.is_empty()] href=(visit.with(&[("start", &escape(&next)), ("none", none)])) { "Next page" } }
+        }
+    })
+}
+
+fn form(visit: &Visit) -> Html {
+    html! {
         form.filter role="search" {
-            (field(visit, "Search", "search", "part of a key; * is a wildcard"))
+            (field(visit, "Search", "search", "* is a wildcard"))
             (field(visit, "Prefix", "prefix", ""))
             label.check { input type="checkbox" name="values" checked[visit.has("values")]; "Also search values" }
             button { "Find" }
         }
-        (table(&title, &["Name", "#Keys", "#Size", "#Changed", "#TTL"], empty, html! { @for entry in &entries { (row(entry, prefix.len())) } }))
-        @if let Some(next) = next {
-            // The script follows this link until something is found.
-            .actions { a.button rel="next" data-follow[entries.is_empty()] href=(visit.with(&[("start", &escape(&next))])) { "Next page" } }
-        }
-    })
+    }
 }
 
 fn row(entry: &Entry, skipped: usize) -> Html {

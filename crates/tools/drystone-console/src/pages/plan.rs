@@ -1,19 +1,23 @@
 //! The plan of a revert.
 //!
-//! No plan is kept until it is confirmed. The form has the plan's revision, and a plan that is made again with it
-//! writes no key that the first did not have.
+//! No plan is kept until it is confirmed. The form and the page's address have the plan's revision, so
+//! a plan that is made again skips the keys that have changed since.
+
+mod choices;
+
+pub(super) use choices::{Choices, exclusions};
 
 use super::folder;
 use crate::parts::{
-    KEY_BYTES_MAX, count, cut, diff, hidden, key, keys, notice, secrets_switch, staleness, state,
+    KEY_BYTES_MAX, count, cut, diff, hidden, key, keys, notice, shortened, staleness, state,
 };
-use crate::visit::{SELECTION, Visit};
+use crate::visit::{Params, SELECTION, Visit, link};
 use bytes::Bytes;
-use drystone_inspect::revert::{Action, Options, Plan, Step};
+use drystone_inspect::revert::{Action, Options, Plan, Recreated, Step};
 use drystone_inspect::text::{self, escape};
-use drystone_inspect::{Error, Result};
+use drystone_inspect::{Error, Result, Revisions};
 use maud::{Html, html};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Keys that are listed for each action.
 pub(super) const ROWS_MAX: usize = 200;
@@ -21,23 +25,27 @@ pub(super) const ROWS_MAX: usize = 200;
 const DIFF_BYTES_MAX: usize = 2 << 20;
 /// A plan of so few keys shows their differences unfolded.
 const OPEN_MAX: u64 = 3;
+/// The action of [`Plan::recreated`].
+pub(super) const RECREATED: &str = "skip (re-created)";
 
 /// With [`SELECTION`], the parameters that describe a plan.
-const OPTIONS: [&str; 12] = [
+const OPTIONS: [&str; 14] = [
     "to",
     "since",
     "zone",
     "record",
-    "undo",
     "missing",
     "deleted",
+    "others",
     "delete",
     "import",
+    "file",
     "detach",
     "owned",
     "unreadable",
+    "secrets",
 ];
-/// Actions that leave keys out, the parameter that includes those keys, and the text of its link.
+/// Actions that leave keys out, the parameter that includes those keys, and the text of its button.
 const INCLUSIONS: [(Action, &str, &str); 3] = [
     (Action::LeaseGone, "detach", "Include keys with expired leases"),
     (Action::Owned, "owned", "Include keys owned by programs"),
@@ -65,17 +73,19 @@ pub(crate) fn title(visit: &Visit) -> Option<&'static str> {
     is_for_folder(visit).then(|| verbs(visit).0)
 }
 
-pub(super) async fn make(visit: &Visit) -> Result<Plan> {
+pub(super) async fn make(visit: &Visit, unchecked: &BTreeSet<Bytes>) -> Result<Plan> {
     let mut options = Options::default();
     options.unchanged_since = visit.has("since").then(|| visit.point("since")).transpose()?;
     options.detach_leases = visit.has("detach");
     options.include_owned = visit.has("owned");
     options.include_unreadable = visit.has("unreadable");
     options.only_deleted = visit.has("missing");
-    options.undo = visit.has("undo");
     options.records = visit.settings.records.clone();
     options.cluster = visit.has("cluster").then(|| visit.text("cluster").parse()).transpose()?;
     let selection = visit.selection()?;
+    let excluded = selection.excluded() | unchecked;
+    let selection = selection.without_keys(excluded);
+
     if visit.has("record") {
         return Plan::undo(visit.inspector(), visit.text("record"), selection.excluded(), &options)
             .await;
@@ -85,23 +95,21 @@ pub(super) async fn make(visit: &Visit) -> Result<Plan> {
     }
     if visit.has("import") {
         // The rest of the ID stays secret.
-        let name = cut(visit.text("import"), 8);
-        return Plan::import(visit.inspector(), &selection, name, folder::pairs(visit)?, &options)
-            .await;
+        let id = cut(visit.text("import"), 8);
+        let name = format!("{} ({id})", shortened(&escape(visit.text("file").as_bytes())));
+        let pairs = folder::pairs(visit)?;
+        return Plan::import(visit.inspector(), &selection, &name, pairs, &options).await;
     }
-    if visit.has("deleted") && !options.undo {
-        let revisions = visit
-            .text("deleted")
-            .split_once('-')
-            .and_then(|(first, last)| Some(first.parse().ok()?..=last.parse().ok()?));
-        let (before, revisions) = visit.number("to")?.zip(revisions).ok_or_else(|| {
-            Error::Invalid(
+    if visit.has("deleted") {
+        let (before, revisions) =
+            visit.number("to")?.zip(deleting_revisions(visit)).ok_or_else(|| {
+                Error::Invalid(
                 "this URL is incomplete. Choose the deletion to restore on the Recently deleted \
                  page"
                     .into(),
             )
-        })?;
-        return Plan::restore_deleted(visit.inspector(), &selection, before, revisions, &options)
+            })?;
+        return Plan::restore_deleted(visit.inspector(), &selection, before, &revisions, &options)
             .await;
     }
     if !visit.has("to") {
@@ -113,73 +121,131 @@ pub(super) async fn make(visit: &Visit) -> Result<Plan> {
     Plan::new(visit.inspector(), selection, &visit.point("to")?, &options).await
 }
 
+/// From `deleted=FIRST-LAST` and `others=A,B`.
+fn deleting_revisions(visit: &Visit) -> Option<Revisions> {
+    let (first, last) = visit.text("deleted").split_once('-')?;
+    let others = visit.text("others").split_terminator(',').map(|it| it.parse().ok());
+    Some(Revisions {
+        span: first.parse().ok()?..=last.parse().ok()?,
+        others: others.collect::<Option<_>>()?,
+    })
+}
+
 pub(crate) async fn page(visit: &Visit) -> Result<Html> {
-    show(visit, &make(visit).await?).await
+    show(visit, &BTreeSet::new(), "typed").await
 }
 
-/// The fields with which a form makes this plan again, in this cluster only.
+/// Shows the plan of a posted form with its choices. The button `show` may name an option to toggle.
+pub(super) async fn show_again(posted: &Visit, choices: &Choices) -> Result<Html> {
+    let mut params = parameters(posted);
+    let name = posted.text("show");
+    let is_option = name == "secrets" || INCLUSIONS.iter().any(|(_, option, _)| *option == name);
+    if is_option && params.remove(name).is_none() {
+        params.insert(name.to_owned(), "1".to_owned());
+    }
+    show(&Visit { params, ..posted.clone() }, &choices.unchecked, "posted").await
+}
+
+/// Those that describe a plan.
+pub(super) fn parameters(visit: &Visit) -> Params {
+    let names = SELECTION.into_iter().chain(OPTIONS).chain(["cluster"]);
+    let given = names.filter(|name| visit.has(name));
+    given.map(|name| (name.to_owned(), visit.text(name).to_owned())).collect()
+}
+
+/// The parameters that make this plan again, in this cluster only.
+fn pinned(visit: &Visit, plan: &Plan) -> Params {
+    let mut params = parameters(visit);
+    params.insert("to".to_owned(), plan.to.clone());
+    params.insert("since".to_owned(), plan.revision.to_string());
+    params.insert("cluster".to_owned(), plan.header.cluster().to_string());
+    params
+}
+
+pub(super) fn address(visit: &Visit, plan: &Plan) -> String {
+    let params = pinned(visit, plan);
+    link("revert", &Vec::from_iter(params.iter().map(|(name, text)| (&**name, &**text))))
+}
+
 pub(super) fn fields(visit: &Visit, plan: &Plan) -> Html {
-    let pinned = [
-        ("to", plan.to.clone()),
-        ("since", plan.revision.to_string()),
-        ("cluster", plan.header.cluster().to_string()),
-    ];
-    let given = SELECTION.into_iter().chain(OPTIONS).filter(|name| visit.has(name));
-    let fields =
-        BTreeMap::from_iter(given.map(|name| (name, visit.text(name).to_owned())).chain(pinned));
-    html! { @for (name, text) in &fields { (hidden(name, text)) } }
+    html! { @for (name, text) in &pinned(visit, plan) { (hidden(name, text)) } }
 }
 
-pub(super) async fn show(visit: &Visit, plan: &Plan) -> Result<Html> {
-    let mut list = List {
-        visit,
-        is_open: plan.counts.values().sum::<u64>() <= OPEN_MAX,
-        listed: 0,
-        diff_bytes: 0,
-        has_hidden: false,
-    };
+/// Unchecked keys stay in the list, so that they can be checked again. `draft` is the form's `data-draft`.
+async fn show(visit: &Visit, unchecked: &BTreeSet<Bytes>, draft: &str) -> Result<Html> {
+    let plan = &make(visit, &BTreeSet::new()).await?;
+    let mut list = List::new(visit, plan, unchecked);
     let mut actions = Vec::from_iter(plan.counts.keys().copied());
     actions.sort_by_key(|action| *action != Action::Delete);
     let cards =
         actions.into_iter().map(|action| list.card(plan, action)).collect::<Result<Vec<_>>>()?;
-    let is_undo = visit.has("undo") || visit.has("record");
-    let spared = match is_undo {
+
+    let spared = match visit.has("record") {
         true => "Keys that have changed since the revert are skipped.".to_owned(),
         false => format!("Keys that changed after revision {} are skipped.", plan.revision),
     };
-    let writes = plan.counts.iter().filter(|(action, _)| action.writes());
-    let unlisted: u64 = writes.map(|(_, count)| count.saturating_sub(ROWS_MAX as u64)).sum();
-    let (verb, _) = verbs(visit);
+    let verb = verbs(visit).0.to_lowercase();
     let left_out = visit.lines("except")?.len() as u64;
     Ok(html! {
         (staleness(&plan.target))
         p { (goal(visit, plan).await) "." }
         (notice("info", &plan.summary(), &spared))
-        @for warning in plan.warnings.iter().copied().chain(plan.notes.iter().map(String::as_str)) { (notice("warn", &format!("Before you {}", verb.to_lowercase()), warning)) }
-        @if unlisted > 0 { (notice("warn", &format!("Not listed, but also affected: {}", keys(unlisted)), "To exclude a folder that is not listed, make a separate plan for each folder that you want to include.")) }
+        @for warning in plan.warnings.iter().copied().chain(plan.notes.iter().map(String::as_str)) { (notice("warn", &format!("Before you {verb}"), warning)) }
+        @if list.unlisted > 0 { (notice("warn", &format!("Not listed, but also affected: {}", keys(list.unlisted)), "To exclude a folder that is not listed, make a separate plan for each folder that you want to include.")) }
         @if left_out > 0 { p { (keys(left_out)) " excluded by you. " a href=(visit.with(&[("except", "")])) { "Include all" } } }
-        form.stack.plan method="post" action="revert" {
+        form.stack.plan method="post" action=(address(visit, plan)) data-draft=(draft) {
             (fields(visit, plan))
-            .filter {
-                @if !visit.may_write() { p.muted { "The console is read-only. To apply this plan, start the console with --write." } }
-                @else if plan.writes() > 0 {
-                    @if let Some(deletions) = plan.many_deletions() {
-                        label.confirm {
-                            span { "This deletes " strong data-deletions=(deletions) { (deletions) } " keys. Type that number to confirm" }
-                            input name="confirm" required inputmode="numeric" autocomplete="off";
-                        }
-                    }
-                    button.danger data-writes=(plan.writes()) data-verb=(verb) { (verb) " " (keys(plan.writes())) }
-                }
-                @for (action, name, title) in INCLUSIONS {
-                    @if plan.counts.contains_key(&action) { a.button href=(visit.with(&[("to", &plan.to), (name, "1")])) { (title) } }
-                }
-                (secrets_switch(visit, list.has_hidden))
-            }
+            (hidden("unlisted", &(plan.writes() - list.boxes).to_string()))
+            (exclusions(&list.unchecked))
+            .filter { (buttons(visit, plan, &list)) }
             @for card in &cards { (card) }
-            @if cards.is_empty() { p.card.empty { "There is nothing to " (verb.to_lowercase()) "." } }
+            @if cards.is_empty() { p.card.empty { "There is nothing to " (verb) "." } }
+            (recreated(&plan.recreated))
         }
     })
+}
+
+fn buttons(visit: &Visit, plan: &Plan, list: &List<'_>) -> Html {
+    let (verb, _) = verbs(visit);
+    let writes = plan.writes() - list.unchecked_writes;
+    // A link would drop the checkboxes. A read-only console has none, and refuses forms.
+    let switch = |name: &str, title: &str| {
+        let toggled = if visit.has(name) { "" } else { "1" };
+        html! {
+            @if visit.may_write() { button name="show" value=(name) formnovalidate { (title) } }
+            @else { a.button href=(visit.with(&[("to", &plan.to), (name, toggled)])) { (title) } }
+        }
+    };
+    html! {
+        @if !visit.may_write() { p.muted { "The console is read-only. To apply this plan, start the console with --write." } }
+        @else if plan.writes() > 0 {
+            @if let Some(deletions) = plan.many_deletions() {
+                label.confirm {
+                    span { "This deletes " strong data-deletions=(deletions) { (deletions - list.unchecked_deletions) } " keys. Type that number to confirm" }
+                    input name="confirm" required inputmode="numeric" autocomplete="off";
+                }
+            }
+            button.danger data-writes=(plan.writes()) data-verb=(verb) { (verb) " " (keys(writes)) }
+        }
+        @for (action, name, title) in INCLUSIONS {
+            @if plan.counts.contains_key(&action) { (switch(name, title)) }
+        }
+        @if visit.has("secrets") { (switch("secrets", "Hide secrets")) }
+        @else if list.has_hidden { (switch("secrets", "Show secrets")) }
+    }
+}
+
+fn recreated(recreated: &Recreated) -> Html {
+    let unnamed = recreated.count - recreated.first_keys.len() as u64;
+    html! {
+        @if recreated.count > 0 {
+            section.card {
+                h2 { span.tag { (RECREATED) } " " (keys(recreated.count)) }
+                .group { @for name in &recreated.first_keys { .change { p { (key("history", name, 0)) } } } }
+                @if unnamed > 0 { p.empty { "And " (count(unnamed)) " more." } }
+            }
+        }
+    }
 }
 
 async fn goal(visit: &Visit, plan: &Plan) -> Html {
@@ -188,7 +254,7 @@ async fn goal(visit: &Visit, plan: &Plan) -> Html {
     html! {
         @if visit.has("delete") { "All keys" (folder) " will be deleted. You can undo this on the Reverts page" }
         @else if visit.has("import") { "The keys" (folder) " will be set to the values in the file. You can undo this on the Reverts page" }
-        @else if visit.has("deleted") && !visit.has("undo") {
+        @else if visit.has("deleted") {
             "The deleted keys" (folder) " will be restored to their last values. The deletion began after "
             (state(&plan.target, time_ms))
         }
@@ -216,23 +282,53 @@ fn subject(visit: &Visit, plan: &Plan) -> Html {
 struct List<'a> {
     visit: &'a Visit,
     is_open: bool,
-    /// Tick boxes so far. `listed.N` has the key of the box `ticked.N`.
-    listed: usize,
+    /// The unchecked keys that have no checkbox yet.
+    unchecked: BTreeSet<Bytes>,
+    /// Writes that have a checkbox, and writes that have no row.
+    boxes: u64,
+    unlisted: u64,
+    unchecked_writes: u64,
+    unchecked_deletions: u64,
     diff_bytes: usize,
     has_hidden: bool,
 }
 
-impl List<'_> {
+impl<'a> List<'a> {
+    fn new(visit: &'a Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Self {
+        Self {
+            visit,
+            is_open: plan.counts.values().sum::<u64>() <= OPEN_MAX,
+            unchecked: unchecked.clone(),
+            boxes: 0,
+            unlisted: 0,
+            unchecked_writes: 0,
+            unchecked_deletions: 0,
+            diff_bytes: 0,
+            has_hidden: false,
+        }
+    }
+
     fn card(&mut self, plan: &Plan, action: Action) -> Result<Html> {
         let mut folders = BTreeMap::<Bytes, Vec<Html>>::new();
-        for step in plan.steps_with(move |it| it == action)?.take(ROWS_MAX) {
+        let mut unlisted = plan.counts[&action];
+        for (at, step) in plan.steps_with(move |it| it == action)?.enumerate() {
             let step = step?;
-            folders.entry(text::folder(&step.key)).or_default().push(self.row(&step));
+            // Including more keys can push an unchecked one out of the first rows.
+            if at < ROWS_MAX || self.unchecked.contains(&step.key) {
+                folders.entry(text::folder(&step.key)).or_default().push(self.row(&step));
+                unlisted -= 1;
+            } else if self.unchecked.is_empty() {
+                break;
+            }
         }
+        if action.writes() {
+            self.unlisted += unlisted;
+        }
+
         let all = plan.counts[&action];
         let name = action.name();
         // A box for a folder would seem to cover its keys that are not listed.
-        let is_whole = all <= ROWS_MAX as u64;
+        let is_whole = unlisted == 0;
         Ok(html! {
             section.card data-action=(name) {
                 h2 { span.tag.(tone(name)) { (name) } " " (keys(all)) }
@@ -250,7 +346,7 @@ impl List<'_> {
                 }
                 @if !is_whole {
                     p.empty {
-                        "And " (count(all - ROWS_MAX as u64)) " more. "
+                        "And " (count(unlisted)) " more. "
                         @if !is_for_folder(self.visit) { code { "drystone ctl revert --dry-run" } " lists them all." }
                     }
                 }
@@ -262,6 +358,18 @@ impl List<'_> {
         action.writes() && self.visit.may_write()
     }
 
+    fn checkbox(&mut self, step: &Step) -> Html {
+        if !self.has_boxes(step.action) || step.key.len() > KEY_BYTES_MAX {
+            return Html::default();
+        }
+
+        let is_unchecked = self.unchecked.remove(&step.key);
+        self.boxes += 1;
+        self.unchecked_writes += u64::from(is_unchecked);
+        self.unchecked_deletions += u64::from(is_unchecked && step.action == Action::Delete);
+        choices::checkbox(step, !is_unchecked)
+    }
+
     fn row(&mut self, step: &Step) -> Html {
         let change = step.change();
         let bytes: usize =
@@ -270,16 +378,10 @@ impl List<'_> {
             (self.diff_bytes < DIFF_BYTES_MAX).then(|| change.values(self.visit.secrets()));
         self.diff_bytes += bytes;
         self.has_hidden |= values.as_ref().is_some_and(|it| it.has_hidden_secrets);
-        self.listed += 1;
+        let checkbox = self.checkbox(step);
         html! {
             .change {
-                p {
-                    @if self.has_boxes(step.action) && step.key.len() <= KEY_BYTES_MAX {
-                        (hidden(&format!("listed.{}", self.listed), &escape(&step.key)))
-                        input type="checkbox" name=(format!("ticked.{}", self.listed)) checked aria-label=(escape(&step.key));
-                    }
-                    (key("history", &step.key, 0))
-                }
+                p { (checkbox) (key("history", &step.key, 0)) }
                 @if let Some(values) = values { details open[self.is_open] { summary { (values.format) } (diff(&values.lines)) } }
             }
         }

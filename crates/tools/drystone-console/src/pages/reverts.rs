@@ -1,93 +1,133 @@
 //! Writes a plan that was confirmed, and lists the recorded reverts.
 
-use super::plan::{self, ROWS_MAX};
-use crate::parts::{age, count, failure, key, notice, shortened, table, time};
-use crate::visit::{Reply, Visit, link};
+use super::plan::{self, Choices, RECREATED, ROWS_MAX};
+use crate::parts::{age, count, failure, key, keys, notice, shortened, table, time};
+use crate::visit::{Params, Reply, Visit, link};
 use axum::http::StatusCode;
+use bytes::Bytes;
 use drystone_api::etcdserverpb::MemberListRequest;
-use drystone_inspect::revert::{Outcome, Plan, Recorded, Report, Step};
+use drystone_inspect::revert::{Header, Outcome, Plan, Recorded, Records, Report, Step};
 use drystone_inspect::text::escape;
-use drystone_inspect::{Error, Result};
+use drystone_inspect::{Error, Identity, Result};
 use drystone_types::KeyRange;
 use drystone_types::text::shell_word;
 use maud::{Html, html};
+use parking_lot::Mutex;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::spawn_blocking;
 
 /// Results of reverts that a session keeps.
 const RESULTS_MAX: usize = 8;
 const CHART_SPAN: Duration = Duration::from_secs(3_600);
 
-/// The same visit, with the keys whose boxes are not ticked in `except`, and without the boxes.
-fn without_unticked(visit: &Visit) -> Visit {
-    let is_unticked = |name: &str| {
-        name.strip_prefix("listed.").is_some_and(|at| !visit.has(&format!("ticked.{at}")))
-    };
-    let unticked = visit.params.iter().filter(|(name, _)| is_unticked(name)).map(|(_, key)| &**key);
-    let except = Vec::from_iter(visit.text("except").lines().chain(unticked)).join("\n");
-    let mut params = visit.params.clone();
-    params.retain(|name, _| !name.contains('.') && name != "confirm");
-    params.insert("except".to_owned(), except);
-    Visit { params, ..visit.clone() }
+/// The lock of the forms with these parameters. A form that is sent twice waits for its first result.
+fn turn_of(plan: Params) -> Arc<AsyncMutex<()>> {
+    static TURNS: Mutex<BTreeMap<Params, Arc<AsyncMutex<()>>>> = Mutex::new(BTreeMap::new());
+    let mut turns = TURNS.lock();
+    turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+    turns.entry(plan).or_default().clone()
 }
 
-pub(crate) async fn apply(posted: &Visit) -> Result<Reply> {
-    posted.number::<i64>("since")?.ok_or_else(|| {
+pub(crate) async fn apply(visit: &Visit) -> Result<Reply> {
+    let since = visit.number::<i64>("since")?.ok_or_else(|| {
         Error::Invalid(
             "this request does not include a plan. Open the plan again and confirm it".into(),
         )
     })?;
-    let visit = &without_unticked(posted);
-    let plan = plan::make(visit).await?;
-    if let Some(deletions) =
-        plan.many_deletions().filter(|count| posted.text("confirm").trim() != count.to_string())
+    let choices = Choices::of(visit)?;
+    if visit.has("show") {
+        return Ok(plan::show_again(visit, &choices).await?.into());
+    }
+
+    let _turn = turn_of(plan::parameters(visit)).lock_owned().await;
+    let plan = plan::make(visit, &choices.unchecked).await?;
+    if plan.writes() == 0
+        && let Some(id) = earlier_result(visit, &plan.header, since).await?
     {
-        let problem = notice(
-            "bad",
-            "Nothing was changed",
-            &format!("This plan deletes {deletions} keys. Type that number to confirm it."),
-        );
-        return Ok(Reply::Page(
-            StatusCode::CONFLICT,
-            html! { (problem) (plan::show(visit, &plan).await?) },
-        ));
+        return Ok(to_result(visit, &id));
     }
-    // The result is a page of its own, to which the browser can go back.
-    let result = Reply::Redirect(link(
-        "reverted",
-        &[
-            ("id", &plan.header.id),
-            ("delete", visit.text("delete")),
-            ("import", if visit.has("import") { "1" } else { "" }),
-        ],
-    ));
-    let has_result = visit.session.results.lock().iter().any(|(id, _)| *id == plan.header.id);
-    if has_result && plan.writes() == 0 {
-        // The form was sent again, as from a second tab.
-        return Ok(result);
+    if let Some(problem) = why_to_ask_again(visit, &plan, &choices)? {
+        let again = plan::show_again(visit, &choices).await?;
+        return Ok(Reply::Page(StatusCode::CONFLICT, html! { (problem) (again) }));
     }
-    let content = write(visit, &plan).await?;
+
+    let content = write(visit, &plan, &choices.unchecked).await?;
     let mut results = visit.session.results.lock();
     // A result that was undone must not answer its form again.
     results.retain(|(id, _)| *id != plan.header.undoes);
     results.push_front((plan.header.id.clone(), content));
     results.truncate(RESULTS_MAX);
-    Ok(result)
+    Ok(to_result(visit, &plan.header.id))
 }
 
-async fn write(visit: &Visit, plan: &Plan) -> Result<Html> {
+fn why_to_ask_again(visit: &Visit, plan: &Plan, choices: &Choices) -> Result<Option<Html>> {
+    let differences = choices.differences(plan)?;
+    if !differences.is_empty() {
+        let advice = "The plan is no longer the one that you saw. Check it and confirm it again.";
+        let rows =
+            html! { @for name in &differences { tr { td.wide { (key("history", name, 0)) } } } };
+        return Ok(Some(html! {
+            (notice("warn", "Nothing was changed", advice))
+            (table("Different since you opened the plan", &["Key"], "", rows))
+        }));
+    }
+
+    let typed = visit.text("confirm").trim();
+    let excluded = match choices.unchecked.len() {
+        0 => String::new(),
+        unchecked => format!(" ({} excluded)", keys(unchecked as u64)),
+    };
+    let unconfirmed = plan.many_deletions().filter(|count| typed != count.to_string());
+    Ok(unconfirmed.map(|count| {
+        let advice =
+            format!("This plan deletes {count} keys{excluded}. Type that number to confirm it.");
+        notice("bad", "Nothing was changed", &advice)
+    }))
+}
+
+/// The ID of the result that this form already has, if it is sent twice or from a second tab.
+async fn earlier_result(visit: &Visit, header: &Header, since: i64) -> Result<Option<String>> {
+    let mut ids = vec![header.id.clone()];
+    // An undo gets a new ID each time that it is planned.
+    if !header.undoes.is_empty() {
+        let headers = recorded(visit, header.cluster()).await?.into_iter().map(|it| it.header);
+        let undos = headers.filter(|it| it.undoes == header.undoes && it.revision >= since);
+        ids = undos.map(|it| it.id).collect();
+    }
+
+    let results = visit.session.results.lock();
+    Ok(ids.into_iter().find(|id| results.iter().any(|(known, _)| known == id)))
+}
+
+/// The result is a page of its own, to which the browser can go back.
+fn to_result(visit: &Visit, id: &str) -> Reply {
+    let import = if visit.has("import") { "1" } else { "" };
+    Reply::Redirect(link(
+        "reverted",
+        &[("id", id), ("delete", visit.text("delete")), ("import", import)],
+    ))
+}
+
+async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Result<Html> {
     let user = visit.visitor.name.as_ref().unwrap_or(&visit.settings.owner);
     let mut record = visit.settings.records.begin(&plan.header, user)?;
     let skipped = plan.steps_with(|action| !action.writes())?.take(ROWS_MAX);
     let mut rows = skipped
-        .map(|step| step.map(|step| row(&step, step.action.name())))
+        .map(|step| step.map(|step| row(&step.key, step.action.name())))
         .collect::<Result<Vec<_>>>()?;
+    rows.extend(plan.recreated.first_keys.iter().map(|key| row(key, RECREATED)));
+    let all = plan.counts.values().sum::<u64>() + plan.recreated.count;
+
     let mut report = Report::default();
+    let mut exceptions = all - plan.writes();
     let rows_max = rows.len() + ROWS_MAX;
     let mut unplanned = |step: &Step, outcome: Outcome| {
-        rows.extend((rows.len() < rows_max).then(|| row(step, outcome.name())))
+        exceptions += 1;
+        rows.extend((rows.len() < rows_max).then(|| row(&step.key, outcome.name())));
     };
     let header = &plan.header;
     let (verb, past_verb) = plan::verbs(visit);
@@ -110,7 +150,7 @@ async fn write(visit: &Visit, plan: &Plan) -> Result<Html> {
         &format!("{action}_end"),
         &json!({ "record": header.id, "keys": report.reverted, "error": error }),
     );
-    let all: u64 = plan.counts.values().sum();
+    let unlisted = exceptions - rows.len() as u64;
     let after = if ended.is_ok() { report.revision_after.to_string() } else { String::new() };
     let changes = [
         ("from", &*report.revision_before.to_string()),
@@ -122,8 +162,8 @@ async fn write(visit: &Visit, plan: &Plan) -> Result<Html> {
     Ok(html! {
         @if let Err(error) = &ended { (failure(error)) }
         (notice(if report.reverted == all { "good" } else { "warn" }, &format!("{past_verb} {} of {}", count(report.reverted), count(all)), &goal))
-        form.actions method="post" action="revert" {
-            @if ended.is_err() { (plan::fields(visit, plan)) button.primary { "Continue" } }
+        form.actions method="post" action=(plan::address(visit, plan)) {
+            @if ended.is_err() { (plan::fields(visit, plan)) (plan::exclusions(unchecked)) button.primary name="show" value="rest" { "Continue" } }
             @if report.reverted > 0 { a.button href=(link("changes", &changes)) { "Show the changes" } }
             @if has_written { a.button href=(undo_link(&header.id)) { "Undo" } }
         }
@@ -131,11 +171,12 @@ async fn write(visit: &Visit, plan: &Plan) -> Result<Html> {
             p.muted { "You can also undo these changes from the console's machine with: " code { "drystone ctl revert --undo --record " (header.id) " --cluster-id=" (header.cluster()) " --record-dir=" (shell_word(dir.as_os_str().as_encoded_bytes())) } }
         }
         @if !rows.is_empty() { (table("Exceptions", &["Outcome", "Key"], "", html! { @for row in rows { (row) } })) }
+        @if unlisted > 0 { p.muted { "And " (count(unlisted)) " more exceptions, which are not listed." } }
     })
 }
 
-fn row(step: &Step, what: &str) -> Html {
-    html! { tr { td.short { span.tag { (what) } } td.wide { (key("history", &step.key, 0)) } } }
+fn row(name: &[u8], what: &str) -> Html {
+    html! { tr { td.short { span.tag { (what) } } td.wide { (key("history", name, 0)) } } }
 }
 
 fn undo_link(id: &str) -> String {
@@ -152,15 +193,18 @@ pub(crate) fn result(visit: &Visit) -> Reply {
     )
 }
 
+async fn recorded(visit: &Visit, cluster: Identity) -> Result<Vec<Recorded>> {
+    let records = visit.settings.records.clone();
+    spawn_blocking(move || records.list(cluster))
+        .await
+        .map_err(|error| Error::Unreadable(error.to_string()))
+}
+
 pub(crate) async fn list(visit: &Visit) -> Result<Html> {
     let cluster = visit.inspector().cluster()?;
     let members = cluster.client().member_list(MemberListRequest::default()).await?;
     let id = members.header.unwrap_or_default().cluster_id;
-    let identity = cluster.identify(id).await?;
-    let records = visit.settings.records.clone();
-    let reverts = spawn_blocking(move || records.list(identity))
-        .await
-        .map_err(|error| Error::Unreadable(error.to_string()))?;
+    let reverts = recorded(visit, cluster.identify(id).await?).await?;
     let mut is_readable = BTreeMap::new();
     for Recorded { header, .. } in &reverts {
         if !is_readable.contains_key(&header.prefix) {
@@ -172,20 +216,32 @@ pub(crate) async fn list(visit: &Visit) -> Result<Html> {
         }
     }
     let rows = html! {
-        @for Recorded { header, keys, .. } in reverts.iter().filter(|revert| is_readable[&revert.header.prefix]) {
-            tr {
-                td.short { p { (age(header.time_ms)) } p.muted { (time(header.time_ms)) } }
-                td { (header.user) }
-                td.wide { p.key { (shortened(&header.selection)) } p.muted { "to " (header.target) ", record " (header.id) } }
-                td.number { (count(keys)) }
-                td.number { a.button href=(undo_link(&header.id)) { "Undo" } }
-            }
-        }
+        @for revert in reverts.iter().filter(|revert| is_readable[&revert.header.prefix]) { (entry(revert, &reverts)) }
     };
     Ok(html! {
         (table("Reverts in the last 30 days", &["When", "Who", "What", "#Keys", "#Action"], "No reverts of this cluster are recorded on this machine.", rows))
+        @if reverts.len() == Records::LISTED_MAX { p.muted { "Only the newest " (Records::LISTED_MAX) " reverts are listed." } }
         p.muted { "Revert records are stored on the machine that ran the revert. This list omits reverts made with " code { "drystone ctl" } " on other machines." }
     })
+}
+
+fn entry(revert: &Recorded, all: &[Recorded]) -> Html {
+    let header = &revert.header;
+    let undone: u64 = all.iter().filter(|it| it.header.undoes == header.id).map(|it| it.keys).sum();
+    let is_undone = undone > 0 && undone >= revert.keys;
+    html! {
+        tr {
+            td.short { p { (age(header.time_ms)) } p.muted { (time(header.time_ms)) } }
+            td { (header.user) }
+            td.wide {
+                p.key { (shortened(&header.selection)) }
+                p.muted { (header.what_it_did()) ", record " (header.id) }
+                @if undone > 0 && !is_undone { p { span.tag { (count(undone)) " of " (keys(revert.keys)) " undone" } } }
+            }
+            td.number { (count(revert.keys)) }
+            td.number { @if is_undone { span.tag { "undone" } } @else { a.button href=(undo_link(&header.id)) { "Undo" } } }
+        }
+    }
 }
 
 /// For the marks in charts.

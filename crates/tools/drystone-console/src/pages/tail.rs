@@ -1,11 +1,11 @@
-//! The live list of revisions. The script asks for those after the last one that it has.
+//! The live list of revisions. The script asks for those after the last one that it has, and
+//! `tail.js` folds the routine ones.
 
 use crate::parts::{KEY_BYTES_MAX, count, key, staleness, time};
 use crate::visit::Visit;
-use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
-use drystone_inspect::text::{escape, folder};
-use drystone_inspect::{Result, by_whom};
+use drystone_inspect::text::escape;
+use drystone_inspect::{Authorship, Result, by_whom, client_of, now_ms};
 use maud::{Html, html};
 use std::collections::VecDeque;
 
@@ -13,21 +13,18 @@ const REFRESH_MS: u32 = 1_000;
 /// Revisions that are read when the page opens, and at most at a refresh.
 const FIRST_REVISIONS: i64 = 500;
 const REVISIONS_MAX: i64 = 100_000;
-const ROWS_MAX: usize = 100;
+/// As in `tail.js`.
+const ROWS_MAX: usize = 500;
 /// Keys that are named for one revision.
 const KEYS_MAX: usize = 4;
-/// A key with so many versions counts as rewritten all the time.
-const BUSY_VERSION: i64 = 20;
 
 /// The events of one revision.
 struct Row {
     revision: i64,
     first_keys: Vec<Html>,
     keys: usize,
-    /// If it only updates one key: that key, or its folder if the key is rewritten all the time.
-    heartbeat: Option<Bytes>,
-    /// Earlier revisions with the same `heartbeat`, which have no row.
-    folded: usize,
+    /// The escaped key, if the revision only updates one.
+    updated: Option<String>,
 }
 
 pub(super) fn frame(visit: &Visit) -> Html {
@@ -37,6 +34,7 @@ pub(super) fn frame(visit: &Visit) -> Html {
             ol.tail data-live=(visit.with_selection("tail", &[("live", "1")])) data-pause=(REFRESH_MS) data-at-once {}
             p.empty { "No changes in the last " (FIRST_REVISIONS) " revisions. New changes will appear here. To see older changes, enter a time or revision in From." }
         }
+        p.muted { "This list starts " (FIRST_REVISIONS) " revisions before you opened it, and keeps the newest " (ROWS_MAX) " rows." }
     }
 }
 
@@ -62,20 +60,25 @@ pub(crate) async fn rows(visit: &Visit) -> Result<Html> {
         Ok(())
     });
     events.await?;
-    fold_newest(&mut rows);
     let authors = inspector.authors(rows.iter().map(|row| row.revision).collect()).await;
     let between = |from: i64, to: i64| {
         visit.with_selection("changes", &[("from", &from.to_string()), ("to", &to.to_string())])
     };
+    // Without a time, the rate is known only for what arrives while the page is open.
+    let arrived_ms = asked.map(|_| now_ms());
+    let unknown = Authorship::default();
     Ok(html! {
         (staleness(&now))
         // A member without a quorum may be behind what the page has.
         ol data-after=(if now.may_be_stale { now.revision.max(asked.unwrap_or(0)) } else { now.revision }) {
             @for row in rows {
-                li data-heartbeat=[row.heartbeat.as_deref().map(escape)] data-folded=(row.folded) {
+                @let author = authors.get(&row.revision).unwrap_or(&unknown);
+                @let time_ms = if author.time_ms > 0 { Some(author.time_ms) } else { arrived_ms };
+                li data-revision=(row.revision) data-updated=[row.updated.as_deref()] data-client=(client_of(author)) data-time=[time_ms] {
                     a href=(between(row.revision - 1, row.revision)) { "revision " (row.revision) }
-                    div { @for key in &row.first_keys { (key) } @if row.keys > KEYS_MAX { p.muted { "and " (count(row.keys - KEYS_MAX)) " more" } } p.muted.folded { @if row.folded > 0 { "and " (count(row.folded)) " similar earlier updates" } } }
-                    span.muted { @if let Some(author) = authors.get(&row.revision) { span.author { (by_whom(author)) } " " (time(author.time_ms)) } }
+                    div { @for key in &row.first_keys { (key) } @if row.keys > KEYS_MAX { p.muted { "and " (count(row.keys - KEYS_MAX)) " more" } } }
+                    span.muted { span.author { (by_whom(author)) } " " (time(author.time_ms)) }
+                    @if row.updated.is_some() { details hidden { summary {} div {} } }
                 }
             }
             @if let Some(asked) = asked.filter(|asked| *asked < left_out) {
@@ -85,35 +88,17 @@ pub(crate) async fn rows(visit: &Visit) -> Result<Html> {
     })
 }
 
-/// Drops the earlier row of the same heartbeat. `live.js` does that with the rows that a page has already.
-fn fold_newest(rows: &mut VecDeque<Row>) {
-    let Some(heartbeat) = rows.front().and_then(|row| row.heartbeat.clone()) else { return };
-    let earlier = rows.iter().skip(1).position(|row| row.heartbeat.as_ref() == Some(&heartbeat));
-    if let Some(earlier) = earlier.and_then(|at| rows.remove(at + 1)) {
-        rows[0].folded = earlier.folded + 1;
-    }
-}
-
 fn add(rows: &mut VecDeque<Row>, pair: &KeyValue) {
     if rows.front().is_none_or(|row| row.revision != pair.mod_revision) {
-        fold_newest(rows);
-        let heartbeat = match pair.version {
-            _ if pair.key.len() > KEY_BYTES_MAX => None,
-            ..2 => None,
-            2..BUSY_VERSION => Some(pair.key.clone()),
-            _ => Some(folder(&pair.key)),
-        };
-        // A copy, which does not hold on to the response.
-        let heartbeat = heartbeat.map(|it| Bytes::copy_from_slice(&it));
+        let is_update = pair.version > 1 && pair.key.len() <= KEY_BYTES_MAX;
         rows.push_front(Row {
             revision: pair.mod_revision,
             first_keys: Vec::new(),
             keys: 0,
-            heartbeat,
-            folded: 0,
+            updated: is_update.then(|| escape(&pair.key)),
         });
     } else {
-        rows[0].heartbeat = None;
+        rows[0].updated = None;
     }
 
     let kind = match pair.version {

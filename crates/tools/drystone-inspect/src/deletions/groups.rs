@@ -1,9 +1,11 @@
 //! Sorts deletions into groups, in bounded memory. Nothing here does I/O.
 //!
-//! A group has *all* deletions below its prefix from its first revision to its last. So those three name its keys
-//! exactly, however many it has.
+//! A group has *all* deletions below its prefix in its [`Revisions`]. So those two name its keys exactly,
+//! however many it has.
 
+use super::batches::{Batch, batch_bytes, common_folder};
 use super::namespace::{Object, likely_mark};
+use crate::authors::client_of;
 use crate::backup_log::Logged;
 use crate::roots::may_be_namespace;
 use crate::text::folder;
@@ -33,6 +35,23 @@ pub(super) const VERSIONS_MAX: usize = 100;
 /// A group ends after such a pause, or when it is so old.
 const PAUSE_MS_MAX: u64 = 10_000;
 const SPAN_MS_MAX: u64 = 120_000;
+/// Of [`Revisions::others`]. A link to the restore has to list them.
+const OTHERS_MAX: usize = 200;
+
+/// The revisions of a group's deletions.
+#[derive(Clone, Debug)]
+pub struct Revisions {
+    /// From the first to the last.
+    pub span: RangeInclusive<i64>,
+    /// Those in between that belong to other groups.
+    pub others: BTreeSet<i64>,
+}
+
+impl Revisions {
+    pub(crate) fn contains(&self, revision: i64) -> bool {
+        self.span.contains(&revision) && !self.others.contains(&revision)
+    }
+}
 
 /// Keys that were deleted together.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -49,16 +68,18 @@ pub struct Deleted {
     pub first_keys: Vec<Bytes>,
     /// Whether all had a lease, so that a program has deleted them or let them expire.
     pub had_lease: bool,
-    /// Whether the first exists now.
-    pub exists_again: bool,
+    /// Those of the first keys that exist now.
+    pub recreated: Vec<Bytes>,
     /// Whether the first was encrypted. The beginning of a namespace's deletion is then inferred.
     pub is_encrypted: bool,
     /// The writes that may have marked the first key for deletion, ascending.
     pub marks: Vec<Authorship>,
     first_revision: i64,
     last_revision: i64,
+    /// See [`Revisions::others`]. While the group is open, some may be after its last revision.
+    others: BTreeSet<i64>,
     last_ms: u64,
-    /// Whether each of its revisions has deleted several keys.
+    /// Whether it began with a revision that deleted several keys, or is made of batches.
     is_bulk: bool,
     /// Whether its first key may have earlier versions with a deletion mark.
     pub(super) may_be_marked: bool,
@@ -76,12 +97,41 @@ struct Open {
     group: Deleted,
     /// The hashes of its keys, so that a key that is deleted again counts once.
     seen: BTreeSet<u32>,
+    /// Its last transaction.
+    batch: Batch,
+    /// A shorter prefix would cover a deletion that is neither the group's nor among its `others`.
+    prefix_bytes_min: usize,
+}
+
+impl Open {
+    /// Whether `next` belongs to a deletion that was too large for one transaction.
+    fn is_next_batch(&self, next: &Deleted, batch: &Batch) -> bool {
+        let folder = common_folder(&self.group.prefix, &next.prefix);
+        folder.len() >= self.prefix_bytes_min
+            && self.group.had_lease == next.had_lease
+            && self.batch.is_followed_by(batch, &self.group.prefix, &folder)
+    }
+
+    /// Notes a deletion of another group. False if this one must end, because it would cover that.
+    fn pass(&mut self, other: &Deleted) -> bool {
+        let folder = common_folder(&self.group.prefix, &other.prefix);
+        let is_covered = self.group.may_cover(other);
+        // Unrelated folders share at most the root, and would use up the list on a busy cluster.
+        let is_near = is_covered || folder.len() > 1;
+        if is_near && self.batch.may_be_full() && self.group.others.len() < OTHERS_MAX {
+            self.group.others.insert(other.last_revision);
+            return true;
+        }
+
+        self.prefix_bytes_min = self.prefix_bytes_min.max(folder.len() + 1);
+        !is_covered
+    }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Groups {
     /// The deletions of the revision that is being read.
-    current: Option<Deleted>,
+    current: Option<(Deleted, Batch)>,
     /// The oldest first, like the next three.
     open: Vec<Open>,
     /// Keys that look like namespaces.
@@ -123,7 +173,7 @@ impl Groups {
         let mut deleted = Deleted::single(author, key, before);
         deleted.marks = self.marks.remove(key).unwrap_or_default();
 
-        if self.current.as_ref().is_some_and(|it| it.last_revision != author.revision) {
+        if self.current.as_ref().is_some_and(|(it, _)| it.last_revision != author.revision) {
             self.end_revision();
         }
         if before.is_some_and(|it| may_be_namespace(key) && stored_as(&it.value).is_some()) {
@@ -135,28 +185,32 @@ impl Groups {
                 self.namespaces.len() > SHOWN_MAX && self.namespaces.pop_front().is_some();
         }
 
+        let bytes = batch_bytes(key, before.map_or(0, |it| it.value.len()));
         match &mut self.current {
-            Some(current) => {
+            Some((current, batch)) => {
                 current.is_bulk = true;
                 current.extend(deleted);
+                batch.add(bytes);
             }
-            None => self.current = Some(deleted),
+            None => self.current = Some((deleted, Batch::new(author, bytes))),
         }
     }
 
     fn end_revision(&mut self) {
-        let Some(next) = self.current.take() else { return };
+        let Some((next, batch)) = self.current.take() else { return };
         let hash = crc32c::crc32c(&next.first_keys[0]);
         let is_namespace = !next.is_bulk
             && self.namespaces.back().is_some_and(|it| it.last_revision == next.last_revision);
-        let continued =
-            self.open.iter().position(|it| it.group.is_continued_by(&next) && !is_namespace);
+        let batched = self.open.iter().rposition(|it| it.is_next_batch(&next, &batch));
+        let continued = match batched {
+            _ if is_namespace => None,
+            Some(at) => Some(at),
+            None => self.open.iter().position(|it| it.group.is_continued_by(&next)),
+        };
         let continued = continued.map(|at| self.open.remove(at));
 
         // No group may span a deletion that is not its own.
-        let (ended, open): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.open).into_iter().partition(|it| it.group.may_cover(&next));
-        self.open = open;
+        let ended = Vec::from_iter(self.open.extract_if(.., |it| !it.pass(&next)));
         ended.into_iter().for_each(|it| self.close(it.group));
         if is_namespace {
             return;
@@ -164,7 +218,10 @@ impl Groups {
 
         let open = match continued {
             Some(mut open) => {
-                let is_repeated = !open.seen.insert(hash) && !next.is_bulk;
+                // A batch's keys are all different, and their number has no limit.
+                let is_repeated = batched.is_none() && !open.seen.insert(hash) && !next.is_bulk;
+                open.group.is_bulk |= batched.is_some();
+                open.batch.continue_with(batch);
                 open.group.extend(if is_repeated {
                     Deleted { keys: 0, first_keys: Vec::new(), ..next }
                 } else {
@@ -172,7 +229,7 @@ impl Groups {
                 });
                 open
             }
-            None => Open { group: next, seen: BTreeSet::from([hash]) },
+            None => Open { group: next, seen: BTreeSet::from([hash]), batch, prefix_bytes_min: 0 },
         };
         if open.seen.len() == REVISIONS_MAX {
             return self.close(open.group);
@@ -184,7 +241,8 @@ impl Groups {
         }
     }
 
-    fn close(&mut self, group: Deleted) {
+    fn close(&mut self, mut group: Deleted) {
+        group.others.retain(|revision| *revision < group.last_revision);
         let kept = if group.had_lease { &mut self.leased } else { &mut self.others };
         kept.push_back(group);
         self.has_dropped |= kept.len() > KEPT_MAX && kept.pop_front().is_some();
@@ -220,7 +278,11 @@ impl Groups {
             namespaces.into_iter().partition(|it| it.namespace.is_some());
         for lookalike in lookalikes {
             // One that was deleted with other keys is in their group.
-            if !others.iter().chain(&leased).any(|it| it.last_revision == lookalike.last_revision) {
+            let has_it = |it: &Deleted| {
+                it.revisions().contains(lookalike.last_revision)
+                    && lookalike.prefix.starts_with(&it.prefix)
+            };
+            if !others.iter().chain(&leased).any(has_it) {
                 others.push_back(lookalike);
             }
         }
@@ -269,8 +331,8 @@ impl Deleted {
 
     /// The revisions of its deletions.
     #[must_use]
-    pub fn revisions(&self) -> RangeInclusive<i64> {
-        self.first_revision..=self.last_revision
+    pub fn revisions(&self) -> Revisions {
+        Revisions { span: self.first_revision..=self.last_revision, others: self.others.clone() }
     }
 
     /// Takes one of [`Deleted::marks`] as the beginning of the deletion.
@@ -281,11 +343,6 @@ impl Deleted {
     }
 
     fn is_continued_by(&self, next: &Self) -> bool {
-        // Each run of a command has another port.
-        let client = |it: &Self| {
-            let host = it.author.address.trim_end_matches(|it: char| it.is_ascii_digit());
-            (it.author.user.clone(), host.to_owned(), it.author.operation == "lease_expire")
-        };
         let is_soon = self.last_ms > 0
             && next.last_ms.abs_diff(self.last_ms) <= PAUSE_MS_MAX
             && next.last_ms.abs_diff(self.author.time_ms) <= SPAN_MS_MAX;
@@ -293,7 +350,10 @@ impl Deleted {
         // Wiping a folder is never part of a routine, or of what an unknown client did.
         let is_alike = (self.is_bulk, self.had_lease) == (next.is_bulk, next.had_lease)
             && !(self.is_bulk && self.author.operation.is_empty());
-        self.prefix == next.prefix && is_soon && is_alike && client(self) == client(next)
+        self.prefix == next.prefix
+            && is_soon
+            && is_alike
+            && client_of(&self.author) == client_of(&next.author)
     }
 
     /// Whether a key of `other` may have this group's prefix.
@@ -303,9 +363,7 @@ impl Deleted {
     }
 
     fn extend(&mut self, next: Self) {
-        while !next.prefix.starts_with(&self.prefix) {
-            self.prefix = folder(&self.prefix.slice(..self.prefix.len() - 1));
-        }
+        self.prefix = common_folder(&self.prefix, &next.prefix);
         self.keys += next.keys;
         let room = KEYS_MAX - self.first_keys.len();
         self.first_keys.extend(next.first_keys.into_iter().take(room));

@@ -1,6 +1,6 @@
 //! Decides the step for each change of a plan, which needs some reads from the cluster.
 
-use super::plan::{Options, Order, Plan, Row};
+use super::plan::{Options, Order, Plan, Recreated, Row};
 use super::readers::Readers;
 use super::record::Header;
 use super::step::{Action, Circumstances, Step};
@@ -149,7 +149,19 @@ impl PlanBuilder {
         let Self { cluster, counts, warnings, readers, steps, .. } = self;
         let steps = steps.finish()?;
         let notes = readers.notes;
-        Ok(Plan { target, to, revision, counts, warnings, notes, header, cluster, steps })
+        let recreated = Recreated::default();
+        Ok(Plan {
+            target,
+            to,
+            revision,
+            counts,
+            recreated,
+            warnings,
+            notes,
+            header,
+            cluster,
+            steps,
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::builder::PlanBuilder;
 use super::newer::{KEYS_PER_READ, Newer};
-use super::plan::{Options, Plan, describe, record_id};
+use super::plan::{Options, Plan, Recreated, describe, record_id};
 use super::record::Header;
 use super::step::Action;
 use crate::diff::Diff;
@@ -85,8 +85,9 @@ impl Plan {
         // Both views are fixed at a revision, so concurrent writes do not disturb the comparison.
         // `apply` skips the keys that change after `now`.
         let mut diff = Diff::new(now, target.clone(), selection.clone());
+        let mut recreated = Recreated::default();
         while let Some(mut changes) = diff.next_page().await? {
-            changes.retain(|change| options.includes(change, revision));
+            recreated.take_from(&mut changes, options, revision);
             let newer = newer.among(&changes).await?;
             builder.add(changes, &newer).await?;
         }
@@ -113,7 +114,7 @@ impl Plan {
                  will reverse both. Check each key in the plan.",
             );
         }
-        builder.finish(target, to, revision, header)
+        Ok(Self { recreated, ..builder.finish(target, to, revision, header)? })
     }
 }
 

@@ -4,7 +4,7 @@ use super::listed::Draft;
 use super::newer::KEYS_PER_READ;
 use super::plan::{Options, Plan};
 use crate::backup_log::{LogStart, Logged};
-use crate::deletions::earlier_version;
+use crate::deletions::{Revisions, earlier_version};
 use crate::error::{Error, Result};
 use crate::events::Wanted;
 use crate::inspector::Inspector;
@@ -14,7 +14,6 @@ use drystone_api::mvccpb::KeyValue;
 use drystone_types::KeySelection;
 use drystone_values::is_being_deleted;
 use prost::Message as _;
-use std::ops::RangeInclusive;
 
 type PairWriter = TableWriter<&'static [u8], &'static [u8]>;
 
@@ -29,18 +28,19 @@ impl Plan {
         inspector: &Inspector,
         selection: &KeySelection,
         before: i64,
-        revisions: RangeInclusive<i64>,
+        revisions: &Revisions,
         options: &Options,
     ) -> Result<Self> {
         let options = Options { only_deleted: true, ..options.clone() };
-        let goal = match (revisions.start(), revisions.end()) {
+        let span = &revisions.span;
+        let goal = match (span.start(), span.end()) {
             (first, last) if first == last => format!("before the deletion in revision {first}"),
             (first, last) => format!("before the deletions in revisions {first} to {last}"),
         };
         let mut draft = Draft::new(inspector, selection, goal, &options).await?;
-        if revisions.is_empty()
-            || *revisions.end() > draft.now.revision
-            || !(1..*revisions.start()).contains(&before)
+        if span.is_empty()
+            || *span.end() > draft.now.revision
+            || !(1..*span.start()).contains(&before)
         {
             return Err(Error::Invalid(
                 "this deletion does not exist in this cluster. Choose one on the Recently deleted page".into(),
@@ -71,17 +71,17 @@ async fn read_deletions(
     inspector: &Inspector,
     selection: &KeySelection,
     before: i64,
-    revisions: RangeInclusive<i64>,
+    revisions: &Revisions,
 ) -> Result<(Messages, Messages)> {
     let cluster = inspector.cluster()?;
     let oldest = cluster.oldest_revision_below(selection.prefix()).await?;
     let deleted = PairWriter::new()?;
     let unmarked = PairWriter::new()?;
 
-    let mut read_until = revisions.start() - 1;
+    let mut read_until = revisions.span.start() - 1;
     if before < oldest && inspector.backup().is_some() {
         let add = |change: Logged| match (change.before, change.after) {
-            (Some(pair), None) if revisions.contains(&change.author.revision) => {
+            (Some(pair), None) if revisions.contains(change.author.revision) => {
                 insert(&deleted, [pair])
             }
             (Some(pair), Some(after))
@@ -92,14 +92,14 @@ async fn read_deletions(
             _ => Ok(()),
         };
         let span = inspector
-            .read_log(selection, LogStart::Revision(before + 1), *revisions.end(), add)
+            .read_log(selection, LogStart::Revision(before + 1), *revisions.span.end(), add)
             .await?;
         if span.after_revision <= read_until {
             read_until = read_until.max(span.last_revision);
         }
     }
 
-    let rest = read_until + 1..=*revisions.end();
+    let rest = read_until + 1..=*revisions.span.end();
     if !rest.is_empty() && read_until < oldest {
         return Err(Error::NotKept(format!(
             "revision {read_until} is compacted and is not available from a backup. Use --backup \
@@ -108,7 +108,8 @@ async fn read_deletions(
     }
     let mut events = cluster.read_events(&selection.range(), rest, Wanted::DeletedPairs).await?;
     while let Some(events) = events.next().await? {
-        let pairs = events.into_iter().map(|event| event.prev_kv).collect::<Option<Vec<_>>>();
+        let events = events.into_iter().filter(|event| revisions.contains(event.revision()));
+        let pairs = events.map(|event| event.prev_kv).collect::<Option<Vec<_>>>();
         let pairs = pairs
             .ok_or_else(|| Error::NotKept("the deleted values have just been compacted".into()))?;
         insert(&deleted, pairs.into_iter().filter(|pair| selection.contains(&pair.key)))?;

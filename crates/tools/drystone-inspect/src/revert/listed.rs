@@ -3,7 +3,7 @@
 
 use super::builder::PlanBuilder;
 use super::newer::{KEYS_PER_READ, Newer};
-use super::plan::{Options, Plan, describe, record_id};
+use super::plan::{Options, Plan, Recreated, describe, record_id};
 use super::record::Header;
 use crate::diff::Change;
 use crate::error::{Error, Result};
@@ -13,6 +13,23 @@ use crate::text::escape;
 use crate::view::{Pages, View};
 use drystone_api::mvccpb::KeyValue;
 use drystone_types::KeySelection;
+
+/// The [`Header::target`] of a deletion, and how that of an import begins. Records store these words.
+const NO_KEYS: &str = "no keys";
+const IMPORT: &str = "the import ";
+
+impl Header {
+    /// Such as `deleted` or `reverted to revision 7`.
+    #[must_use]
+    pub fn what_it_did(&self) -> String {
+        match self.target.strip_prefix(IMPORT) {
+            _ if !self.undoes.is_empty() => format!("undid {}", self.undoes),
+            Some(name) => format!("imported from {}", name.trim_start()),
+            None if self.target == NO_KEYS => "deleted".to_owned(),
+            None => format!("reverted to {}", self.target),
+        }
+    }
+}
 
 /// A plan while its changes are added.
 pub(super) struct Draft<'a> {
@@ -24,6 +41,7 @@ pub(super) struct Draft<'a> {
     options: &'a Options,
     header: Header,
     builder: PlanBuilder,
+    recreated: Recreated,
 }
 
 impl<'a> Draft<'a> {
@@ -53,7 +71,8 @@ impl<'a> Draft<'a> {
         };
         let builder =
             PlanBuilder::new(cluster, &now, Roots::new(vec![now.clone()], selection), options)?;
-        Ok(Self { selection, now, newer, revision, options, header, builder })
+        let recreated = Recreated::default();
+        Ok(Self { selection, now, newer, revision, options, header, builder, recreated })
     }
 
     /// Adds the writes of at most [`KEYS_PER_READ`] pairs, whose keys ascend.
@@ -69,9 +88,8 @@ impl<'a> Draft<'a> {
     }
 
     async fn add(&mut self, mut changes: Vec<Change>) -> Result<()> {
-        changes.retain(|change| {
-            self.selection.contains(&change.key) && self.options.includes(change, self.revision)
-        });
+        changes.retain(|change| self.selection.contains(&change.key));
+        self.recreated.take_from(&mut changes, self.options, self.revision);
         let newer = self.newer.among(&changes).await?;
         self.builder.add(changes, &newer).await
     }
@@ -79,7 +97,9 @@ impl<'a> Draft<'a> {
     /// `target` is the revision that is shown as the goal, if there is one.
     pub(super) fn finish(self, target: Option<i64>) -> Result<Plan> {
         let target = target.unwrap_or(self.revision);
-        self.builder.finish(self.now.at(target), target.to_string(), self.revision, self.header)
+        let view = self.now.at(target);
+        let plan = self.builder.finish(view, target.to_string(), self.revision, self.header)?;
+        Ok(Plan { recreated: self.recreated, ..plan })
     }
 }
 
@@ -100,7 +120,7 @@ impl Plan {
             ));
         }
 
-        let mut draft = Draft::new(inspector, selection, "no keys".to_owned(), options).await?;
+        let mut draft = Draft::new(inspector, selection, NO_KEYS.to_owned(), options).await?;
         let mut pages = Pages::new(&draft.now, selection.range());
         let mut count = 0;
         while let Some(pairs) = pages.next().await? {
@@ -144,7 +164,7 @@ impl Plan {
         }
 
         let mut draft =
-            Draft::new(inspector, selection, format!("the import {name}"), options).await?;
+            Draft::new(inspector, selection, format!("{IMPORT}{name}"), options).await?;
         draft.builder.is_import = true;
         for (number, some) in pairs.chunks(KEYS_PER_READ).enumerate() {
             inspector.progress().set("keys compared", (number * KEYS_PER_READ) as u64);

@@ -58,7 +58,7 @@ pub struct Options {
 
 impl Options {
     /// Whether `only_deleted` allows `change` in a plan that was first made at `revision`.
-    pub(super) fn includes(&self, change: &Change, revision: i64) -> bool {
+    fn includes(&self, change: &Change, revision: i64) -> bool {
         match change {
             _ if !self.only_deleted => true,
             Change { after, .. } if self.undo => after.is_none(),
@@ -66,6 +66,40 @@ impl Options {
             // It was missing when the plan was first made, and is named as changed since.
             Change { before: Some(current), after, .. } => {
                 after.is_some() && current.create_revision > revision
+            }
+        }
+    }
+}
+
+/// The deleted keys that a restore leaves out, because they existed again when it was first planned.
+#[derive(Debug, Default)]
+pub struct Recreated {
+    /// How many there are.
+    pub count: u64,
+    /// The first of them.
+    pub first_keys: Vec<Bytes>,
+}
+
+impl Recreated {
+    const NAMED_MAX: usize = 200;
+
+    /// Removes the changes that `only_deleted` forbids in a plan that was first made at `revision`.
+    pub(super) fn take_from(
+        &mut self,
+        changes: &mut Vec<Change>,
+        options: &Options,
+        revision: i64,
+    ) {
+        for change in changes.extract_if(.., |change| !options.includes(change, revision)) {
+            let pairs = change.before.zip(change.after);
+            if pairs.is_none_or(|(now, then)| now.create_revision == then.create_revision) {
+                continue;
+            }
+
+            self.count += 1;
+            if self.first_keys.len() < Self::NAMED_MAX {
+                // A copy, which does not hold on to the values.
+                self.first_keys.push(Bytes::copy_from_slice(&change.key));
             }
         }
     }
@@ -82,6 +116,8 @@ pub struct Plan {
     pub revision: i64,
     /// The number of keys for each action that occurs.
     pub counts: BTreeMap<Action, u64>,
+    /// These keys have no step.
+    pub recreated: Recreated,
     /// What else the writes may cause.
     pub warnings: BTreeSet<&'static str>,
     /// More warnings, which name resources.

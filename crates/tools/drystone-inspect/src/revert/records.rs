@@ -17,8 +17,6 @@ use std::time::{Duration, SystemTime};
 const EXTENSION: &str = "revert";
 pub(super) const ID_DIGITS: usize = 12;
 const KEPT_FOR: Duration = Duration::from_secs(30 * 24 * 3_600);
-/// The newest records that are listed.
-const LISTED_MAX: usize = 200;
 
 /// Where records are. A new one goes into the first directory that can be written.
 #[derive(Clone, Debug, Default)]
@@ -56,6 +54,9 @@ fn files_in(dir: &Path) -> impl Iterator<Item = (SystemTime, PathBuf)> {
 }
 
 impl Records {
+    /// The newest records that are listed.
+    pub const LISTED_MAX: usize = 200;
+
     /// None of the directories has to exist.
     #[must_use]
     pub fn new(dirs: Vec<PathBuf>) -> Self {
@@ -93,7 +94,7 @@ impl Records {
             let (keys, last_revision) = reader.count().ok()?;
             Some(Recorded { header: reader.header, keys, last_revision })
         };
-        files.into_iter().filter_map(summarize).take(LISTED_MAX).collect()
+        files.into_iter().filter_map(summarize).take(Self::LISTED_MAX).collect()
     }
 
     /// When the reverts of a cluster began that have written within `span`. This reads only their headers.
@@ -105,7 +106,7 @@ impl Records {
         headers
             .filter(|it| it.cluster_id == cluster_id)
             .map(|it| it.time_ms)
-            .take(LISTED_MAX)
+            .take(Self::LISTED_MAX)
             .collect()
     }
 

@@ -101,7 +101,72 @@ fn ended_leases_and_the_objects_of_a_namespace_push_no_deletion_out() {
     assert_eq!(groups.len(), 2 + SHOWN_MAX);
 }
 
+/// A transaction of `keys` deletions in a folder, as its user, its folder and that number.
+type Transaction<'a> = (&'a str, &'a str, usize);
+
+/// Checks that each group names exactly its own deletions, and returns their folders and sizes.
+fn batched(transactions: &[Transaction<'_>]) -> Vec<String> {
+    let keys = (2..).zip(transactions).flat_map(|(revision, (user, folder, keys))| {
+        (0..*keys).map(move |at| (revision, *user, format!("{folder}{revision}-{at}")))
+    });
+    let keys: Vec<(i64, &str, String)> = keys.collect();
+    let changes = keys.iter().map(|(revision, user, key)| (*revision, *user, &**key, None));
+
+    let groups = groups_of(&Vec::from_iter(changes));
+    for group in &groups {
+        let revisions = group.revisions();
+        let own = Vec::from_iter(keys.iter().filter(|(revision, _, key)| {
+            revisions.contains(*revision) && key.as_bytes().starts_with(&group.prefix)
+        }));
+        assert_eq!(own.len() as u64, group.keys);
+        assert!(own.iter().all(|(_, user, _)| *user == group.author.user));
+    }
+    assert_eq!(groups.iter().map(|it| it.keys).sum::<u64>(), keys.len() as u64);
+    groups.iter().map(|it| format!("{} {}", it.prefix.escape_ascii(), it.keys)).collect()
+}
+
+#[test]
+fn a_deletion_that_took_several_transactions_is_one_group() {
+    for user in ["ann", ""] {
+        let full = |folder| (user, folder, 128);
+        assert_eq!(batched(&[full("/p/a/"), full("/p/b/"), (user, "/p/c/", 44)]), ["/p/ 300"]);
+        assert_eq!(batched(&[full("/p/a/"), (user, "/p/b/", 1)]), ["/p/ 129"]);
+        assert_eq!(batched(&[full("/a/"), (user, "/b/", 2)]), ["/ 130"]);
+        assert_eq!(batched(&[full("/p/"), (user, "/p/a/", 64), (user, "/p/b/", 32)]), ["/p/ 224"]);
+
+        let among_others = [full("/p/a/"), ("bob", "/p/b/", 1), (user, "/q/", 1), full("/p/b/")];
+        assert_eq!(batched(&among_others), ["/p/ 256", "/q/ 1", "/p/b/ 1"]);
+    }
+}
+
+#[test]
+fn the_next_deletion_after_a_last_batch_or_a_range_is_its_own_group() {
+    for user in ["ann", ""] {
+        let after_batches = [(user, "/p/", 128), (user, "/p/", 44), (user, "/q/", 5)];
+        assert_eq!(batched(&after_batches), ["/q/ 5", "/p/ 172"]);
+        assert_eq!(batched(&[(user, "/p/a/", 300), (user, "/p/b/", 5)]), ["/p/b/ 5", "/p/a/ 300"]);
+    }
+}
+
+#[test]
+fn large_values_fill_a_batch_too() {
+    let mut groups = Groups::default();
+    let pair = KeyValue { value: vec![0; 600_000].into(), ..KeyValue::default() };
+    for (revision, key) in [(2, "/p/a/1"), (3, "/p/b/1"), (4, "/p/c/1")] {
+        groups.add(&Authorship { revision, ..Authorship::default() }, key.as_bytes(), Some(&pair));
+    }
+    groups.close_all();
+    assert_eq!(Vec::from_iter(groups.finish().0.iter().map(|it| it.keys)), [3]);
+}
+
 proptest! {
+    #[test]
+    fn a_group_of_batches_covers_no_deletion_of_another_group(
+        transactions in prop::collection::vec(("[xy]?", "(/[ab]){0,2}/", prop::sample::select(&[1, 2, 128][..])), 0..12),
+    ) {
+        batched(&Vec::from_iter(transactions.iter().map(|(user, folder, keys)| (&**user, &**folder, *keys))));
+    }
+
     #[test]
     fn a_group_has_exactly_the_deletions_below_its_prefix_in_its_revisions(
         revisions in prop::collection::vec(("[xy]?", prop::collection::btree_set("(/[ab]){0,2}/[0-3]!?", 1..3)), 0..40),
@@ -114,7 +179,7 @@ proptest! {
         let mut covered = 0;
         for group in groups_of(&changes) {
             let own = Vec::from_iter(changes.iter().filter(|(revision, _, key, _)| {
-                group.revisions().contains(revision) && key.as_bytes().starts_with(&group.prefix)
+                group.revisions().contains(*revision) && key.as_bytes().starts_with(&group.prefix)
             }));
             let keys = BTreeSet::from_iter(own.iter().map(|change| change.2)).len();
             prop_assert!(own.iter().all(|change| change.1 == group.author.user));
