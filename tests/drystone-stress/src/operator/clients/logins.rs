@@ -3,7 +3,7 @@
 use super::{CALL_MAX, Clients};
 use crate::members::with_timeout;
 use drystone_api::mvccpb::KeyValue;
-use drystone_client::{Client, Error, EtcdError, TlsSettings};
+use drystone_client::{Client, Error, EtcdError, Keys, TlsSettings};
 
 impl Clients {
     /// A client of the first member that is known only by this certificate.
@@ -29,11 +29,11 @@ impl Clients {
 pub(in crate::operator) struct Login(Client);
 
 impl Login {
-    /// Returns `None` if the key is missing, or the client may not read it.
-    pub(in crate::operator) async fn read(&self, key: &str) -> Result<Option<KeyValue>, Error> {
-        match self.0.kv().get(key).await {
-            Err(error) if error.is(EtcdError::PermissionDenied) => Ok(None),
-            found => found,
+    /// Returns nothing if the client may not read these keys.
+    pub(in crate::operator) async fn read(&self, keys: Keys) -> Result<Vec<KeyValue>, Error> {
+        match self.0.kv().range(keys).await {
+            Err(error) if error.is(EtcdError::PermissionDenied) => Ok(Vec::new()),
+            found => Ok(found?.kvs),
         }
     }
 }

@@ -5,13 +5,15 @@ use crate::operator::cluster::Operator;
 use crate::operator::security::{POOL_TENANTS, POOL_USERS};
 use anyhow::Context as _;
 use drystone_api::etcdserverpb as pb;
+use drystone_client::Keys;
 use drystone_judge::promises::{Access, Account, Census};
 use rand::Rng as _;
 use std::collections::BTreeSet;
 
-const PREFIXES: [&str; 2] = ["/pool/a/", "/pool/b/"];
-/// The key below its prefix in which a tenant keeps the ID of its account. That ID is its lease limit.
-const SECRET: &str = "secret";
+/// The last one is inside the first, so only a later tenant gets it.
+const PREFIXES: [&str; 3] = ["/pool/a/", "/pool/b/", "/pool/a/inner/"];
+/// The keys below its prefix in which a tenant keeps the ID of its account. That ID is its lease limit.
+const SECRETS: [&str; 2] = ["secret", "inner/secret"];
 /// All pool users log in with their certificates. This one also has a password.
 const PASSWORD_USER: &str = POOL_USERS[0];
 const PASSWORDS: [&str; 2] = ["first", "second"];
@@ -81,15 +83,17 @@ impl Operator {
 
     async fn authors(&self, tenant: &str) -> anyhow::Result<BTreeSet<u64>> {
         let login = self.clients.with_certificate(self.certificates.of(tenant));
-        let secret = login.read(SECRET).await?;
-        secret.iter().map(|it| Ok(String::from_utf8_lossy(&it.value).parse()?)).collect()
+        let secrets = login.read(Keys::all()).await?;
+        secrets.iter().map(|it| Ok(String::from_utf8_lossy(&it.value).parse()?)).collect()
     }
 
     async fn access(&self, user: &str) -> anyhow::Result<BTreeSet<Access>> {
         let mut access = BTreeSet::new();
         let login = self.clients.with_certificate(self.certificates.of(user));
         for key in SHARED_KEYS {
-            access.extend(login.read(key).await?.map(|_| Access::Key(key)));
+            if !login.read(key.into()).await?.is_empty() {
+                access.insert(Access::Key(key));
+            }
         }
 
         for password in PASSWORDS {
@@ -116,19 +120,20 @@ impl Operator {
 
         // A credential that never works could not be seen to return.
         let census = self.census().await?;
-        let expected = [Access::Password(PASSWORDS[0]), Access::Key(SHARED_KEYS[0])].into();
+        let expected =
+            BTreeSet::from([Access::Password(PASSWORDS[0]), Access::Key(SHARED_KEYS[0])]);
         let is_working = census.users[PASSWORD_USER] == expected
             && POOL_TENANTS.iter().all(|name| !census.tenants[*name].authors.is_empty());
         anyhow::ensure!(is_working, "the new accounts do not work: {census:?}");
         Ok(())
     }
 
-    /// Purges the tenants that have one name or one prefix, and mostly adds a new tenant with both.
+    /// Purges the tenants that have one name or overlap one prefix, and mostly adds a new tenant with both.
     pub(super) async fn replace_tenant(&mut self) -> anyhow::Result<()> {
         let (name, prefix) = (self.choose(&POOL_TENANTS), self.choose(&PREFIXES));
         let mut changes = Vec::new();
         for (old, old_prefix, _) in self.list_tenants().await? {
-            if old == name || old_prefix == prefix {
+            if old == name || old_prefix.starts_with(prefix) || prefix.starts_with(&old_prefix) {
                 self.has_purged_tenant = true;
                 changes.push(change(&format!("ctl tenant remove {old} --yes"), Some("not found")));
                 changes.push(change(&format!("ctl tenant purge {old} --yes"), Some("not found")));
@@ -144,11 +149,12 @@ impl Operator {
     fn new_tenant(&mut self, name: &str, prefix: &str) -> Vec<Change> {
         let id = self.dice.random_range(10_001..1_000_000);
         let add = format!("ctl tenant add {name} --quota=1MiB --prefix={prefix} --max-leases=1");
-        vec![
+        let mut changes = vec![
             change(&add, Some("choose a different name")),
             change(&format!("ctl tenant update {name} --max-leases={id}"), None),
-            change(&format!("ctl put {prefix}{SECRET} {id}"), None),
-        ]
+        ];
+        changes.extend(SECRETS.map(|key| change(&format!("ctl put {prefix}{key} {id}"), None)));
+        changes
     }
 
     /// Deletes the users, and may add them again with another password and another permission. Sets or removes a quota.
