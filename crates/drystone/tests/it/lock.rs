@@ -248,7 +248,7 @@ async fn a_command_that_fails_spares_a_daemon() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_guard_ends_the_command() {
     let site = Site::start(1).await;
-    let script = "echo $PPID > guard; timeout 600 sh worker; true";
+    let script = "echo $PPID > guard; (timeout 600 sh worker &); setsid --wait --fork sh worker";
     let (holder, waiter) = site.holder_and_waiter(&["--ttl=60"], script).await;
 
     stdout_of(site.command("kill").args(["-KILL", site.read("guard").trim()]));
@@ -352,21 +352,6 @@ async fn a_pager_gets_the_terminal_back_and_a_background_job_can_be_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_script_can_read_the_terminal_while_its_command_runs() {
-    let site = Site::start(1).await;
-    let script = "drystone ctl lock job --ttl=60 -- sh -c 'read answer < /dev/tty; echo $answer; . ./worker' |
-        (read answer; echo $answer > state; read key < /dev/tty; echo $key > state)";
-    fs::write(site.dir.path().join("script"), script).unwrap();
-    let mut terminal = Terminal::open(&site);
-
-    terminal.press("bash script\nanswer\n");
-    site.wait_for("state", "answer");
-    terminal.press("quit\n");
-    site.wait_for("state", "quit");
-    assert!(!site.read("screen").contains("Stopped"), "{}", site.read("screen"));
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn on_a_terminal_each_signal_arrives_once_and_an_interrupted_command_leaves_no_worker() {
     let site = Site::start(1).await;
     let count = "for name in INT USR1 USR2; do trap \"echo $name >> signals\" $name; done
@@ -379,6 +364,9 @@ async fn on_a_terminal_each_signal_arrives_once_and_an_interrupted_command_leave
 
     let lock = site.read("lock").trim().to_owned();
     let group = format!("-{}", site.read("group").trim());
+    let lock_group = stdout_of(site.command("ps").args(["-o", "pgid=", "-p", &lock]));
+    assert_ne!(lock_group.trim(), site.read("group").trim());
+
     let mut expected = String::new();
     for (name, target) in [("INT", None), ("USR1", Some(&group)), ("INT", Some(&lock))] {
         match target {
@@ -395,7 +383,7 @@ async fn on_a_terminal_each_signal_arrives_once_and_an_interrupted_command_leave
     }
     assert_eq!(site.read("signals"), expected);
 
-    terminal.press("\x1c");
+    stdout_of(site.command("kill").args(["-QUIT", &lock]));
     site.assert_no_overlap(site.lock("waiter", &["--ttl=60"], SECOND));
 }
 

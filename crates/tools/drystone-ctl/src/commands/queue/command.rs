@@ -65,7 +65,10 @@ pub(super) async fn run(command: Command, session: &Session, lock: &LockGuard) -
                 Ok(End::Exited(status)) => Ending::Finished(outcome(status)),
                 Ok(End::Expired) => Ending::Lost(unconfirmed("stopped", lease.ttl)),
                 Ok(End::Lost) => Ending::Lost(taken_away()),
-                Ok(End::Unguarded) => Ending::Lost(unguarded()),
+                Ok(End::Unguarded) => {
+                    job.kill_orphans().await;
+                    Ending::Lost(unguarded())
+                }
                 Err(error) => not_started(error),
             },
             () = session.renewed_beyond(expires) => {
@@ -97,7 +100,7 @@ fn unconfirmed(fate: &str, ttl: Duration) -> Failure {
 
 fn unguarded() -> Failure {
     let message = "the command was killed, because its parent process, lock-guard, was killed. \
-                   Check that none of the command's processes is still running";
+                   Check the command's results";
     Failure::new(Exit::ERROR, message)
 }
 

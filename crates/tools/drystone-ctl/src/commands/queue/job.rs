@@ -1,37 +1,37 @@
-//! A command that runs below a guard process.
+//! A command that runs in a process group of its own, below a guard process.
 //!
 //! ```text
 //! lock ── guard ── command ── its descendants
 //! ```
 //!
-//! The guard alone signals and stops the command, so that works the same if `lock` is suspended or killed. `lock` only
-//! tells the guard about renewals and signals.
-//!
-//! The command has a process group of its own, unless there is a controlling terminal. Only one group can use a
-//! terminal, so the command then stays in the group of `lock`, with the calling script and the rest of the pipeline.
+//! The guard alone stops the command, so that works the same if `lock` is suspended or killed. `lock` only
+//! tells the guard about renewals and signals, and shares its terminal with the command.
 
 mod channel;
+mod fork;
 mod guard;
 mod processes;
-mod witness;
+mod terminal;
 
-use std::fs::File;
 use std::io;
 use std::process::{Command, ExitStatus};
 use std::time::Instant;
 
+use futures::future::OptionFuture;
 use futures::stream::{self, BoxStream, SelectAll, StreamExt as _};
 use nix::sys::signal::Signal::{
-    self, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH,
+    self, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU, SIGUSR1,
+    SIGUSR2, SIGWINCH,
 };
 use nix::unistd::Pid;
+use rustix::process::{WaitOptions, wait};
 use tokio::signal::unix::SignalKind;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::lease::Lease;
 use channel::{Channel, Message};
-use processes::Processes;
-use witness::Witness;
+use processes::{Processes, SEARCH_PAUSE};
+use terminal::Terminal;
 
 /// How a job ended.
 pub(super) enum End {
@@ -40,7 +40,7 @@ pub(super) enum End {
     Expired,
     /// The guard stopped the command after [`Job::lose`].
     Lost,
-    /// The guard was killed, and so was the command.
+    /// The guard was killed. Call [`Job::kill_orphans`].
     Unguarded,
 }
 
@@ -49,6 +49,7 @@ pub(super) struct Job {
     command: Option<Pid>,
     guard: JoinHandle<io::Result<ExitStatus>>,
     channel: Channel,
+    terminal: Option<Terminal>,
     signals: SelectAll<BoxStream<'static, Signal>>,
 }
 
@@ -59,21 +60,25 @@ impl Job {
         drop(drystone_go::process::signal(SignalKind::child())?);
         let mut signals = stream::select_all([listen(SIGINT)?, listen(SIGTERM)?]);
 
-        let shares_group = File::open("/dev/tty").is_ok() && processes::can_find_descendants();
-        let witness = shares_group.then(Witness::start).transpose()?;
-        let mut channel = guard::insert(&mut command, lease, witness)?;
+        // If the guard is killed, this process adopts its children.
+        #[cfg(target_os = "linux")]
+        nix::sys::prctl::set_child_subreaper(true)?;
+        let mut channel = guard::insert(&mut command, lease)?;
         let guard = spawn_blocking(move || command.status());
         let command = match channel.receive() {
             Ok(Message::Started(command)) => Some(command),
             _ => None,
         };
         channel.stop_blocking()?;
+        let terminal = command.map(Terminal::share_with).transpose()?.flatten();
 
         // These handlers come after the fork, so that the command inherits ignored signals, as under `nohup`.
-        for signal in [SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH] {
+        for signal in
+            [SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH, SIGTSTP, SIGCONT, SIGTTIN, SIGTTOU]
+        {
             signals.push(listen(signal)?);
         }
-        Ok(Job { command, guard, channel, signals })
+        Ok(Job { command, guard, channel, terminal, signals })
     }
 
     /// Reports a renewal, after which the lease expires at this time.
@@ -89,25 +94,42 @@ impl Job {
     /// Forwards signals until the job has ended. Safe to drop and call again, as in `select!`.
     pub(super) async fn wait(&mut self) -> io::Result<End> {
         loop {
-            tokio::select! {
-                Some(signal) = self.signals.next() => self.channel.send(Message::Forward(signal)),
-                exited = &mut self.guard => return exited?.and_then(|_| self.end()),
+            let for_terminal =
+                OptionFuture::from(self.terminal.as_mut().map(Terminal::next_signal));
+            let signal = tokio::select! {
+                biased;
+                Some(signal) = self.signals.next() => signal,
+                exited = &mut self.guard => {
+                    exited??;
+                    break;
+                }
+                Some(signal) = for_terminal => signal,
+            };
+
+            if let Some(terminal) = &mut self.terminal {
+                terminal.notice(signal);
+            }
+            if !matches!(signal, SIGTTIN | SIGTTOU) {
+                self.channel.send(Message::Forward(signal));
             }
         }
+
+        Ok(match self.channel.receive() {
+            Ok(Message::Exited(status)) => End::Exited(status),
+            Ok(Message::Expired) => End::Expired,
+            Ok(Message::Lost) => End::Lost,
+            _ => End::Unguarded,
+        })
     }
 
-    /// Reads the last message of the guard, which has exited.
-    fn end(&mut self) -> io::Result<End> {
-        match self.channel.receive() {
-            Ok(Message::Exited(status)) => Ok(End::Exited(status)),
-            Ok(Message::Expired) => Ok(End::Expired),
-            Ok(Message::Lost) => Ok(End::Lost),
-            _ => {
-                if let Some(command) = self.command {
-                    Processes::new()?.find(command, command).send(SIGKILL, |_| true);
-                }
-                Ok(End::Unguarded)
-            }
+    /// Kills the processes that a killed guard has left, and waits until they are gone.
+    pub(super) async fn kill_orphans(&mut self) {
+        let (Some(command), Ok(mut processes)) = (self.command, Processes::new()) else { return };
+        processes.accept_no_new_daemons();
+        while !processes.are_gone(command) {
+            processes.send(command, SIGKILL);
+            tokio::time::sleep(SEARCH_PAUSE).await;
+            while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
         }
     }
 }

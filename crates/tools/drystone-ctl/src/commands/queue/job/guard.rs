@@ -11,41 +11,32 @@ use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
 use nix::sys::select::{FdSet, pselect};
-use nix::sys::signal::Signal::{self, SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM};
-use nix::sys::signal::{SigSet, SigmaskHow};
+use nix::sys::signal::Signal::{
+    self, SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH,
+};
+use nix::sys::signal::{SigSet, SigmaskHow, killpg};
 use nix::sys::time::TimeSpec;
-use nix::unistd::{ForkResult, Pid, fork, getpgid, getpgrp, getpid, setpgid, setsid};
+use nix::unistd::{ForkResult, Pid, fork, setpgid};
 use rustix::process::{WaitOptions, wait};
 
 use super::channel::{Channel, Message};
-use super::processes::Processes;
-use super::witness::Witness;
+use super::fork::detach;
+use super::processes::{Processes, SEARCH_PAUSE};
 use crate::commands::queue::lease::{GRACE_MAX, Lease};
 
 /// The time between SIGTERM and SIGKILL once `lock` has died. It lets `sudo` or `docker run` pass the signal on.
 const ORPHAN_GRACE: Duration = Duration::from_secs(1);
-/// The pause between checks while the command is being stopped. No event reports the exit of a grandchild.
-const STOPPING_PAUSE: Duration = Duration::from_millis(10);
 
-/// After these, even a command that exits with 0 may have left its children at work.
-const INTERRUPTING: [Signal; 4] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM];
-
-/// Makes the process that `command` spawns become the guard, and run the program as its child. With a witness, the
-/// program stays in this process group. Returns the channel to the guard.
-pub(super) fn insert(
-    command: &mut Command,
-    lease: Lease,
-    witness: Option<Witness>,
-) -> io::Result<Channel> {
+/// Makes the process that `command` spawns become the guard, and run the program as its child in a new process group.
+/// Returns the channel to the guard.
+pub(super) fn insert(command: &mut Command, lease: Lease) -> io::Result<Channel> {
     let [to_guard, to_lock] = Channel::pair()?;
     to_lock.stop_blocking()?;
     let end_of_lock = to_guard.as_fd().as_raw_fd();
     let mut guard = Guard {
         command: Pid::from_raw(0),
-        lock_group: getpgrp(),
         channel: to_lock,
         processes: Processes::new()?,
-        witness,
         lease,
         status: None,
         kill_at: None,
@@ -60,25 +51,24 @@ pub(super) fn insert(
         unsafe { nix::libc::close(end_of_lock) };
         let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
         #[cfg(target_os = "linux")]
-        {
-            nix::sys::prctl::set_child_subreaper(true)?;
-            // With a name of its own, the guard is spared by `killall drystone`.
-            nix::sys::prctl::set_name(c"lock-guard")?;
-        }
+        nix::sys::prctl::set_child_subreaper(true)?;
+        // SIGKILL and SIGSTOP cannot be blocked, and are often sent to the whole group of `lock`.
+        setpgid(Pid::this(), Pid::this())?;
 
         // SAFETY: this process has only one thread.
-        let forked = unsafe { fork() }?;
-        if let ForkResult::Parent { child } = forked {
-            guard.command = child;
-        }
-        // Both processes do this, because either may run first. In the child, the ID is 0, which means itself.
-        if guard.witness.is_none() {
-            let _ = setpgid(guard.command, guard.command);
-        }
-        if forked.is_child() {
+        let ForkResult::Parent { child } = unsafe { fork() }? else {
+            setpgid(Pid::this(), Pid::this())?;
+            // `lock` and the guard may be killed together, because they have the same command line.
+            #[cfg(target_os = "linux")]
+            nix::sys::prctl::set_pdeathsig(SIGKILL)?;
             return Ok(mask.thread_set_mask()?);
-        }
+        };
+        // The group must exist from now on, even if the child has not run yet.
+        let _ = setpgid(child, child);
+        guard.command = child;
 
+        // SAFETY: the guard uses only its channel, and never returns.
+        unsafe { detach(c"lock-guard", guard.channel.as_fd().as_raw_fd()) };
         guard.run();
         // SAFETY: `_exit` has no preconditions. Unlike `exit`, it runs none of the parent's cleanup.
         unsafe { nix::libc::_exit(0) }
@@ -90,10 +80,8 @@ pub(super) fn insert(
 
 struct Guard {
     command: Pid,
-    lock_group: Pid,
     channel: Channel,
     processes: Processes,
-    witness: Option<Witness>,
     lease: Lease,
     /// Set once the command has exited.
     status: Option<ExitStatus>,
@@ -102,14 +90,13 @@ struct Guard {
     /// Reported instead of the status, if the command was stopped because of the lock.
     cause: Option<Message>,
     has_sent_term: bool,
+    /// Whether the command was told to exit. Even if it exits with 0, it may then have left its children at work.
     is_interrupted: bool,
     is_lock_gone: bool,
 }
 
 impl Guard {
     fn run(&mut self) {
-        // SIGKILL and SIGSTOP cannot be blocked, and are often sent to the whole group of `lock`.
-        let _ = setsid();
         self.channel.send(Message::Started(self.command));
 
         loop {
@@ -117,9 +104,9 @@ impl Guard {
             self.reap();
             if let Some(status) = self.status {
                 // A command that succeeds may leave processes behind on purpose.
-                let is_success = status.success() && !self.was_interrupted();
+                let is_success = status.success() && !self.is_interrupted;
                 // A signal that was sent proves nothing: the process may belong to another user, or wait for its disk.
-                if is_success || self.processes.find(getpid(), self.command).is_empty() {
+                if is_success || self.processes.are_gone(self.command) {
                     return self.channel.send(self.cause.unwrap_or(Message::Exited(status)));
                 }
                 self.stop(GRACE_MAX);
@@ -130,7 +117,7 @@ impl Guard {
                 self.stop(self.lease.kill_at().saturating_duration_since(Instant::now()));
             }
             if self.kill_at.is_some_and(|at| at <= Instant::now()) {
-                self.processes.find(getpid(), self.command).send(SIGKILL, |_| true);
+                self.processes.send(self.command, SIGKILL);
             }
             self.sleep();
         }
@@ -140,7 +127,7 @@ impl Guard {
         while !self.is_lock_gone {
             match self.channel.receive() {
                 Ok(Message::Renewed(expires)) => self.lease.expires = expires,
-                Ok(Message::Forward(signal)) => self.forward(signal),
+                Ok(Message::Forward(signal)) => self.send(signal),
                 Ok(Message::Lost) => {
                     self.cause.get_or_insert(Message::Lost);
                     self.stop(self.lease.grace());
@@ -165,7 +152,7 @@ impl Guard {
     /// Waits until a message arrives, a child exits, or a signal is due.
     fn sleep(&self) {
         let timeout = match self.kill_at {
-            Some(_) => STOPPING_PAUSE,
+            Some(_) => SEARCH_PAUSE,
             None => self.lease.stop_at().saturating_duration_since(Instant::now()),
         };
         let mut readable = FdSet::new();
@@ -188,44 +175,22 @@ impl Guard {
         self.kill_at = Some(self.kill_at.map_or(at, |earlier| earlier.min(at)));
     }
 
-    /// Passes on a signal that `lock` has received.
-    fn forward(&mut self, signal: Signal) {
-        // The guard may have reacted to this SIGTERM already, if it went to the whole group.
-        if signal != SIGTERM || self.kill_at.is_none() {
-            self.send(signal);
-        }
-        if let Some(witness) = &mut self.witness {
-            witness.forget(signal);
-        }
-    }
-
     fn send(&mut self, signal: Signal) {
-        self.is_interrupted |= INTERRUPTING.contains(&signal);
-        self.has_sent_term |= signal == SIGTERM;
-
-        // The other signals often ask a supervisor to reload, and would kill the workers that it keeps in other groups.
-        let is_for_all = matches!(signal, SIGINT | SIGQUIT | SIGTERM);
-        let command_group = getpgid(Some(self.command));
-        let is_duplicate = self.has_group_received(signal);
-        let found = self.processes.find(getpid(), self.command);
-        found.send(signal, |group| {
-            (is_for_all || command_group == Ok(group))
-                && !(is_duplicate && group == self.lock_group)
-        });
-
-        if is_for_all {
-            // A suspended process would not act on the signal.
-            found.send(SIGCONT, |_| true);
-            self.processes.accept_no_new_daemons();
+        // These often ask a supervisor to reload, and would kill the workers that it keeps in other groups.
+        if matches!(signal, SIGHUP | SIGUSR1 | SIGUSR2 | SIGWINCH) {
+            let _ = killpg(self.command, signal);
+        } else {
+            self.processes.send(self.command, signal);
         }
-    }
 
-    /// After Ctrl-C, the command may exit before `lock` has reported the signal.
-    fn was_interrupted(&self) -> bool {
-        self.is_interrupted || INTERRUPTING.into_iter().any(|it| self.has_group_received(it))
-    }
-
-    fn has_group_received(&self, signal: Signal) -> bool {
-        self.witness.as_ref().is_some_and(|witness| witness.has_received(signal))
+        if matches!(signal, SIGHUP | SIGINT | SIGQUIT | SIGTERM) {
+            self.is_interrupted = true;
+            self.has_sent_term |= signal == SIGTERM;
+            if signal != SIGHUP {
+                self.processes.accept_no_new_daemons();
+            }
+            // A suspended process would not act on the signal.
+            self.processes.send(self.command, SIGCONT);
+        }
     }
 }

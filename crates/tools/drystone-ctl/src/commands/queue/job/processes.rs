@@ -1,21 +1,26 @@
-//! Finds and signals the processes of a command. A daemon does not count: it has left both its parent and the session.
+//! Finds and signals the process groups of a command: its own, and those that programs such as `timeout` create.
+//! A daemon does not count. It has left both its parent and the session.
 //!
 //! Only [`Processes::new`] allocates memory, because the guard uses the rest after a fork.
 
-use nix::errno::Errno;
-use nix::sys::signal::{Signal, kill, killpg};
-use nix::unistd::{Pid, getpgid, getpgrp, getsid};
+use std::time::Duration;
 
+use nix::errno::Errno;
+use nix::sys::signal::{Signal, killpg};
+use nix::sys::wait::{WaitPidFlag, waitpid};
+use nix::unistd::{Pid, getpgid, getpgrp, getpid, getsid};
+
+/// The pause between searches while a command is being stopped. No event reports the exit of a grandchild.
+pub(super) const SEARCH_PAUSE: Duration = Duration::from_millis(10);
 /// A search finds no more than this.
 const PROCESSES_MAX: usize = 1 << 16;
 
+/// The descendants of the calling process.
 pub(super) struct Processes {
     session: Pid,
-    /// This group also has processes that are not the command's, so it is never signaled as a whole.
+    /// The calling script may be in this group, so it is never signaled.
     lock_group: Pid,
-    /// Parents come before their children.
     found: Vec<Pid>,
-    /// The groups that only the command uses. Signaling a group also reaches a child that is just being forked.
     groups: Vec<Pid>,
     daemon_sessions: Vec<Pid>,
     accepts_new_daemons: bool,
@@ -28,79 +33,67 @@ impl Processes {
             session: getsid(None)?,
             lock_group: getpgrp(),
             found: Vec::with_capacity(PROCESSES_MAX),
-            groups: Vec::with_capacity(PROCESSES_MAX + 1),
+            groups: Vec::with_capacity(PROCESSES_MAX),
             daemon_sessions: Vec::with_capacity(PROCESSES_MAX),
             accepts_new_daemons: true,
         })
     }
 
-    /// Finds the command, the group that it leads, and the descendants of `root`.
-    pub(super) fn find(&mut self, root: Pid, command: Pid) -> &Processes {
-        if self.accepts_new_daemons {
-            self.daemon_sessions.clear();
-            for_each_child(root, |child| {
-                if let Ok(session) = getsid(Some(child))
-                    && ![self.session, command].contains(&session)
-                    && self.daemon_sessions.len() < PROCESSES_MAX
-                {
-                    self.daemon_sessions.push(session);
-                }
-            });
-        }
-
-        self.found.clear();
-        self.add(command);
-        for_each_child(root, |child| self.add(child));
-        let mut next = 0;
-        while let Some(&parent) = self.found.get(next) {
-            for_each_child(parent, |child| self.add(child));
-            next += 1;
-        }
-
-        self.groups.clear();
-        if killpg(command, None) != Err(Errno::ESRCH) {
-            self.groups.push(command);
-        }
-        for group in self.found.iter().flat_map(|process| getpgid(Some(*process))) {
-            if group != self.lock_group && !self.groups.contains(&group) {
-                self.groups.push(group);
-            }
-        }
-        self
-    }
-
-    fn add(&mut self, process: Pid) {
-        let counts = getsid(Some(process)).is_ok_and(|it| !self.daemon_sessions.contains(&it));
-        if counts && self.found.len() < PROCESSES_MAX && !self.found.contains(&process) {
-            self.found.push(process);
+    /// Signals each group once. Processes of another user are skipped.
+    pub(super) fn send(&mut self, command: Pid, signal: Signal) {
+        self.search();
+        let _ = killpg(command, signal);
+        for &group in self.groups.iter().filter(|group| **group != command) {
+            let _ = killpg(group, signal);
         }
     }
 
-    /// Call when parents are about to be killed. The child of `su -c` or `setsid -w` would then look like a daemon.
+    /// Call only when the command's exit status is no longer needed, because this may discard it.
+    pub(super) fn are_gone(&mut self, command: Pid) -> bool {
+        self.search();
+        // This part also works without `/proc`.
+        let in_group = waitpid(Pid::from_raw(-command.as_raw()), Some(WaitPidFlag::WNOHANG));
+        self.groups.is_empty() && in_group == Err(Errno::ECHILD)
+    }
+
+    /// Call when parents are being killed. The child of `su -c` or `setsid -w` would then look like a daemon.
     pub(super) fn accept_no_new_daemons(&mut self) {
         self.accepts_new_daemons = false;
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.found.is_empty() && self.groups.is_empty()
-    }
-
-    /// Signals the processes whose group is selected. Those that have exited or belong to another user are skipped.
-    pub(super) fn send(&self, signal: Signal, is_selected: impl Fn(Pid) -> bool) {
-        for &process in &self.found {
-            if is_selected(self.lock_group) && getpgid(Some(process)) == Ok(self.lock_group) {
-                let _ = kill(process, signal);
-            }
+    fn search(&mut self) {
+        if self.accepts_new_daemons {
+            self.daemon_sessions.clear();
+            for_each_child(getpid(), |child| match getsid(Some(child)) {
+                Ok(session) if session != self.session => add(&mut self.daemon_sessions, session),
+                _ => {}
+            });
         }
-        for &group in self.groups.iter().filter(|group| is_selected(**group)) {
-            let _ = killpg(group, signal);
+
+        self.found.clear();
+        self.groups.clear();
+        self.found.push(getpid());
+        let mut next = 0;
+        while let Some(&parent) = self.found.get(next) {
+            for_each_child(parent, |child| {
+                if getsid(Some(child)).is_ok_and(|it| !self.daemon_sessions.contains(&it))
+                    && let Ok(group) = getpgid(Some(child))
+                    && group != self.lock_group
+                {
+                    add(&mut self.found, child);
+                    add(&mut self.groups, group);
+                }
+            });
+            next += 1;
         }
     }
 }
 
-/// Without this, only the command and the group that it leads are found.
-pub(super) fn can_find_descendants() -> bool {
-    std::path::Path::new("/proc/thread-self/children").exists()
+/// Never lets the list grow, which would allocate memory.
+fn add(list: &mut Vec<Pid>, id: Pid) {
+    if list.len() < list.capacity() && !list.contains(&id) {
+        list.push(id);
+    }
 }
 
 #[cfg(target_os = "linux")]
@@ -131,5 +124,6 @@ fn for_each_child(parent: Pid, mut visit: impl FnMut(Pid)) {
     }
 }
 
+/// Other systems stop only the command's own group.
 #[cfg(not(target_os = "linux"))]
 fn for_each_child(_: Pid, _: impl FnMut(Pid)) {}
