@@ -404,7 +404,9 @@ pub mod transfer_client {
                     )
                 })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/transferpb.Transfer/Check");
+            let path = http::uri::PathAndQuery::from_static(
+                "/transferpb.Transfer/Check",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("transferpb.Transfer", "Check"));
             self.inner.unary(req, path, codec).await
