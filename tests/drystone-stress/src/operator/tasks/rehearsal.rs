@@ -90,8 +90,6 @@ impl Operator {
     /// A demand for `--backup-cluster` is not among them, because tasks come before the mistakes that share an archive.
     fn possible_refusals(&self, line: &CommandLine) -> Vec<Refusal> {
         let is_move = line.args().starts_with(&["ctl", "tenant", "move"]);
-        let has_jumped = self.has_skipped_revisions
-            || self.second.as_ref().is_some_and(|it| it.has_skipped_revisions);
         let may_need_choice = match line.args()[..] {
             // After a recovery, earlier backups count as another cluster's.
             ["ctl", "cluster", "restore", ..] => self.history > 0 && self.tenant.is_some(),
@@ -101,7 +99,7 @@ impl Operator {
 
         let causes = [
             (Refusal::NoRoom, self.nodes.iter().any(|node| node.is_full)),
-            (Refusal::NeedsForce, is_move && has_jumped && !line.has("--force")),
+            (Refusal::NeedsForce, is_move && self.has_skipped_revisions && !line.has("--force")),
             (Refusal::NeedsChoice, may_need_choice && !line.chooses_accounts()),
             (Refusal::TenantsCollide, line.has(RESTORE_USERS) && self.has_purged_tenant),
         ];
