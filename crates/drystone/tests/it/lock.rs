@@ -246,6 +246,16 @@ async fn a_command_that_fails_spares_a_daemon() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_starts_a_session_keeps_the_lock() {
+    let site = Site::start(1).await;
+    let (holder, waiter) = site.holder_and_waiter(&["--ttl=60"], "exec setsid sh worker").await;
+
+    holder.signal(Signal::TERM).unwrap();
+    assert_fails(holder, 255, "SIGTERM");
+    site.assert_no_overlap(waiter);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_killed_guard_ends_the_command() {
     let site = Site::start(1).await;
     let script = "echo $PPID > guard; (timeout 600 sh worker &); setsid --wait --fork sh worker";
@@ -399,6 +409,19 @@ async fn on_a_terminal_no_worker_outlives_a_killed_or_suspended_job() {
         site.wait_for("work", &"first\n".repeat(10));
 
         terminal.press(keys);
+        site.assert_no_overlap(site.lock("waiter", &["--ttl=60"], SECOND));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ctrl_c_leaves_no_worker_beside_the_next_holder() {
+    for command in ["timeout 600 sh worker", "sh -c \"trap 'exit 0' INT; sh worker & wait\""] {
+        let site = Site::start(1).await;
+        let mut terminal = Terminal::open(&site);
+        terminal.press(&format!("drystone ctl lock job --ttl=60 -- {command}\n"));
+        site.wait_for("work", &"first\n".repeat(3));
+
+        terminal.press("\x03");
         site.assert_no_overlap(site.lock("waiter", &["--ttl=60"], SECOND));
     }
 }

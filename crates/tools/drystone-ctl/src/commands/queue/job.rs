@@ -46,7 +46,7 @@ pub(super) enum End {
 
 /// A running command.
 pub(super) struct Job {
-    command: Option<Pid>,
+    group: Option<Pid>,
     guard: JoinHandle<io::Result<ExitStatus>>,
     channel: Channel,
     terminal: Option<Terminal>,
@@ -65,12 +65,12 @@ impl Job {
         nix::sys::prctl::set_child_subreaper(true)?;
         let mut channel = guard::insert(&mut command, lease)?;
         let guard = spawn_blocking(move || command.status());
-        let command = match channel.receive() {
-            Ok(Message::Started(command)) => Some(command),
+        let group = match channel.receive() {
+            Ok(Message::Started(group)) => Some(group),
             _ => None,
         };
         channel.stop_blocking()?;
-        let terminal = command.map(Terminal::share_with).transpose()?.flatten();
+        let terminal = group.map(Terminal::share_with).transpose()?.flatten();
 
         // These handlers come after the fork, so that the command inherits ignored signals, as under `nohup`.
         for signal in
@@ -78,7 +78,7 @@ impl Job {
         {
             signals.push(listen(signal)?);
         }
-        Ok(Job { command, guard, channel, terminal, signals })
+        Ok(Job { group, guard, channel, terminal, signals })
     }
 
     /// Reports a renewal, after which the lease expires at this time.
@@ -124,10 +124,10 @@ impl Job {
 
     /// Kills the processes that a killed guard has left, and waits until they are gone.
     pub(super) async fn kill_orphans(&mut self) {
-        let (Some(command), Ok(mut processes)) = (self.command, Processes::new()) else { return };
+        let (Some(group), Ok(mut processes)) = (self.group, Processes::new()) else { return };
         processes.accept_no_new_daemons();
-        while !processes.are_gone(command) {
-            processes.send(command, SIGKILL);
+        while !processes.are_gone(group) {
+            processes.send(group, SIGKILL);
             tokio::time::sleep(SEARCH_PAUSE).await;
             while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
         }

@@ -18,6 +18,7 @@ pub(super) enum Message {
     /// The cluster no longer has the lock. The guard sends this back once it has stopped the command.
     Lost,
     // From the guard: first `Started`, and finally how the command has ended.
+    /// Carries the command's process group.
     Started(Pid),
     Exited(ExitStatus),
     Expired,
@@ -47,7 +48,7 @@ impl Channel {
             }
             Message::Forward(signal) => (1, signal as i64),
             Message::Lost => (2, 0),
-            Message::Started(command) => (3, command.as_raw().into()),
+            Message::Started(group) => (3, group.as_raw().into()),
             Message::Exited(status) => (4, status.into_raw().into()),
             Message::Expired => (5, 0),
         };
@@ -68,7 +69,7 @@ impl Channel {
             (0, _) => Message::Renewed(self.epoch + Duration::from_millis(number.unsigned_abs())),
             (1, Ok(signal)) => Message::Forward(signal.try_into()?),
             (2, _) => Message::Lost,
-            (3, Ok(command)) => Message::Started(Pid::from_raw(command)),
+            (3, Ok(group)) => Message::Started(Pid::from_raw(group)),
             (4, Ok(status)) => Message::Exited(ExitStatus::from_raw(status)),
             (5, _) => Message::Expired,
             _ => return Err(io::ErrorKind::InvalidData.into()),

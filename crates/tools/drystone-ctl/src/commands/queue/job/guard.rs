@@ -1,7 +1,9 @@
 //! The command's parent, which stops the command before the lease can expire.
 //!
-//! The guard adopts the command's orphans and has no other children, so its descendants are exactly the command's
-//! processes. It is a fork of a process with several threads, so it must not allocate memory or take locks.
+//! The guard adopts the command's orphans, and its only other child is the leader of the command's group. So all its
+//! descendants belong to the job.
+//!
+//! It is a fork of a process with several threads, so it must not allocate memory or take locks.
 #![expect(unsafe_code, reason = "there is no safe way to fork")]
 
 use std::io::{self, ErrorKind};
@@ -14,9 +16,9 @@ use nix::sys::select::{FdSet, pselect};
 use nix::sys::signal::Signal::{
     self, SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH,
 };
-use nix::sys::signal::{SigSet, SigmaskHow, killpg};
+use nix::sys::signal::{SigSet, SigmaskHow, kill, killpg};
 use nix::sys::time::TimeSpec;
-use nix::unistd::{ForkResult, Pid, fork, setpgid};
+use nix::unistd::{ForkResult, Pid, fork, getpgid, setpgid};
 use rustix::process::{WaitOptions, wait};
 
 use super::channel::{Channel, Message};
@@ -35,6 +37,8 @@ pub(super) fn insert(command: &mut Command, lease: Lease) -> io::Result<Channel>
     let end_of_lock = to_guard.as_fd().as_raw_fd();
     let mut guard = Guard {
         command: Pid::from_raw(0),
+        group: Pid::from_raw(0),
+        leader: None,
         channel: to_lock,
         processes: Processes::new()?,
         lease,
@@ -55,17 +59,21 @@ pub(super) fn insert(command: &mut Command, lease: Lease) -> io::Result<Channel>
         // SIGKILL and SIGSTOP cannot be blocked, and are often sent to the whole group of `lock`.
         setpgid(Pid::this(), Pid::this())?;
 
+        guard.group = start_leader()?;
+        guard.leader = Some(guard.group);
+
         // SAFETY: this process has only one thread.
         let ForkResult::Parent { child } = unsafe { fork() }? else {
-            setpgid(Pid::this(), Pid::this())?;
+            setpgid(Pid::this(), guard.group)?;
             // `lock` and the guard may be killed together, because they have the same command line.
             #[cfg(target_os = "linux")]
             nix::sys::prctl::set_pdeathsig(SIGKILL)?;
             return Ok(mask.thread_set_mask()?);
         };
-        // The group must exist from now on, even if the child has not run yet.
-        let _ = setpgid(child, child);
+        // Signals must reach the child from now on, even if it has not run yet.
+        let _ = setpgid(child, guard.group);
         guard.command = child;
+        guard.processes.set_command(child);
 
         // SAFETY: the guard uses only its channel, and never returns.
         unsafe { detach(c"lock-guard", guard.channel.as_fd().as_raw_fd()) };
@@ -78,8 +86,30 @@ pub(super) fn insert(command: &mut Command, lease: Lease) -> io::Result<Channel>
     Ok(to_guard)
 }
 
+/// Starts an idle process that leads a new group. The command must not lead it, because a leader cannot start a
+/// session: `setsid PROGRAM` would fork and exit at once.
+///
+/// The leader exits with the number of the signal that ends it. That tells the guard about Ctrl-C, which bypasses `lock`.
+fn start_leader() -> nix::Result<Pid> {
+    // SAFETY: this process has only one thread, and the child never returns.
+    if let ForkResult::Parent { child } = unsafe { fork() }? {
+        return setpgid(child, child).map(|()| child);
+    }
+
+    #[cfg(target_os = "linux")]
+    let _ = nix::sys::prctl::set_pdeathsig(SIGKILL);
+    // SAFETY: the leader uses no descriptor.
+    unsafe { detach(c"lock-leader", nix::libc::STDERR_FILENO) };
+    let signal = (SIGINT | SIGQUIT | SIGTERM).wait().unwrap_or(SIGTERM);
+    // SAFETY: `_exit` has no preconditions. Unlike `exit`, it runs none of the parent's cleanup.
+    unsafe { nix::libc::_exit(signal as i32) }
+}
+
 struct Guard {
     command: Pid,
+    group: Pid,
+    /// Set until the leader has exited, or the guard itself has interrupted the group.
+    leader: Option<Pid>,
     channel: Channel,
     processes: Processes,
     lease: Lease,
@@ -97,16 +127,16 @@ struct Guard {
 
 impl Guard {
     fn run(&mut self) {
-        self.channel.send(Message::Started(self.command));
+        self.channel.send(Message::Started(self.group));
 
         loop {
             self.receive();
             self.reap();
-            if let Some(status) = self.status {
+            if let (Some(status), None) = (self.status, self.leader) {
                 // A command that succeeds may leave processes behind on purpose.
                 let is_success = status.success() && !self.is_interrupted;
                 // A signal that was sent proves nothing: the process may belong to another user, or wait for its disk.
-                if is_success || self.processes.are_gone(self.command) {
+                if is_success || self.processes.are_gone(self.group) {
                     return self.channel.send(self.cause.unwrap_or(Message::Exited(status)));
                 }
                 self.stop(GRACE_MAX);
@@ -117,7 +147,7 @@ impl Guard {
                 self.stop(self.lease.kill_at().saturating_duration_since(Instant::now()));
             }
             if self.kill_at.is_some_and(|at| at <= Instant::now()) {
-                self.processes.send(self.command, SIGKILL);
+                self.processes.send(self.group, SIGKILL);
             }
             self.sleep();
         }
@@ -143,8 +173,19 @@ impl Guard {
 
     fn reap(&mut self) {
         while let Ok(Some((child, status))) = wait(WaitOptions::NOHANG) {
-            if child.as_raw_pid() == self.command.as_raw() {
-                self.status.get_or_insert(ExitStatus::from_raw(status.as_raw()));
+            let child = Pid::from_raw(child.as_raw_pid());
+            let status = ExitStatus::from_raw(status.as_raw());
+            if child == self.command && self.status.is_none() {
+                self.status = Some(status);
+                // The leader reports an earlier Ctrl-C first.
+                if let Some(leader) = self.leader {
+                    let _ = kill(leader, SIGTERM).and_then(|()| kill(leader, SIGCONT));
+                }
+            } else if self.leader.take_if(|leader| *leader == child).is_some()
+                && let Some(Ok(signal @ (SIGINT | SIGQUIT))) = status.code().map(Signal::try_from)
+            {
+                self.is_interrupted = true;
+                self.processes.other_groups(self.group).for_each(|group| _ = killpg(group, signal));
             }
         }
     }
@@ -178,19 +219,20 @@ impl Guard {
     fn send(&mut self, signal: Signal) {
         // These often ask a supervisor to reload, and would kill the workers that it keeps in other groups.
         if matches!(signal, SIGHUP | SIGUSR1 | SIGUSR2 | SIGWINCH) {
-            let _ = killpg(self.command, signal);
+            let _ = killpg(getpgid(Some(self.command)).unwrap_or(self.group), signal);
         } else {
-            self.processes.send(self.command, signal);
+            self.processes.send(self.group, signal);
         }
 
         if matches!(signal, SIGHUP | SIGINT | SIGQUIT | SIGTERM) {
             self.is_interrupted = true;
             self.has_sent_term |= signal == SIGTERM;
             if signal != SIGHUP {
+                self.leader = None;
                 self.processes.accept_no_new_daemons();
             }
             // A suspended process would not act on the signal.
-            self.processes.send(self.command, SIGCONT);
+            self.processes.send(self.group, SIGCONT);
         }
     }
 }

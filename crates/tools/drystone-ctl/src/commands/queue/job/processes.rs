@@ -3,6 +3,7 @@
 //!
 //! Only [`Processes::new`] allocates memory, because the guard uses the rest after a fork.
 
+use std::iter;
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -20,6 +21,7 @@ pub(super) struct Processes {
     session: Pid,
     /// The calling script may be in this group, so it is never signaled.
     lock_group: Pid,
+    command: Option<Pid>,
     found: Vec<Pid>,
     groups: Vec<Pid>,
     daemon_sessions: Vec<Pid>,
@@ -32,6 +34,7 @@ impl Processes {
         Ok(Processes {
             session: getsid(None)?,
             lock_group: getpgrp(),
+            command: None,
             found: Vec::with_capacity(PROCESSES_MAX),
             groups: Vec::with_capacity(PROCESSES_MAX),
             daemon_sessions: Vec::with_capacity(PROCESSES_MAX),
@@ -39,20 +42,30 @@ impl Processes {
         })
     }
 
-    /// Signals each group once. Processes of another user are skipped.
-    pub(super) fn send(&mut self, command: Pid, signal: Signal) {
-        self.search();
-        let _ = killpg(command, signal);
-        for &group in self.groups.iter().filter(|group| **group != command) {
+    /// A session or group that this process starts counts as the job's, even once it has exited.
+    pub(super) fn set_command(&mut self, command: Pid) {
+        self.command = Some(command);
+    }
+
+    /// Signals the job's own group and the others. Processes of another user are skipped.
+    pub(super) fn send(&mut self, job: Pid, signal: Signal) {
+        // The search comes first, while the parents are still alive.
+        let others = self.other_groups(job);
+        for group in iter::once(job).chain(others) {
             let _ = killpg(group, signal);
         }
     }
 
-    /// Call only when the command's exit status is no longer needed, because this may discard it.
-    pub(super) fn are_gone(&mut self, command: Pid) -> bool {
+    pub(super) fn other_groups(&mut self, job: Pid) -> impl Iterator<Item = Pid> {
+        self.search();
+        self.groups.iter().copied().filter(move |group| *group != job)
+    }
+
+    /// Call only when no exit status is needed anymore, because this may discard one.
+    pub(super) fn are_gone(&mut self, job: Pid) -> bool {
         self.search();
         // This part also works without `/proc`.
-        let in_group = waitpid(Pid::from_raw(-command.as_raw()), Some(WaitPidFlag::WNOHANG));
+        let in_group = waitpid(Pid::from_raw(-job.as_raw()), Some(WaitPidFlag::WNOHANG));
         self.groups.is_empty() && in_group == Err(Errno::ECHILD)
     }
 
@@ -65,13 +78,16 @@ impl Processes {
         if self.accepts_new_daemons {
             self.daemon_sessions.clear();
             for_each_child(getpid(), |child| match getsid(Some(child)) {
-                Ok(session) if session != self.session => add(&mut self.daemon_sessions, session),
+                Ok(session) if session != self.session && Some(session) != self.command => {
+                    add(&mut self.daemon_sessions, session)
+                }
                 _ => {}
             });
         }
 
         self.found.clear();
         self.groups.clear();
+        self.groups.extend(self.command.filter(|command| killpg(*command, None).is_ok()));
         self.found.push(getpid());
         let mut next = 0;
         while let Some(&parent) = self.found.get(next) {

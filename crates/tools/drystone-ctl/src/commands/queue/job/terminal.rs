@@ -50,7 +50,7 @@ impl Terminal {
         // thread that waits for the guard still receives the signal.
         SigSet::from(SIGTTOU).thread_block()?;
 
-        // This fails if the command has left its group already.
+        // This fails if the job has ended already.
         let _ = setpgid(witness, job);
         let terminal = Terminal {
             device,
