@@ -52,6 +52,10 @@ fn is_pending(auth: &Auth) -> bool {
         || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
 }
 
+fn may_serve(auth: &Auth) -> bool {
+    auth.is_enabled() || auth.was_disabled()
+}
+
 /// The `--initial-auth-file` of a member.
 pub(crate) struct AuthFile {
     pub(crate) path: String,
@@ -73,10 +77,10 @@ pub(crate) async fn ensure(
 
     if !file.has_joined {
         apply_while_pending(proposer, passwords, path).await;
-    } else if !is_learner() {
-        wait_while_pending(cluster, path).await;
+    } else if !is_learner() && is_pending(&cluster.auth()) {
+        wait_for_authentication(cluster, path).await;
     }
-    if cluster.auth().is_enabled() || cluster.auth().was_disabled() {
+    if may_serve(&cluster.auth()) {
         return Ok(());
     }
 
@@ -95,12 +99,14 @@ pub(crate) async fn ensure(
     if !cluster.is_only_voter() {
         tokio::time::sleep(2 * cluster.config.election_timeout()).await;
     }
-    Err(refusal(&cluster.auth(), path))
+    let auth = cluster.auth();
+    if may_serve(&auth) { Ok(()) } else { Err(refusal(&auth, path)) }
 }
 
-/// After an offline restore, the members that apply the file may need this one for a quorum.
-async fn wait_while_pending(cluster: &Cluster, path: &str) {
-    for round in (0_u64..).take_while(|_| is_pending(&cluster.auth())) {
+/// Whoever enables authentication, be it another member with the file or an operator, may need this one for a quorum.
+async fn wait_for_authentication(cluster: &Cluster, path: &str) {
+    let must_wait = |auth: &Auth| is_pending(auth) || !may_serve(auth);
+    for round in (0_u64..).take_while(|_| must_wait(&cluster.auth())) {
         if round % PAUSES_PER_WARNING == 0 {
             tracing::warn!(
                 path,

@@ -155,7 +155,8 @@ fn a_member_that_has_joined_never_turns_authentication_on() {
     assert!(site.ok("first; ctl auth status").contains("Status: false"));
     assert!(!last_start().contains("ready to serve"));
 
-    site.ok(&format!("first; {ADD_ROOT}; ctl auth enable"));
+    // The first user must not make it exit before the operator has finished.
+    site.ok(&format!("first; {ADD_ROOT}; sleep 4; ctl auth enable"));
     site.wait_for_voters(2);
 }
 
