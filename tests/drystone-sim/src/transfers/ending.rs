@@ -1,6 +1,6 @@
 //! What is tried once the transfers are over, because it disturbs the tenant for good.
 
-use crate::rule::{Broken, equal, failed};
+use crate::rule::{Broken, ensure, equal, failed};
 use crate::world::World;
 use crate::world::survey::Admin;
 use drystone_admin::restore::{Restore, switch};
