@@ -165,7 +165,7 @@ fn a_restore_never_issues_a_revision_again_and_gives_all_members_the_same_one() 
     let flags = [&*String::from_iter(first), "--to-revision=2"];
 
     // The first restore has other members, and so archives as another cluster.
-    for (members, revision) in [(&[0, 1][..], 2_000_000_000), (&[0], 4_000_000_000)] {
+    for (members, revision) in [(&[0, 1][..], 2_000_000_000_i64), (&[0], 4_000_000_000)] {
         for n in members {
             site.restore(*n, members, &flags).unwrap();
         }
