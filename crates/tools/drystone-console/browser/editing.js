@@ -146,10 +146,12 @@ function formsThatWrite(tab, store, page) {
 
 suite("editing", () => {
   test("every form that writes survives Back, Forward, a reload and a double submit", async (tab, store, page, context) => {
+    const home = page.url();
     for (const [name, form] of Object.entries(formsThatWrite(tab, store, page))) {
       await context.test(name, async () => {
         const at = `/${name}/`;
-        await tab.open("help");
+        // After a failure, the browser may still be loading its error page.
+        await eventually(() => tab.open(`${home}help`));
         await form.open(at);
         await tab.follow(page.locator(".sidebar a[href=help]"));
         await store.put({ [`${at}raced`]: "theirs" });
