@@ -52,7 +52,7 @@ fn is_pending(auth: &Auth) -> bool {
         || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
 }
 
-fn may_serve(auth: &Auth) -> bool {
+pub(crate) fn may_serve(auth: &Auth) -> bool {
     auth.is_enabled() || auth.was_disabled()
 }
 

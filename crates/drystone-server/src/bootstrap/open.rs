@@ -106,7 +106,7 @@ pub(crate) async fn open(
         }
     };
 
-    // No other start needs the file, so it can be deleted with its passwords.
+    // Other starts read the file only if it still applies, so it can be deleted with its passwords.
     if let (StartMode::Founder, Some(path)) = (&mode, &extra.initial_auth_file) {
         crate::initial_auth::load(path, config)?;
     }

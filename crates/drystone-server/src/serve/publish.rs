@@ -67,7 +67,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     tokio::select! {
         is_barred = prepared => if is_barred { return },
         never = report_fork(&services.cluster, &mut serve) => match never {},
-        never = log_waiting(&services.cluster) => match never {},
+        never = log_waiting(&services.cluster, initial_auth_file.is_some()) => match never {},
         _ = stop.changed() => return,
     }
     // Entries that were applied again at start may have registered tokens that expired long ago. A
@@ -102,7 +102,7 @@ async fn report_fork(cluster: &Cluster, serve: impl FnOnce()) -> Infallible {
 }
 
 /// Logs from time to time why clients are not served yet.
-async fn log_waiting(cluster: &Cluster) -> Infallible {
+async fn log_waiting(cluster: &Cluster, has_auth_file: bool) -> Infallible {
     loop {
         tokio::time::sleep(WAITING_LOG_PAUSE).await;
         let membership = cluster.membership();
@@ -116,6 +116,8 @@ async fn log_waiting(cluster: &Cluster) -> Infallible {
         } else if membership.version().is_none() {
             "this member's data has no cluster version. If the other members are serving clients, \
              this member is missing data: replace it"
+        } else if has_auth_file && !initial_auth::may_serve(&cluster.auth()) {
+            "this member has --initial-auth-file, and authentication is not enabled yet"
         } else {
             "this member is catching up, or comparing its data with the other members"
         };
