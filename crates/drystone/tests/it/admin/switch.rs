@@ -8,14 +8,16 @@ fn a_json_watch_ends_when_its_history_is_replaced() {
     site.ok("drystone init --password-client web
         ctl user add web --new-user-password secret; ctl user grant-role web root
         ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k v
-        ctl snapshot save s.db; ctl tenant export shop shop.db");
+        ctl tenant add other --quota 1MiB; ctl put /tenants/other/k w
+        ctl snapshot save s.db; ctl tenant export other other.db");
     let watch = r#"as web
         post() { curl -sN --noproxy '*' --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY "$@"; }
         token=$(post $ETCDCTL_ENDPOINTS/v3/auth/authenticate -d '{"name": "web", "password": "secret"}' | sed 's/.*"token":"\([^"]*\).*/\1/')
         post $ETCDCTL_ENDPOINTS/v3/watch -H "Authorization: $token" \
             -d "{\"create_request\": {\"key\": \"$(printf /tenants/shop/k | base64)\"}}""#;
 
-    for command in ["cluster restore s.db", "cluster rollback", "tenant import shop shop.db"] {
+    // Unlike its own keys, those of another tenant replace the tenant's history.
+    for command in ["cluster restore s.db", "cluster rollback", "tenant import shop other.db"] {
         site.ok("rm -f seen ended");
         let _watcher = site.spawn("watch", &format!("{watch} >seen || true; touch ended"));
         site.eventually("grep created seen");
