@@ -27,6 +27,11 @@ struct Entry {
 impl EtcdView {
     /// Loads the next record, which the file has at this `revision`.
     pub fn put(&mut self, revision: i64, stored: KeyValue) {
+        // Such a record only raises the revision, as after `etcdutl snapshot restore --bump-revision`.
+        if stored.key.is_empty() {
+            return;
+        }
+
         let indexed = match self.keys.get(&stored.key) {
             None => (stored.create_revision, stored.version),
             Some(None) => (revision, 1),

@@ -226,6 +226,7 @@ fn etcd_counts_versions_from_the_first_record_of_a_key() {
 fn etcd_serves_the_keys_that_the_cluster_served() {
     let mut view = EtcdView::default();
     view.put(7, record(2, 7, 5));
+    view.put(8, KeyValue::default());
     let served = [&[record(2, 7, 5)][..], &[record(2, 8, 5)], &[]];
     assert_eq!(served.map(|it| rule(view.compare(it))), ["kept", "etcd-agrees", "etcd-agrees"]);
 
