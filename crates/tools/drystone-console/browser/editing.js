@@ -328,12 +328,12 @@ suite("editing", () => {
   test("a search finds text that is in the stored value", async (tab, store) => {
     await store.put({
       "/json": '{"id":4987,"on":true}',
-      "/secret": '{"id":4987,"password":"hunter2"}',
+      "/app": '{"id":4987,"password":"hunter2"}',
       "/binary": "\0\xff0123456789 crosses a row",
       "/path": String.raw`C:\data`,
       "/word": Buffer.from("GRÖSSE").toString("latin1"),
     });
-    const searches = [['"id":4987', "/json", "/secret"], ["crosses a row", "/binary"], [String.raw`\xff01`, "/binary"], [String.raw`C:\data`, "/path"], ["größe", "/word"], ["hunter"]];
+    const searches = [['"id":4987', "/app", "/json"], ["crosses a row", "/binary"], [String.raw`\xff01`, "/binary"], [String.raw`C:\data`, "/path"], ["größe", "/word"], ["hunter"]];
     for (const [search, ...keys] of searches) {
       await tab.open(`keys?${new URLSearchParams({ search, values: "on" })}`);
       assert.deepEqual(await tab.list("tbody a"), keys, search);
