@@ -85,6 +85,12 @@ pub enum Refusal {
     )]
     OnlyCopy(String),
     #[error(
+        "tenant {0} is exported or in an unfinished transfer, so the rollback would not restore its \
+         keys, and that state may have their only copy. Run `drystone ctl tenant resume {0}` or \
+         finish the transfer first. To discard that copy, pass --keep-users or --restore-users"
+    )]
+    OfflineNow(String),
+    #[error(
         "the earlier state has authentication disabled, but tenant {0} exists now and requires it. \
          Pass --keep-users to restore only the keys, or remove and purge the tenant first"
     )]

@@ -204,3 +204,37 @@ fn a_restore_waits_for_the_feature_level_and_names_the_member_that_holds_it_back
     site.ok(&format!("{restore} -y"));
     assert_eq!(site.contents(), "k v");
 }
+
+#[test]
+fn a_rollback_does_not_discard_the_keys_of_an_exported_tenant_unasked() {
+    let site = Site::started(1, "");
+    site.ok("ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k old; ctl snapshot save s.db
+        ctl put /tenants/shop/k newest; ctl cluster restore s.db -y; ctl tenant freeze shop; ctl tenant export shop shop.db");
+
+    site.fails("ctl cluster rollback -y", "may have their only copy");
+    let plan = site.ok("ctl cluster rollback --keep-users --dry-run 2>&1");
+    assert_has(&plan, &["the keys that these tenants had there: shop."]);
+
+    site.ok("ctl tenant resume shop -y; ctl cluster rollback -y");
+    assert_eq!(site.contents(), "/tenants/shop/k newest");
+}
+
+#[test]
+fn the_quota_check_of_a_rollback_counts_a_tenant_that_was_added_since() {
+    let site = Site::started(1, "--quota-backend-bytes=12000000");
+    site.ok(r#"fill() { for n in 1 2 3 4 5 6 7; do head -c 750000 /dev/urandom | base64 -w0 | ctl put $1$n; done; }
+        ctl put k 1; ctl snapshot save s.db; fill /big/; ctl cluster restore s.db -y
+        ctl tenant add new --quota 9MiB; fill /tenants/new/"#);
+
+    site.fails("ctl cluster rollback -y", "quota");
+    site.ok("ctl del /tenants/new/ --prefix; ctl cluster rollback -y; ctl put k 2");
+}
+
+#[test]
+fn another_clusters_prefix_quota_is_not_dropped_unasked() {
+    let mut site = Site::started(1, "");
+    site.ok("ctl put k 1; ctl quota set app/ 1MiB; ctl snapshot save s.db");
+    site.start_over("");
+
+    site.fails("ctl put other 1; ctl cluster restore s.db -y", "quota on app/");
+}

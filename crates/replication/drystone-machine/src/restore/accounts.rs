@@ -3,11 +3,13 @@
 
 use super::Refusal;
 use super::incoming::Incoming;
-use super::tenants::Fate;
+use super::tenants::{Fate, is_whole};
 use crate::Auth;
-use crate::tenancy::{Tenancy as _, Tenant};
+use crate::tenancy::{Phase, Tenancy as _, Tenant};
 use drystone_auth::Permission;
 use drystone_backend::Read;
+use drystone_backend::own::{OwnRecord, meta_records};
+use std::collections::BTreeSet;
 
 /// Where the state comes from that a switch makes live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,8 +23,8 @@ pub enum Origin {
 
 /// Whether the accounts stay if the operator has not said so.
 pub(super) fn are_kept_by_default(
-    present: &Auth,
-    source: &Auth,
+    present: &Incoming,
+    source: &Incoming,
     origin: Origin,
     is_unused: bool,
 ) -> Result<bool, Refusal> {
@@ -33,9 +35,20 @@ pub(super) fn are_kept_by_default(
     let doubt = match origin {
         Origin::ThisCluster => None,
         Origin::AnotherCluster => differing_account(present, source).map(Refusal::OtherAccounts),
-        Origin::Kept => lost_tenant(present, source).map(|it| Refusal::OnlyCopy(it.name.clone())),
+        Origin::Kept => lost_tenant(&present.auth, &source.auth)
+            .map(|it| Refusal::OnlyCopy(it.name.clone()))
+            .or_else(|| offline_tenant(&present.auth, &source.auth).map(Refusal::OfflineNow)),
     };
     doubt.map_or(Ok(true), Err)
+}
+
+/// A tenant whose keys would be restored if its export or transfer were over. One that has moved away is no such tenant.
+fn offline_tenant(present: &Auth, source: &Auth) -> Option<String> {
+    let is_offline = |it: &Tenant| !is_whole(it) && !matches!(it.phase(), Phase::Moved { .. });
+    let found = source
+        .tenants()
+        .find(|old| is_whole(old) && present.tenant(&old.name).is_some_and(|it| is_offline(it)));
+    found.map(|it| it.name.clone())
 }
 
 fn lost_tenant<'a>(present: &Auth, source: &'a Auth) -> Option<&'a Tenant> {
@@ -43,13 +56,22 @@ fn lost_tenant<'a>(present: &Auth, source: &'a Auth) -> Option<&'a Tenant> {
     source.tenants().map(|it| &**it).find(is_lost)
 }
 
-fn differing_account(present: &Auth, source: &Auth) -> Option<String> {
+fn differing_account(present: &Incoming, source: &Incoming) -> Option<String> {
+    let quota = || {
+        let [now, then] = [present, source]
+            .map(|it| meta_records(&it.records, OwnRecord::Quota.key()).unwrap_or_default());
+        let now = BTreeSet::from_iter(now);
+        then.into_iter().find(|quota| !now.contains(quota)).map(|(prefix, _)| prefix)
+    };
+    let (present, source) = (&present.auth, &source.auth);
     let user = || source.users().find(|name| source.user(name) != present.user(name));
     let role = || source.roles().find(|name| source.role(name) != present.role(name));
+
     lost_tenant(present, source)
         .map(|it| format!("tenant {}", it.name))
         .or_else(|| user().map(|name| format!("user {name}")))
         .or_else(|| role().map(|name| format!("role {name}")))
+        .or_else(|| quota().map(|prefix| format!("quota on {}", prefix.escape_ascii())))
 }
 
 /// Fails if the accounts of `source` would give somebody the keys of a tenant that only one of the states has. A

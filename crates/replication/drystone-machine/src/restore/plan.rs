@@ -7,7 +7,7 @@ use super::accounts::{Origin, are_kept_by_default, check_places};
 use super::incoming::{Incoming, tables};
 use super::tenants::{Fate, Untouched, fates};
 use super::{Refusal, TABLES, is_unused, owned, standby_records, unfinished_rollback};
-use crate::tenancy::Tenant;
+use crate::tenancy::{Tenancy as _, Tenant};
 use crate::{Auth, FeatureLevel};
 use bytes::Bytes;
 use drystone_api::adminpb::{
@@ -102,7 +102,7 @@ pub fn plan(
     let is_unused = is_unused(cluster.revision);
     let keeps_users = match keeps_users {
         Some(chosen) => chosen,
-        None => are_kept_by_default(&present.auth, &source.auth, earlier.origin, is_unused)?,
+        None => are_kept_by_default(&present, &source, earlier.origin, is_unused)?,
     };
 
     let tenants = fates(&present.auth, &source.auth, &state, keeps_users, is_unused);
@@ -115,7 +115,15 @@ pub fn plan(
     let untouched = Untouched::of(&tenants);
     require_level(outline, untouched.prefixes().count() == 0 && outline.lease_objects == 0)?;
 
-    let (cost, way_back) = costs(cluster.keys, outline, earlier, &untouched);
+    // A tenant that one transfer has kept offline in both states has the same keys in both.
+    let unchanged = tenants.iter().filter(|(tenant, fate)| {
+        let old = source.auth.tenant(&tenant.name);
+        *fate == Fate::Untouched
+            && old.is_some_and(|old| tenant.is_same(old) && tenant.transfer == old.transfer)
+    });
+    let unchanged = Vec::from_iter(unchanged.map(|(tenant, _)| tenant.prefix.as_bytes()));
+
+    let (cost, way_back) = costs(cluster.keys, outline, earlier, &untouched, &unchanged);
     Ok(Plan {
         present: present.auth,
         source: source.auth,
@@ -143,6 +151,7 @@ fn costs(
     outline: &Outline,
     earlier: &Earlier<'_>,
     untouched: &Untouched,
+    unchanged: &[&[u8]],
 ) -> (Cost, Cost) {
     let size = |prefix: &[u8]| {
         outline.bytes_by_prefix.get(&*String::from_utf8_lossy(prefix)).copied().unwrap_or(0)
@@ -151,7 +160,7 @@ fn costs(
     let staying_bytes =
         untouched_bytes + outline.lease_object_bytes + outline.leased_or_newer_bytes;
 
-    // A kept state usually has the same untouched keys, because the switch that kept it spared them too.
+    // The sizes of a kept state's prefixes are unknown, except for those that are `unchanged`.
     let (mut left_out_keys, mut left_out_bytes) = (0, 0);
     match earlier.keys {
         Some(keys) => for_each_key(keys, |key, bytes| {
@@ -160,7 +169,7 @@ fn costs(
                 left_out_bytes += bytes;
             }
         }),
-        None => left_out_bytes = untouched_bytes,
+        None => left_out_bytes = unchanged.iter().copied().map(size).sum(),
     }
     let restored_keys = earlier.key_count.saturating_sub(left_out_keys);
     let restored_bytes = earlier.bytes.saturating_sub(left_out_bytes);
@@ -169,7 +178,8 @@ fn costs(
         if outline.is_overtaken { earlier.bytes } else { earlier.leased_bytes.min(earlier.bytes) };
     let cost = Cost {
         live_bytes: staged_bytes(restored_keys, restored_bytes) + untouched_bytes,
-        copied_bytes: staying_bytes + of_earlier,
+        // The switch also reads each key that it leaves out.
+        copied_bytes: staying_bytes + left_out_bytes + of_earlier,
     };
 
     let way_back = Cost {

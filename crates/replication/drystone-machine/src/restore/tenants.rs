@@ -71,7 +71,7 @@ pub(crate) fn fates(
 }
 
 /// Whether the tenant has all its keys, and no other cluster may serve it.
-fn is_whole(tenant: &Tenant) -> bool {
+pub(super) fn is_whole(tenant: &Tenant) -> bool {
     tenant.state.import().is_none() && tenant.confirms_leases()
 }
 

@@ -22,6 +22,7 @@ use drystone_api::adminpb::{
 };
 use drystone_go::format_bytes;
 use drystone_inspect::{format_time, now_ms};
+use drystone_machine::tenancy::Tenancy as _;
 use serde_json::json;
 
 /// A switch copies this much in about two seconds.
@@ -272,9 +273,13 @@ fn describe_rollback(
     lines.extend(access::lines(plan, |_| true));
     lines.extend(tenants::lines(plan));
 
-    let left_out = plan.tenants.iter().filter(|it| matches!(it.1, Fate::LeftOut { .. }));
+    let left_out = plan.tenants.iter().filter(|(tenant, fate)| match fate {
+        Fate::LeftOut { .. } => true,
+        Fate::Untouched => plan.source.tenant(&tenant.name).is_some_and(|it| tenant.is_same(it)),
+        _ => false,
+    });
     lines.extend(access::list(
-        "Warning: the rollback uses up that state, and with it the keys of these tenants",
+        "Warning: the rollback uses up that state, and with it the keys that these tenants had there",
         left_out.map(|(tenant, _)| &tenant.name),
     ));
     if loses_released_keys {
