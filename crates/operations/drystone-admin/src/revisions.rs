@@ -12,6 +12,9 @@ const MARGIN: i64 = 1_000_000_000;
 const LEAD_MAX: i64 = 10_000_000;
 /// For a revision that has caught up with the clock. The clock passes it five seconds later.
 const MARGIN_MIN: i64 = 100_000;
+/// A quarter of an hour at the rate of the clock. It is far below [`MARGIN`], so that the usual bump of an earlier
+/// snapshot still passes the revisions of many restores.
+const STAGING_LEAD: i64 = 20_000_000;
 
 /// `None` if the clock is wrong, or an explicit bump has taken `revision` beyond it.
 fn clock_near_or_above(revision: i64, time_ms: u64) -> Option<i64> {
@@ -28,7 +31,7 @@ pub fn revision_after_loss(source_revision: i64, now_ms: u64) -> i64 {
 /// Where a restore or a rollback puts its keys, if the cluster is at `revision`. It is so far ahead that clients' writes
 /// do not get there before the switch.
 pub fn staging_revision(revision: i64, now_ms: u64) -> i64 {
-    revision.saturating_add(limited_bump(revision, MARGIN, now_ms))
+    revision.saturating_add(limited_bump(revision, MARGIN, now_ms).min(STAGING_LEAD))
 }
 
 /// Whether [`limited_bump`] keeps `revision` from getting ahead of the clock, at this time and any later one.

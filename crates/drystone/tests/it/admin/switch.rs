@@ -44,6 +44,8 @@ fn a_switch_makes_every_key_newer_without_renumbering_any() {
             newest - keys + 1
         ));
         assert_eq!(staged.trim(), keys.to_string(), "{command}");
-        assert!(newest > before + 1_000_000, "{command}: {before}, {newest}");
+
+        // Clients' writes must not get there, and the usual bump of a billion must still pass it.
+        assert!((1_000_000..100_000_000).contains(&(newest - before)), "{before}, {newest}");
     }
 }
