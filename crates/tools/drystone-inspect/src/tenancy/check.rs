@@ -2,6 +2,7 @@
 
 use super::{ENTRY_OVERHEAD_BYTES, Tenancy, TenantSite};
 use crate::error::{Error, Result};
+use drystone_api::etcdserverpb::{AlarmRequest, AlarmType};
 use drystone_api::transferpb::{Description, Phase, step::Action};
 use drystone_go::format_bytes;
 use drystone_transfer::{Forecast, Move, tenant_of};
@@ -29,10 +30,7 @@ impl Tenancy {
             return Ok(());
         }
 
-        // The transfer compacts its tenant if it needs the room.
-        let used = self.use_of(prefix.as_bytes());
-        let freed = used.used_bytes.saturating_sub(used.live_bytes) + forecast.freed_bytes;
-        let free = limit.saturating_sub(self.0.cluster_used_bytes.saturating_sub(freed));
+        let free = limit.saturating_sub(self.used_after_deletions(prefix, forecast));
         let reserve = (limit / 100 * RESERVE_PERCENT).min(forecast.written_bytes);
         let needed = forecast.written_bytes + reserve;
         if needed > free {
@@ -47,10 +45,22 @@ impl Tenancy {
         Ok(())
     }
 
+    /// The transfer also compacts its tenant if it needs the room.
+    fn used_after_deletions(&self, prefix: &str, forecast: &Forecast) -> u64 {
+        let used = self.use_of(prefix.as_bytes());
+        let freed = used.used_bytes.saturating_sub(used.live_bytes) + forecast.freed_bytes;
+        self.0.cluster_used_bytes.saturating_sub(freed)
+    }
+
+    /// A NOSPACE alarm lasts until the cluster is below this size.
+    fn alarm_release_bytes(&self) -> u64 {
+        self.0.cluster_quota_bytes / 100 * drystone_machine::quota::RELEASE_PERCENT
+    }
+
     /// Whether writing this many bytes may bring the cluster so close to its quota that a tenant loses its history.
     pub(super) fn is_nearly_full_with(&self, bytes: u64) -> bool {
-        // A restore writes each missing key twice, and a NOSPACE alarm lasts until the cluster is below this share.
-        let limit = self.0.cluster_quota_bytes / 100 * drystone_machine::quota::RELEASE_PERCENT;
+        // A restore writes each missing key twice.
+        let limit = self.alarm_release_bytes();
         limit > 0 && self.0.cluster_used_bytes + 2 * bytes >= limit
     }
 }
@@ -65,7 +75,8 @@ pub async fn check_move(
     target: &Description,
 ) -> Result<()> {
     // An interrupted move has passed these checks, and must be able to finish during an upgrade.
-    if !matches!(target.phase(), Phase::Arriving | Phase::Ready) {
+    let is_new = !matches!(target.phase(), Phase::Arriving | Phase::Ready);
+    if is_new {
         let account = source.account.clone().unwrap_or_default();
         for (side, site, found, action) in [
             ("source", sites.source, source, Action::Hold(0)),
@@ -80,5 +91,20 @@ pub async fn check_move(
 
     let forecast = sites.forecast(source).await?;
     let TenantSite { cluster, tenant, .. } = sites.target;
-    cluster.tenancy().await?.check_fit(&tenant.prefix, &forecast)
+    let tenancy = cluster.tenancy().await?;
+    tenancy.check_fit(&tenant.prefix, &forecast)?;
+
+    // Unlike a restore, a move would take a tenant that can write to where it cannot.
+    let result = tenancy.used_after_deletions(&tenant.prefix, &forecast) + forecast.written_bytes;
+    if is_new && result >= tenancy.alarm_release_bytes() {
+        let alarms = cluster.client.alarm(AlarmRequest::default()).await?.alarms;
+        if alarms.iter().any(|it| it.alarm() == AlarmType::Nospace) {
+            return Err(Error::Invalid(
+                "the target cluster has a NOSPACE alarm that the move would not end, so the tenant \
+                 could not write there. Free up space or raise --quota-backend-bytes first"
+                    .to_owned(),
+            ));
+        }
+    }
+    Ok(())
 }

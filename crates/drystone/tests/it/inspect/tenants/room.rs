@@ -67,6 +67,18 @@ async fn a_move_back_deletes_the_stale_copy_before_it_writes() {
 }
 
 #[tokio::test]
+async fn a_tenant_does_not_move_back_under_an_alarm_that_other_keys_have_raised() {
+    let old = with_tenant(&[QUOTA]).await;
+    let new = without_tenant().await;
+    fill(&old, &format!("ada put a 1; {}; fill other/ 125 10000", move_to(&new)));
+    fails(&old, "printf %0100000d 0 | ctl put more", "database space exceeded");
+
+    let endpoint = &new.cluster.endpoints()[0];
+    fails(&old, &format!("ETCDCTL_ENDPOINTS={endpoint} {}", move_to(&old)), "would not end");
+    run(&new, "ada put a 2");
+}
+
+#[tokio::test]
 async fn a_restore_ends_a_nospace_alarm() {
     for change in [":", "ada del a; ada put b 2"] {
         let site = with_tenant(&[QUOTA]).await;
