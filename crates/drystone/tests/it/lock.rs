@@ -194,6 +194,20 @@ async fn an_interrupted_command_keeps_the_lock_until_its_children_have_cleaned_u
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_interrupt_spares_a_step_that_the_command_runs_in_another_group() {
+    let site = Site::start(1).await;
+    let script = "exec 2> /dev/null; trap 'touch interrupted' INT
+        timeout 600 sh -c 'echo first >> work; until [ -e interrupted ]; do sleep 0.05; done; sleep 1; touch done' &
+        wait; wait";
+    let (mut holder, waiter) = site.holder_and_waiter(&["--ttl=60"], script).await;
+
+    holder.signal(Signal::INT).unwrap();
+    holder.wait_for_end();
+    site.assert_no_overlap(waiter);
+    assert!(site.dir.path().join("done").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_command_gets_signals_but_not_those_that_nohup_ignores() {
     let site = Site::start(1).await;
     let script = "for name in HUP USR1 USR2 WINCH; do trap \"echo $name >> signals\" $name; done

@@ -185,7 +185,9 @@ impl Guard {
                 && let Some(Ok(signal @ (SIGINT | SIGQUIT))) = status.code().map(Signal::try_from)
             {
                 self.is_interrupted = true;
-                self.processes.other_groups(self.group).for_each(|group| _ = killpg(group, signal));
+                if self.group_of_command() != self.group {
+                    let _ = killpg(self.group_of_command(), signal);
+                }
             }
         }
     }
@@ -216,10 +218,24 @@ impl Guard {
         self.kill_at = Some(self.kill_at.map_or(at, |earlier| earlier.min(at)));
     }
 
+    /// Its exit must not be taken for a Ctrl-C, which the command would then get a second time.
+    fn dismiss_leader(&mut self) {
+        if let Some(leader) = self.leader.take() {
+            let _ = kill(leader, SIGKILL);
+        }
+    }
+
+    /// It differs from the job's group if the command is a program such as `timeout` or `setsid`.
+    fn group_of_command(&self) -> Pid {
+        let running = Some(self.command).filter(|_| self.status.is_none());
+        running.and_then(|it| getpgid(Some(it)).ok()).unwrap_or(self.group)
+    }
+
     fn send(&mut self, signal: Signal) {
-        // These often ask a supervisor to reload, and would kill the workers that it keeps in other groups.
-        if matches!(signal, SIGHUP | SIGUSR1 | SIGUSR2 | SIGWINCH) {
-            let _ = killpg(getpgid(Some(self.command)).unwrap_or(self.group), signal);
+        // A supervisor keeps its workers in other groups so that these do not reach them.
+        if matches!(signal, SIGHUP | SIGINT | SIGQUIT | SIGUSR1 | SIGUSR2 | SIGWINCH) {
+            self.processes.search();
+            let _ = killpg(self.group_of_command(), signal);
         } else {
             self.processes.send(self.group, signal);
         }
@@ -228,7 +244,7 @@ impl Guard {
             self.is_interrupted = true;
             self.has_sent_term |= signal == SIGTERM;
             if signal != SIGHUP {
-                self.leader = None;
+                self.dismiss_leader();
                 self.processes.accept_no_new_daemons();
             }
             // A suspended process would not act on the signal.

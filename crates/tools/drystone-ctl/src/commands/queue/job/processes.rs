@@ -50,15 +50,11 @@ impl Processes {
     /// Signals the job's own group and the others. Processes of another user are skipped.
     pub(super) fn send(&mut self, job: Pid, signal: Signal) {
         // The search comes first, while the parents are still alive.
-        let others = self.other_groups(job);
+        self.search();
+        let others = self.groups.iter().copied().filter(|group| *group != job);
         for group in iter::once(job).chain(others) {
             let _ = killpg(group, signal);
         }
-    }
-
-    pub(super) fn other_groups(&mut self, job: Pid) -> impl Iterator<Item = Pid> {
-        self.search();
-        self.groups.iter().copied().filter(move |group| *group != job)
     }
 
     /// Call only when no exit status is needed anymore, because this may discard one.
@@ -74,7 +70,8 @@ impl Processes {
         self.accepts_new_daemons = false;
     }
 
-    fn search(&mut self) {
+    /// Call before a signal that may kill parents, while they still show which processes are no daemons.
+    pub(super) fn search(&mut self) {
         if self.accepts_new_daemons {
             self.daemon_sessions.clear();
             for_each_child(getpid(), |child| match getsid(Some(child)) {
