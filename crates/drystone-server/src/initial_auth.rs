@@ -105,14 +105,16 @@ pub(crate) async fn ensure(
 
 /// Whoever enables authentication, be it another member with the file or an operator, may need this one for a quorum.
 async fn wait_for_authentication(cluster: &Cluster, path: &str) {
-    let must_wait = |auth: &Auth| is_pending(auth) || !may_serve(auth);
+    // Below feature level 11, `may_serve` would take the operator's new root user for a sign of `auth disable`.
+    let must_wait = |auth: &Auth| is_pending(auth) || !auth.is_enabled();
     for round in (0_u64..).take_while(|_| must_wait(&cluster.auth())) {
         if round % PAUSES_PER_WARNING == 0 {
             tracing::warn!(
                 path,
                 "not serving clients until authentication is enabled. A member with --join does \
-                 not apply --initial-auth-file itself, so start a member that has the file and no \
-                 --join. To run without authentication, remove the initial-auth-file setting"
+                 not apply --initial-auth-file itself. Run `drystone ctl auth enable` through \
+                 another member or, if the cluster has no users yet, start a member that has the \
+                 file and no --join. To run without authentication, remove the setting"
             );
         }
         tokio::time::sleep(RETRY_PAUSE).await;
