@@ -2,6 +2,7 @@
 
 use crate::site::{Cursor, Keys, Result};
 use drystone_api::mvccpb::KeyValue;
+use drystone_types::LeaseId;
 use prost::Message as _;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -108,7 +109,7 @@ pub struct Forecast {
     pub freed_bytes: u64,
     /// Whether any key is created, or gets a longer value.
     pub has_growth: bool,
-    /// The size of the largest wanted key with its value, and that key.
+    /// The size of the largest written key with its value, and that key.
     pub largest: (usize, Vec<u8>),
     /// The Kubernetes Lease objects that stay as they are.
     pub lease_objects: u64,
@@ -125,17 +126,19 @@ impl Forecast {
         let stored = |pair: &KeyValue| RECORD_KEY_BYTES + prefix.len() + pair.encoded_len();
         let mut forecast = Self::default();
         let mut pairs = Pairs::new(wanted, present).await?;
-        while let Some((new, old)) = pairs.next().await? {
+        while let Some((new, mut old)) = pairs.next().await? {
+            // A restore begins by revoking the stand-ins of earlier ones, so their keys may be created again.
+            let revoked = old.take_if(|it| LeaseId(it.lease).is_stand_in());
+            forecast.freed_bytes += revoked.as_ref().map_or(0, stored) as u64;
+
             match rule.choose(new, old.as_ref()).await? {
                 Choice::Leave | Choice::Keep => continue,
+                Choice::Put(new, _) if is_current(old.as_ref(), &new) => continue,
                 Choice::Delete => {}
                 Choice::Put(new, _) => {
                     let size = new.key.len() + new.value.len();
                     if size > forecast.largest.0 {
                         forecast.largest = (size, new.key.to_vec());
-                    }
-                    if is_current(old.as_ref(), &new) {
-                        continue;
                     }
                     forecast.has_growth |= is_growth(old.as_ref(), &new);
                     forecast.written_bytes += (stored(&new) + RENUMBERING_BYTES_MAX) as u64;
