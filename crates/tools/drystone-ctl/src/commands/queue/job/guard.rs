@@ -227,7 +227,7 @@ impl Guard {
 
     /// It differs from the job's group if the command is a program such as `timeout` or `setsid`.
     fn group_of_command(&self) -> Pid {
-        let running = Some(self.command).filter(|_| self.status.is_none());
+        let running = self.status.is_none().then_some(self.command);
         running.and_then(|it| getpgid(Some(it)).ok()).unwrap_or(self.group)
     }
 
