@@ -307,6 +307,22 @@ suite("editing", () => {
       await tab.follow("Revert 298 keys", "Reverted 298 of 300");
       assert.deepEqual(await store.get(), { ...pairs, ...recreated });
     }, options);
+
+    test(`a deletion whose transactions do not look full is one row, ${where}`, async (tab, store, page) => {
+      // The revert also updates this key, so its first transaction deletes only 127.
+      const revision = await store.put({ "/prod/updated": "old" });
+      await store.put({ "/prod/updated": "new", ...filled(["a", "b", "c"].flatMap((name) => numbered(`/prod/${name}/`, 100))) });
+      await tab.open(`revert?prefix=/prod/&to=${revision}`);
+      await tab.submit({ "This deletes 300 keys. Type that number to confirm": "300" }, "Revert 301 keys", "Reverted 301 of 301");
+
+      for (const [prefix, row] of [["/prod/", "300 keys"], ["/prod/b/", "100 keys"]]) {
+        await tab.open(`deleted?prefix=${prefix}`);
+        assert.deepEqual(await tab.list("td.wide strong"), [row]);
+      }
+      await tab.follow(restoreLink(page, "100 keys"));
+      await tab.lacks("More keys");
+      await tab.follow("Revert 100 keys", "Reverted 100 of 100");
+    }, options);
   }
 
   test("a restore leaves out what others deleted between its transactions", async (tab, store, page) => {

@@ -149,6 +149,47 @@ fn the_next_deletion_after_a_last_batch_or_a_range_is_its_own_group() {
 }
 
 #[test]
+fn without_authors_batches_need_not_look_full() {
+    for keys in [[28, 72], [126, 1]] {
+        let all = format!("/p/ {}", keys[0] + keys[1]);
+        assert_eq!(batched(&keys.map(|keys| ("", "/p/", keys))), [all]);
+    }
+    assert_eq!(batched(&[("", "/p/a/", 28), ("", "/p/", 72)]), ["/p/ 100"]);
+    assert_eq!(batched(&[("", "/p/", 126), ("", "/p/a/", 1), ("", "/p/", 5)]), ["/p/ 132"]);
+
+    assert_eq!(batched(&[("", "/p/", 5), ("", "/p/", 1), ("", "/p/", 1)]), ["/p/ 1", "/p/ 6"]);
+    assert_eq!(batched(&[("", "/p/a/", 5), ("", "/p/b/", 5)]), ["/p/b/ 5", "/p/a/ 5"]);
+    assert_eq!(batched(&[("", "/p/a/", 5), ("", "/p/", 1)]), ["/p/ 1", "/p/a/ 5"]);
+    assert_eq!(batched(&[("", "/", 5), ("", "/p/", 5)]), ["/p/ 5", "/ 5"]);
+}
+
+#[test]
+fn without_authors_a_deletion_continues_through_an_election_but_not_with_newer_keys() {
+    // A revision, its second (0 on etcd), its number of keys, and the revision that created them.
+    let sizes = |transactions: [(i64, u64, usize, i64); 2]| {
+        let mut groups = Groups::default();
+        for (revision, second, keys, create_revision) in transactions {
+            let author = Authorship { revision, time_ms: 1_000 * second, ..Authorship::default() };
+            let pair = KeyValue { create_revision, ..KeyValue::default() };
+            for at in 0..keys {
+                groups.add(&author, format!("/p/{revision}-{at}").as_bytes(), Some(&pair));
+            }
+        }
+        groups.close_all();
+        Vec::from_iter(groups.finish().0.iter().map(|it| it.keys))
+    };
+
+    assert_eq!(sizes([(5, 1, 128, 2), (900, 50, 44, 2)]), [172]);
+    assert_eq!(sizes([(5, 1, 28, 2), (900, 50, 72, 2)]), [100]);
+    assert_eq!(sizes([(5, 1, 28, 2), (6, 70, 72, 2)]), [72, 28]);
+    assert_eq!(sizes([(5, 0, 28, 2), (8, 0, 72, 2)]), [100]);
+    assert_eq!(sizes([(5, 0, 28, 2), (50, 0, 72, 2)]), [72, 28]);
+    assert_eq!(sizes([(5, 1, 28, 2), (7, 2, 28, 6)]), [28, 28]);
+    assert_eq!(sizes([(5, 1, 1, 2), (6, 20, 1, 2)]), [1, 1]);
+    assert_eq!(sizes([(5, 0, 1, 2), (6, 0, 1, 2)]), [1, 1]);
+}
+
+#[test]
 fn large_values_fill_a_batch_too() {
     let mut groups = Groups::default();
     let pair = KeyValue { value: vec![0; 600_000].into(), ..KeyValue::default() };
