@@ -341,6 +341,28 @@ suite("editing", () => {
     await tab.follow("Revert 133 keys", "Reverted 133 of 133");
   }, { hasAudit: true });
 
+  for (const [where, options] of [["in Drystone", {}], ["in etcd", ETCD]]) {
+    test(`a restore says that more keys in its folder were deleted, ${where}`, async (tab, store, page) => {
+      const pairs = filled(["/p/single", ...numbered("/p/", 3)]);
+      await store.put(pairs);
+      await store.ctl("del", "/p/single");
+      await store.ctl("del", "--prefix", "/p/");
+      const warning = "More keys in this folder were deleted just before or after";
+
+      await tab.open("deleted");
+      await tab.follow(restoreLink(page, "/p/single"), warning, "for example /p/1000");
+      await tab.open("deleted");
+      await tab.follow(restoreLink(page, "3 keys"), warning, "for example /p/single");
+      await tab.follow("Revert 3 keys", "Reverted 3 of 3", warning);
+
+      await tab.open("deleted");
+      await tab.follow(restoreLink(page, "/p/single"));
+      await tab.lacks(warning);
+      await tab.follow("Revert 1 key", "Reverted 1 of 1");
+      assert.deepEqual(await store.get(), pairs);
+    }, options);
+  }
+
   test("a search finds text that is in the stored value", async (tab, store) => {
     await store.put({
       "/json": '{"id":4987,"on":true}',

@@ -191,6 +191,7 @@ async fn show(visit: &Visit, unchecked: &BTreeSet<Bytes>, draft: &str) -> Result
         p { (goal(visit, plan).await) "." }
         (notice("info", &plan.summary(), &spared))
         @for warning in plan.warnings.iter().copied().chain(plan.notes.iter().map(String::as_str)) { (notice("warn", &format!("Before you {verb}"), warning)) }
+        (deleted_nearby(plan))
         @if list.unlisted > 0 { (notice("warn", &format!("Not listed, but also affected: {}", keys(list.unlisted)), "To exclude a folder that is not listed, make a separate plan for each folder that you want to include.")) }
         @if left_out > 0 { p { (keys(left_out)) " excluded by you. " a href=(visit.with(&[("except", "")])) { "Include all" } } }
         form.stack.plan method="post" action=(address(visit, plan)) data-draft=(draft) {
@@ -232,6 +233,18 @@ fn buttons(visit: &Visit, plan: &Plan, list: &List<'_>) -> Html {
         }
         @if visit.has("secrets") { (switch("secrets", "Hide secrets")) }
         @else if list.has_hidden { (switch("secrets", "Show secrets")) }
+    }
+}
+
+/// The rows of deletions are a guess, so one row may be only a part of what the visitor wants back.
+pub(super) fn deleted_nearby(plan: &Plan) -> Html {
+    html! {
+        @if let Some(name) = &plan.deleted_nearby {
+            .notice.warn {
+                strong { "More keys in this folder were deleted just before or after" }
+                p { "This restore does not include them, for example " (key("history", name, 0)) ". Look for their rows on the Recently deleted page." }
+            }
+        }
     }
 }
 

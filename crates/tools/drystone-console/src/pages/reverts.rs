@@ -157,11 +157,13 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
         ("to", &after),
         ("prefix", &escape(&header.prefix)),
     ];
+    let is_complete = report.reverted == all && plan.deleted_nearby.is_none();
     // The last transaction may have been written too.
     let has_written = report.reverted > 0 || ended.is_err();
     Ok(html! {
         @if let Err(error) = &ended { (failure(error)) }
-        (notice(if report.reverted == all { "good" } else { "warn" }, &format!("{past_verb} {} of {}", count(report.reverted), count(all)), &goal))
+        (notice(if is_complete { "good" } else { "warn" }, &format!("{past_verb} {} of {}", count(report.reverted), count(all)), &goal))
+        (plan::deleted_nearby(plan))
         form.actions method="post" action=(plan::address(visit, plan)) {
             @if ended.is_err() { (plan::fields(visit, plan)) (plan::exclusions(unchecked)) button.primary name="show" value="rest" { "Continue" } }
             @if report.reverted > 0 { a.button href=(link("changes", &changes)) { "Show the changes" } }

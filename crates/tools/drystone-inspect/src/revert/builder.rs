@@ -156,6 +156,7 @@ impl PlanBuilder {
             revision,
             counts,
             recreated,
+            deleted_nearby: None,
             warnings,
             notes,
             header,

@@ -9,11 +9,20 @@ use crate::error::{Error, Result};
 use crate::events::Wanted;
 use crate::inspector::Inspector;
 use crate::temp_table::{Messages, TableWriter};
+use crate::time::now_ms;
+use crate::times::Times;
 use crate::view::View;
+use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
 use drystone_types::KeySelection;
 use drystone_values::is_being_deleted;
 use prost::Message as _;
+use std::ops::RangeInclusive;
+
+/// Another deletion within this time may be the rest of the same one, continued after an outage.
+const NEARBY_MS_MAX: u64 = 300_000;
+/// The same if the times are unknown.
+const NEARBY_REVISIONS_MAX: i64 = 1_000;
 
 type PairWriter = TableWriter<&'static [u8], &'static [u8]>;
 
@@ -47,13 +56,17 @@ impl Plan {
             ));
         }
 
-        let (deleted, unmarked) = read_deletions(inspector, selection, before, revisions).await?;
+        let around = around(span, &inspector.times().await, draft.now.revision);
+        let Found { deleted, unmarked, nearby } =
+            read_deletions(inspector, selection, before, revisions, around).await?;
+        let deleted_nearby = first_missing(&nearby, &deleted, &draft.now).await?;
+
         let mut rows = deleted.all::<KeyValue>()?;
         let mut count = 0;
         loop {
             let mut pairs = rows.by_ref().take(KEYS_PER_READ).collect::<Result<Vec<_>>>()?;
             if pairs.is_empty() {
-                return draft.finish(Some(before));
+                return Ok(Self { deleted_nearby, ..draft.finish(Some(before))? });
             }
 
             for pair in &mut pairs {
@@ -66,55 +79,121 @@ impl Plan {
     }
 }
 
-/// The deleted pairs, and what the backup has of objects before they were marked.
+/// The revisions from just before `span` to just after it. `now` is the newest revision.
+fn around(span: &RangeInclusive<i64>, times: &Times, now: i64) -> RangeInclusive<i64> {
+    let revision_at = |time_ms: u64| {
+        if time_ms >= now_ms() {
+            return Some(now);
+        }
+        times.revision_at(time_ms).ok().map(|(revision, _)| revision)
+    };
+    let first =
+        times.of(*span.start()).and_then(|it| revision_at(it.saturating_sub(NEARBY_MS_MAX)));
+    let last = times.of(*span.end()).and_then(|it| revision_at(it + NEARBY_MS_MAX));
+
+    let first = first.map_or(span.start() - NEARBY_REVISIONS_MAX, |it| it + 1);
+    let last = last.unwrap_or(span.end() + NEARBY_REVISIONS_MAX);
+    first.clamp(1, *span.start())..=last.clamp(*span.end(), now)
+}
+
+/// Tables of pairs.
+struct Found {
+    deleted: Messages,
+    /// What the backup has of objects before they were marked.
+    unmarked: Messages,
+    /// Those that other revisions have deleted, without their values.
+    nearby: Messages,
+}
+
+/// Of the revisions `around` the deletion, it reads those that are available.
 async fn read_deletions(
     inspector: &Inspector,
     selection: &KeySelection,
     before: i64,
     revisions: &Revisions,
-) -> Result<(Messages, Messages)> {
+    around: RangeInclusive<i64>,
+) -> Result<Found> {
     let cluster = inspector.cluster()?;
     let oldest = cluster.oldest_revision_below(selection.prefix()).await?;
     let deleted = PairWriter::new()?;
     let unmarked = PairWriter::new()?;
+    let nearby = PairWriter::new()?;
+    let last = *revisions.span.end();
 
-    let mut read_until = revisions.span.start() - 1;
+    let mut read_until = oldest.clamp(around.start() - 1, revisions.span.start() - 1);
     if before < oldest && inspector.backup().is_some() {
         let add = |change: Logged| match (change.before, change.after) {
             (Some(pair), None) if revisions.contains(change.author.revision) => {
                 insert(&deleted, [pair])
             }
+            (Some(pair), None) if around.contains(&change.author.revision) => {
+                insert(&nearby, as_nearby(pair))
+            }
             (Some(pair), Some(after))
-                if is_being_deleted(&after.value) && !is_being_deleted(&pair.value) =>
+                if change.author.revision <= last
+                    && is_being_deleted(&after.value)
+                    && !is_being_deleted(&pair.value) =>
             {
                 insert(&unmarked, [pair])
             }
             _ => Ok(()),
         };
         let span = inspector
-            .read_log(selection, LogStart::Revision(before + 1), *revisions.span.end(), add)
+            .read_log(selection, LogStart::Revision(before + 1), *around.end(), add)
             .await?;
         if span.after_revision <= read_until {
             read_until = read_until.max(span.last_revision);
         }
     }
 
-    let rest = read_until + 1..=*revisions.span.end();
-    if !rest.is_empty() && read_until < oldest {
+    if read_until < last.min(oldest) {
         return Err(Error::NotKept(format!(
             "revision {read_until} is compacted and is not available from a backup. Use --backup \
              URL with a backup that covers it"
         )));
     }
+    let rest = read_until.max(oldest) + 1..=*around.end();
     let mut events = cluster.read_events(&selection.range(), rest, Wanted::DeletedPairs).await?;
     while let Some(events) = events.next().await? {
-        let events = events.into_iter().filter(|event| revisions.contains(event.revision()));
-        let pairs = events.map(|event| event.prev_kv).collect::<Option<Vec<_>>>();
+        let (own, others): (Vec<_>, Vec<_>) =
+            events.into_iter().partition(|event| revisions.contains(event.revision()));
+        let others = others.into_iter().filter_map(|event| as_nearby(event.prev_kv?));
+        insert(&nearby, others.filter(|pair| selection.contains(&pair.key)))?;
+
+        let pairs = own.into_iter().map(|event| event.prev_kv).collect::<Option<Vec<_>>>();
         let pairs = pairs
             .ok_or_else(|| Error::NotKept("the deleted values have just been compacted".into()))?;
         insert(&deleted, pairs.into_iter().filter(|pair| selection.contains(&pair.key)))?;
     }
-    Ok((deleted.finish()?, unmarked.finish()?))
+    Ok(Found { deleted: deleted.finish()?, unmarked: unmarked.finish()?, nearby: nearby.finish()? })
+}
+
+/// Nobody misses a key with a lease.
+fn as_nearby(pair: KeyValue) -> Option<KeyValue> {
+    (pair.lease == 0).then(|| KeyValue { key: pair.key, ..KeyValue::default() })
+}
+
+/// The first of the `nearby` keys that neither exists nor is `restored`.
+async fn first_missing(
+    nearby: &Messages,
+    restored: &Messages,
+    now: &View,
+) -> Result<Option<Bytes>> {
+    let mut rows = nearby.all::<KeyValue>()?;
+    loop {
+        let keys = rows.by_ref().take(KEYS_PER_READ).map(|row| row.map(|pair| pair.key));
+        let keys = keys.collect::<Result<Vec<_>>>()?;
+        if keys.is_empty() {
+            return Ok(None);
+        }
+
+        let pairs = now.get_all(&keys).await?;
+        for (key, pair) in keys.into_iter().zip(pairs) {
+            if pair.is_none() && restored.get::<KeyValue>(&key)?.is_none() {
+                return Ok(Some(key));
+            }
+        }
+    }
 }
 
 /// Goes back to the last version without a deletion mark, as far as the history reaches.

@@ -118,6 +118,9 @@ pub struct Plan {
     pub counts: BTreeMap<Action, u64>,
     /// These keys have no step.
     pub recreated: Recreated,
+    /// A selected key that was deleted just before or after the deletion to restore, and stays missing.
+    #[doc(hidden)]
+    pub deleted_nearby: Option<Bytes>,
     /// What else the writes may cause.
     pub warnings: BTreeSet<&'static str>,
     /// More warnings, which name resources.
