@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { call, eventually, kill } from "./cluster.js";
 import { behindProxy } from "./proxy.js";
-import { ETCD, suite, test } from "./suite.js";
+import { ETCD, anotherTab, suite, test } from "./suite.js";
 
 const numbered = (prefix, length) => Array.from({ length }, (_, at) => `${prefix}${1000 + at}`);
 const filled = (keys, value = "v") => Object.fromEntries(keys.map((key) => [key, value]));
@@ -277,6 +277,23 @@ suite("editing", () => {
     await tab.follow("Show secrets", "Delete 200 keys");
     await tab.submit({ "This deletes 200 keys. Type that number to confirm": "200" }, "Delete 200 keys", "Deleted 200 of 200");
     assert.deepEqual(await store.get(), { "/u/1198": "v" });
+  });
+
+  test("a second tab does not report the first tab's result once a key has changed again", async (tab, store, page, context) => {
+    const second = await anotherTab(context);
+    // The URL that the console prints has its secret.
+    const url = await store.ui("--write");
+    await Promise.all([tab.open(url), second.open(url)]);
+    // The plan lists only the first 200 keys.
+    for (const [prefix, changed] of [["/listed/", 1000], ["/unlisted/", 1200]]) {
+      const revision = await store.put(filled(numbered(prefix, 201), "good"));
+      await store.put(filled(numbered(prefix, 201), "bad"));
+      await tab.open(`revert?prefix=${prefix}&to=${revision}`);
+      await second.open(new URL(await page.getAttribute("form.plan", "action"), page.url()).href);
+      await tab.follow("Revert 201 keys", "Reverted 201 of 201");
+      await store.put({ [prefix + changed]: "bad" });
+      await second.follow("Revert 201 keys", "Nothing was changed", `skip (changed since) 1 key ${prefix}${changed}`);
+    }
   });
 
   test("a plan asks again if a lease has ended since", async (tab, store) => {

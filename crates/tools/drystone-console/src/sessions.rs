@@ -22,14 +22,21 @@ const LOGIN_AGE_MAX: Duration = Duration::from_secs(8 * 3_600);
 /// After this time a page shows what one member has.
 const QUORUM_WAIT: Duration = Duration::from_millis(700);
 
+pub(crate) struct RevertResult {
+    pub(crate) id: String,
+    pub(crate) page: Html,
+    /// The keys that the page reports as not reverted.
+    pub(crate) keys_left: u64,
+}
+
 pub(crate) struct Session {
     pub(crate) inspector: Inspector,
     pub(crate) counters: Mutex<Counters>,
     pub(crate) load: Mutex<LoadWindow>,
     /// What the top of each page has last shown, and when.
     pub(crate) status: Mutex<Option<(Instant, Html)>>,
-    /// The pages of the last reverts with their ids, the newest first.
-    pub(crate) results: Mutex<VecDeque<(String, Html)>>,
+    /// Of the last reverts, the newest first.
+    pub(crate) results: Mutex<VecDeque<RevertResult>>,
     permissions: Mutex<Permissions>,
     /// `None` if the client has none.
     password: Option<Arc<Password>>,

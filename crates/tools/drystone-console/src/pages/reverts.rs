@@ -2,11 +2,12 @@
 
 use super::plan::{self, Choices, RECREATED, ROWS_MAX};
 use crate::parts::{age, count, failure, key, keys, notice, shortened, table, time};
+use crate::sessions::RevertResult;
 use crate::visit::{Params, Reply, Visit, link};
 use axum::http::StatusCode;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::MemberListRequest;
-use drystone_inspect::revert::{Header, Outcome, Plan, Recorded, Records, Report, Step};
+use drystone_inspect::revert::{Outcome, Plan, Recorded, Records, Report, Step};
 use drystone_inspect::text::escape;
 use drystone_inspect::{Error, Identity, Result};
 use drystone_types::KeyRange;
@@ -46,7 +47,8 @@ pub(crate) async fn apply(visit: &Visit) -> Result<Reply> {
     let _turn = turn_of(plan::parameters(visit)).lock_owned().await;
     let plan = plan::make(visit, &choices.unchecked).await?;
     if plan.writes() == 0
-        && let Some(id) = earlier_result(visit, &plan.header, since).await?
+        && !choices.are_skipped_by(&plan)?
+        && let Some(id) = earlier_result(visit, &plan, since).await?
     {
         return Ok(to_result(visit, &id));
     }
@@ -55,11 +57,11 @@ pub(crate) async fn apply(visit: &Visit) -> Result<Reply> {
         return Ok(Reply::Page(StatusCode::CONFLICT, html! { (problem) (again) }));
     }
 
-    let content = write(visit, &plan, &choices.unchecked).await?;
+    let result = write(visit, &plan, &choices.unchecked).await?;
     let mut results = visit.session.results.lock();
     // A result that was undone must not answer its form again.
-    results.retain(|(id, _)| *id != plan.header.undoes);
-    results.push_front((plan.header.id.clone(), content));
+    results.retain(|it| it.id != plan.header.undoes && it.id != result.id);
+    results.push_front(result);
     results.truncate(RESULTS_MAX);
     Ok(to_result(visit, &plan.header.id))
 }
@@ -90,7 +92,9 @@ fn why_to_ask_again(visit: &Visit, plan: &Plan, choices: &Choices) -> Result<Opt
 }
 
 /// The ID of the result that this form already has, if it is sent twice or from a second tab.
-async fn earlier_result(visit: &Visit, header: &Header, since: i64) -> Result<Option<String>> {
+/// That result no longer holds if more keys differ now than it has left.
+async fn earlier_result(visit: &Visit, plan: &Plan, since: i64) -> Result<Option<String>> {
+    let header = &plan.header;
     let mut ids = vec![header.id.clone()];
     // An undo gets a new ID each time that it is planned.
     if !header.undoes.is_empty() {
@@ -100,7 +104,13 @@ async fn earlier_result(visit: &Visit, header: &Header, since: i64) -> Result<Op
     }
 
     let results = visit.session.results.lock();
-    Ok(ids.into_iter().find(|id| results.iter().any(|(known, _)| known == id)))
+    let found =
+        results.iter().find(|it| ids.contains(&it.id) && differing_keys(plan) <= it.keys_left);
+    Ok(found.map(|it| it.id.clone()))
+}
+
+fn differing_keys(plan: &Plan) -> u64 {
+    plan.counts.values().sum::<u64>() + plan.recreated.count
 }
 
 /// The result is a page of its own, to which the browser can go back.
@@ -112,7 +122,7 @@ fn to_result(visit: &Visit, id: &str) -> Reply {
     ))
 }
 
-async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Result<Html> {
+async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Result<RevertResult> {
     let user = visit.visitor.name.as_ref().unwrap_or(&visit.settings.owner);
     let mut record = visit.settings.records.begin(&plan.header, user)?;
     let skipped = plan.steps_with(|action| !action.writes())?.take(ROWS_MAX);
@@ -120,7 +130,7 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
         .map(|step| step.map(|step| row(&step.key, step.action.name())))
         .collect::<Result<Vec<_>>>()?;
     rows.extend(plan.recreated.first_keys.iter().map(|key| row(key, RECREATED)));
-    let all = plan.counts.values().sum::<u64>() + plan.recreated.count;
+    let all = differing_keys(plan);
 
     let mut report = Report::default();
     let mut exceptions = all - plan.writes();
@@ -160,7 +170,7 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
     let is_complete = report.reverted == all && plan.deleted_nearby.is_none();
     // The last transaction may have been written too.
     let has_written = report.reverted > 0 || ended.is_err();
-    Ok(html! {
+    let page = html! {
         @if let Err(error) = &ended { (failure(error)) }
         (notice(if is_complete { "good" } else { "warn" }, &format!("{past_verb} {} of {}", count(report.reverted), count(all)), &goal))
         (plan::deleted_nearby(plan))
@@ -174,7 +184,8 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
         }
         @if !rows.is_empty() { (table("Exceptions", &["Outcome", "Key"], "", html! { @for row in rows { (row) } })) }
         @if unlisted > 0 { p.muted { "And " (count(unlisted)) " more exceptions, which are not listed." } }
-    })
+    };
+    Ok(RevertResult { id: header.id.clone(), page, keys_left: all - report.reverted })
 }
 
 fn row(name: &[u8], what: &str) -> Html {
@@ -188,11 +199,8 @@ fn undo_link(id: &str) -> String {
 /// After a restart only the list has the revert.
 pub(crate) fn result(visit: &Visit) -> Reply {
     let results = visit.session.results.lock();
-    let found = results.iter().find(|(id, _)| id == visit.text("id"));
-    found.map_or_else(
-        || Reply::Redirect(link("reverts", &[])),
-        |(_, content)| content.clone().into(),
-    )
+    let found = results.iter().find(|it| it.id == visit.text("id"));
+    found.map_or_else(|| Reply::Redirect(link("reverts", &[])), |it| it.page.clone().into())
 }
 
 async fn recorded(visit: &Visit, cluster: Identity) -> Result<Vec<Recorded>> {

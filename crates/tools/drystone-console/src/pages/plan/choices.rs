@@ -39,6 +39,16 @@ impl Choices {
         Ok(Self { checked, unchecked, unlisted: posted.number("unlisted")? })
     }
 
+    /// Whether `plan` skips a key that the visitor wanted to write.
+    pub(in crate::pages) fn are_skipped_by(&self, plan: &Plan) -> Result<bool> {
+        for step in plan.steps_with(|action| !action.writes())? {
+            if self.checked.contains_key(&step?.key) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// The first keys for which `plan` does not do what the visitor saw. Pinning the revision keeps
     /// most new keys out, but a lease can end without a write, and a revert's record can grow.
     pub(in crate::pages) fn differences(&self, plan: &Plan) -> Result<Vec<Bytes>> {
