@@ -441,6 +441,19 @@ suite("editing", () => {
     assert.match(text, /\/u\/ undid (\w+), .* \/u\/ deleted, record \1 2 undone /);
     assert.match(text, /imported from last week\.json .* 1 of 2 keys undone 2 Undo/);
     await tab.audit("reverts-undone");
+
+    await tab.follow(tab.control("Undo").first());
+    await tab.follow("Revert 2 keys", "Reverted 2 of 2", "from the console's machine");
+    await tab.open("reverts", /undid (\w+), record \w+ 2 undone .* \/u\/ deleted, record \1 2 Undo/, "listed only for that tenant");
+  });
+
+  test("only an operator is told to run a command on the console's machine", async (tab, store) => {
+    await store.put({ "/own/a": "v" });
+    await store.enableAuth("ann", "shop");
+    await tab.open(await store.ui("--write", "--user=ann:pw"));
+    await tab.open("revert?prefix=/own/&delete=1");
+    await tab.follow("Delete 1 key", "Deleted 1 of 1");
+    await tab.lacks("--record-dir");
   });
 
   test("placeholders fit their fields", async (tab, store, page) => {

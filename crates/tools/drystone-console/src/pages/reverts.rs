@@ -15,6 +15,7 @@ use drystone_types::text::shell_word;
 use maud::{Html, html};
 use parking_lot::Mutex;
 use serde_json::json;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -170,6 +171,8 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
     let is_complete = report.reverted == all && plan.deleted_nearby.is_none();
     // The last transaction may have been written too.
     let has_written = report.reverted > 0 || ended.is_err();
+    let permissions = visit.session.permissions();
+    let is_operator = !permissions.is_restricted && !permissions.is_tenant;
     let page = html! {
         @if let Err(error) = &ended { (failure(error)) }
         (notice(if is_complete { "good" } else { "warn" }, &format!("{past_verb} {} of {}", count(report.reverted), count(all)), &goal))
@@ -179,7 +182,7 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
             @if report.reverted > 0 { a.button href=(link("changes", &changes)) { "Show the changes" } }
             @if has_written { a.button href=(undo_link(&header.id)) { "Undo" } }
         }
-        @if has_written && let Some(dir) = record.path().parent() {
+        @if has_written && is_operator && let Some(dir) = record.path().parent() {
             p.muted { "You can also undo these changes from the console's machine with: " code { "drystone ctl revert --undo --record " (header.id) " --cluster-id=" (header.cluster()) " --record-dir=" (shell_word(dir.as_os_str().as_encoded_bytes())) } }
         }
         @if !rows.is_empty() { (table("Exceptions", &["Outcome", "Key"], "", html! { @for row in rows { (row) } })) }
@@ -225,19 +228,39 @@ pub(crate) async fn list(visit: &Visit) -> Result<Html> {
             is_readable.insert(header.prefix.clone(), readable);
         }
     }
+    let undone = undone_keys(&reverts);
+    let permissions = visit.session.permissions();
     let rows = html! {
-        @for revert in reverts.iter().filter(|revert| is_readable[&revert.header.prefix]) { (entry(revert, &reverts)) }
+        @for revert in reverts.iter().filter(|revert| is_readable[&revert.header.prefix]) { (entry(revert, undone.get(&*revert.header.id).copied().unwrap_or(0))) }
     };
     Ok(html! {
         (table("Reverts in the last 30 days", &["When", "Who", "What", "#Keys", "#Action"], "No reverts of this cluster are recorded on this machine.", rows))
         @if reverts.len() == Records::LISTED_MAX { p.muted { "Only the newest " (Records::LISTED_MAX) " reverts are listed." } }
         p.muted { "Revert records are stored on the machine that ran the revert. This list omits reverts made with " code { "drystone ctl" } " on other machines." }
+        @if !permissions.is_tenant {
+            p.muted {
+                "Reverts made by a tenant are listed only for that tenant."
+                @if permissions.is_restricted { " Reverts of folders that you cannot read are not listed." }
+            }
+        }
     })
 }
 
-fn entry(revert: &Recorded, all: &[Recorded]) -> Html {
+/// By the ID of the revert. An undo counts only as far as it was not undone itself.
+fn undone_keys(reverts: &[Recorded]) -> BTreeMap<&str, u64> {
+    let mut undos = Vec::from_iter(reverts.iter().filter(|it| !it.header.undoes.is_empty()));
+    undos.sort_by_key(|it| Reverse(it.header.revision));
+
+    let mut undone = BTreeMap::<&str, u64>::new();
+    for Recorded { header, keys, .. } in undos {
+        let lasting = keys.saturating_sub(undone.get(&*header.id).copied().unwrap_or(0));
+        *undone.entry(&header.undoes).or_default() += lasting;
+    }
+    undone
+}
+
+fn entry(revert: &Recorded, undone: u64) -> Html {
     let header = &revert.header;
-    let undone: u64 = all.iter().filter(|it| it.header.undoes == header.id).map(|it| it.keys).sum();
     let is_undone = undone > 0 && undone >= revert.keys;
     html! {
         tr {
@@ -246,6 +269,7 @@ fn entry(revert: &Recorded, all: &[Recorded]) -> Html {
             td.wide {
                 p.key { (shortened(&header.selection)) }
                 p.muted { (header.what_it_did()) ", record " (header.id) }
+                @if revert.may_have_more { p.muted { "The outcome of a transaction is unknown, so more keys may have been written." } }
                 @if undone > 0 && !is_undone { p { span.tag { (count(undone)) " of " (keys(revert.keys)) " undone" } } }
             }
             td.number { (count(revert.keys)) }

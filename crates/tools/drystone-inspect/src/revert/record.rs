@@ -310,18 +310,19 @@ impl RecordReader {
         }
     }
 
-    /// The number of confirmed writes and the last of their revisions, without reading a value.
-    pub(super) fn count(&mut self) -> io::Result<(u64, i64)> {
+    /// The number of keys that were reverted, and whether a transaction has no outcome. This reads
+    /// no value.
+    pub(super) fn count(&mut self) -> io::Result<(u64, bool)> {
         let mut count = 0;
-        let mut last = 0;
+        let mut unsettled = 0_i64;
         while let Some((kind, body)) = self.frames.next(|kind| kind == SETTLED)? {
+            unsettled += i64::from(kind == SENDING) - i64::from(kind == SETTLED);
             if kind == SETTLED {
-                for revision in Settled::decode(body)?.revisions.into_iter().filter(|it| *it > 0) {
-                    (count, last) = (count + 1, revision.max(last));
-                }
+                let revisions = Settled::decode(body)?.revisions;
+                count += revisions.iter().filter(|it| **it != NOT_WRITTEN).count() as u64;
             }
         }
-        Ok((count, last))
+        Ok((count, unsettled > 0))
     }
 }
 
@@ -376,6 +377,19 @@ mod tests {
                 .map(|(key, revision)| (Bytes::from(*key), *revision));
             assert_eq!(read(&path).unwrap(), Vec::from_iter(expected), "{cut}");
         }
+    }
+
+    #[test]
+    fn writes_whose_response_was_lost_are_counted() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let count = || RecordReader::open(file.path()).unwrap().count().unwrap();
+        let mut writer = RecordWriter::open(file.path(), &Header::default()).unwrap().unwrap();
+        writer.sending(&[step("a"), step("b"), step("c")]).unwrap();
+        writer.settled(vec![7, UNCONFIRMED, NOT_WRITTEN]).unwrap();
+        assert_eq!(count(), (2, false));
+
+        writer.sending(&[step("d")]).unwrap();
+        assert_eq!(count(), (2, true));
     }
 
     #[test]

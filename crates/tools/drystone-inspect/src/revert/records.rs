@@ -29,10 +29,10 @@ pub struct Records {
 pub struct Recorded {
     /// Who has reverted what.
     pub header: Header,
-    /// The keys that it is known to have written.
+    /// The keys that it has reverted, also if the response was lost.
     pub keys: u64,
-    /// The revision of its last write; 0 if none is confirmed.
-    pub last_revision: i64,
+    /// Whether it sent a transaction whose outcome is unknown. `keys` does not count that one.
+    pub may_have_more: bool,
 }
 
 fn is_id(text: &str) -> bool {
@@ -91,8 +91,8 @@ impl Records {
         let summarize = |(_, path): (SystemTime, PathBuf)| {
             let mut reader =
                 RecordReader::open(&path).ok().filter(|it| it.header.cluster().may_be(cluster))?;
-            let (keys, last_revision) = reader.count().ok()?;
-            Some(Recorded { header: reader.header, keys, last_revision })
+            let (keys, may_have_more) = reader.count().ok()?;
+            Some(Recorded { header: reader.header, keys, may_have_more })
         };
         files.into_iter().filter_map(summarize).take(Self::LISTED_MAX).collect()
     }
