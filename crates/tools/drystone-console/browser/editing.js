@@ -393,7 +393,7 @@ suite("editing", () => {
       await tab.open(`keys?${new URLSearchParams({ search, values: "on" })}`);
       assert.deepEqual(await tab.list("tbody a"), keys, search);
     }
-    await tab.see("No matching keys", "Hidden secrets");
+    await tab.see("No matching keys", "Searched only in part: 1 key", "Hidden secrets");
     await tab.open(String.raw`keys?search=a&prefix=C:\data`, "invalid escape sequence", "Also search values");
   });
 

@@ -13,6 +13,7 @@ use drystone_inspect::{Inspector, Result, View};
 use drystone_types::{KeyRange, prefix_end};
 use futures::{StreamExt as _, stream};
 use maud::{Html, html};
+use search::Found;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -55,6 +56,8 @@ pub(crate) struct Listing {
     pub(crate) entries: Vec<Entry>,
     /// The key with which the next listing starts.
     pub(crate) next: Option<Bytes>,
+    /// The values without a match of which a search could see only a part.
+    pub(crate) partly_searched: u64,
 }
 
 impl Listing {
@@ -93,7 +96,7 @@ impl Listing {
                 entries.push(Entry::Folder { prefix: folder, keys });
             }
         }
-        Ok(Self { entries, next })
+        Ok(Self { entries, next, partly_searched: 0 })
     }
 
     pub(crate) async fn of_search(
@@ -105,6 +108,7 @@ impl Listing {
         let mut entries = Vec::new();
         let mut next = Some(start);
         let mut limit = ENTRIES_MAX;
+        let mut partly_searched = 0;
         let began = Instant::now();
         while began.elapsed() < READ_MAX
             && let Some(start) = next.take()
@@ -113,14 +117,18 @@ impl Listing {
                 .page(KeyRange { start, ..KeyRange::prefix(prefix) }, limit, !search.is_in_values)
                 .await?;
             (limit, next) = (page.next_limit(), page.next);
-            for pair in page.pairs.into_iter().filter(|pair| search.matches(pair)) {
-                if entries.len() == ENTRIES_MAX {
-                    return Ok(Self { entries, next: Some(pair.key) });
+            for pair in page.pairs {
+                match search.look_at(&pair) {
+                    Found::No => {}
+                    Found::NotInVisiblePart => partly_searched += 1,
+                    Found::Yes if entries.len() < ENTRIES_MAX => entries.push(key_entry(&pair)),
+                    Found::Yes => {
+                        return Ok(Self { entries, next: Some(pair.key), partly_searched });
+                    }
                 }
-                entries.push(key_entry(&pair));
             }
         }
-        Ok(Self { entries, next })
+        Ok(Self { entries, next, partly_searched })
     }
 
     /// Reads the size, the age and the time to live of each key, as far as that is quick.

@@ -1,7 +1,7 @@
 //! The keys of one folder, and the search.
 
 use crate::listing::{Entry, Listing, Search};
-use crate::parts::{count, crumbs, failure, field, key, keys, staleness, table};
+use crate::parts::{count, crumbs, failure, field, key, keys, notice, staleness, table};
 use crate::visit::{Visit, key_link, link, prefix_link};
 use drystone_inspect::Result;
 use drystone_inspect::text::escape;
@@ -23,7 +23,10 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
         Listing::of_folder(&view, &prefix, start).await?
     };
     listing.add_details(visit.inspector(), &view).await;
-    let Listing { entries, next } = listing;
+    let Listing { entries, next, partly_searched } = listing;
+    // `partial` is the count of the earlier pages.
+    let partly_searched = partly_searched.saturating_add(visit.number("partial")?.unwrap_or(0));
+    let partial = if partly_searched > 0 { partly_searched.to_string() } else { String::new() };
     let title = format!(
         "{}{}",
         if visit.has("search") { "Matches among " } else { "" },
@@ -56,10 +59,12 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
         }
         (form(visit))
         (table(&title, &["Name", "#Keys", "#Size", "#Changed", "#TTL"], empty, html! { @for entry in &entries { (row(entry, prefix.len())) } }))
-        @if visit.has("search") && visit.has("values") { p.muted { "Hidden secrets and the content of encrypted values are not searched." } }
+        @if partly_searched > 0 {
+            (notice("warn", &format!("Searched only in part: {}", keys(partly_searched)), "Hidden secrets and the content of encrypted values are not searched, so these keys may match too."))
+        }
         @if let Some(next) = next {
             // The script follows this link until something is found.
-            .actions { a.button rel="next" data-follow[entries.is_empty()] href=(visit.with(&[("start", &escape(&next)), ("none", none)])) { "Next page" } }
+            .actions { a.button rel="next" data-follow[entries.is_empty()] href=(visit.with(&[("start", &escape(&next)), ("none", none), ("partial", &partial)])) { "Next page" } }
         }
     })
 }

@@ -57,5 +57,5 @@ async fn own_folders(visit: &Visit, prefixes: Vec<Bytes>) -> Result<Listing> {
     for prefix in prefixes {
         entries.push(Entry::Folder { keys: view.count(KeyRange::prefix(&prefix)).await?, prefix });
     }
-    Ok(Listing { entries, next: None })
+    Ok(Listing { entries, ..Listing::default() })
 }
