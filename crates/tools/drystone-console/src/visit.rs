@@ -47,7 +47,7 @@ impl From<Html> for Reply {
 }
 
 /// The parameters that select keys.
-pub(crate) const SELECTION: [&str; 5] = ["prefix", "match", "only", "except", "namespace"];
+pub(crate) const SELECTION: [&str; 4] = ["prefix", "match", "only", "namespace"];
 
 impl Visit {
     pub(crate) fn may_write(&self) -> bool {
@@ -151,7 +151,7 @@ impl Visit {
         if self.has("namespace") {
             selection = selection.in_namespace(unescape(self.text("namespace").trim())?.into());
         }
-        Ok(selection.without_keys(self.lines("except")?))
+        Ok(selection)
     }
 
     pub(crate) fn secrets(&self) -> Secrets {

@@ -28,7 +28,7 @@ pub(crate) async fn page(visit: &Visit) -> Reply {
             label { "Patterns" textarea name="match" rows="1" placeholder="one per line" spellcheck="false" { "\n" (visit.text("match")) } }
             (field(visit, "From", "from", "10m, 14:30, a revision"))
             (field(visit, "To", "to", "now"))
-            @for name in ["only", "except", "zone"] { (hidden(name, visit.text(name))) }
+            @for name in ["only", "zone"] { (hidden(name, visit.text(name))) }
             button { "Show" }
         }
     };

@@ -149,7 +149,7 @@ fn restore_link(visit: &Visit, group: &Deleted, began: i64) -> String {
     let revisions = group.revisions();
     let others = Vec::from_iter(revisions.others.iter().map(i64::to_string)).join(",");
     let revisions = format!("{}-{}", revisions.span.start(), revisions.span.end());
-    let filters = ["match", "only", "except"].map(|name| (name, visit.text(name)));
+    let filters = ["match", "only"].map(|name| (name, visit.text(name)));
     let own = [
         ("prefix", prefix),
         ("namespace", namespace),

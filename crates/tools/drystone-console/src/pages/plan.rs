@@ -82,9 +82,7 @@ pub(super) async fn make(visit: &Visit, unchecked: &BTreeSet<Bytes>) -> Result<P
     options.only_deleted = visit.has("missing");
     options.records = visit.settings.records.clone();
     options.cluster = visit.has("cluster").then(|| visit.text("cluster").parse()).transpose()?;
-    let selection = visit.selection()?;
-    let excluded = selection.excluded() | unchecked;
-    let selection = selection.without_keys(excluded);
+    let selection = visit.selection()?.without_keys(unchecked.iter().cloned());
 
     if visit.has("record") {
         return Plan::undo(visit.inspector(), visit.text("record"), selection.excluded(), &options)
@@ -185,7 +183,6 @@ async fn show(visit: &Visit, unchecked: &BTreeSet<Bytes>, draft: &str) -> Result
         false => format!("Keys that changed after revision {} are skipped.", plan.revision),
     };
     let verb = verbs(visit).0.to_lowercase();
-    let left_out = visit.lines("except")?.len() as u64;
     Ok(html! {
         (staleness(&plan.target))
         p { (goal(visit, plan).await) "." }
@@ -193,7 +190,6 @@ async fn show(visit: &Visit, unchecked: &BTreeSet<Bytes>, draft: &str) -> Result
         @for warning in plan.warnings.iter().copied().chain(plan.notes.iter().map(String::as_str)) { (notice("warn", &format!("Before you {verb}"), warning)) }
         (deleted_nearby(plan))
         @if list.unlisted > 0 { (notice("warn", &format!("Not listed, but also affected: {}", keys(list.unlisted)), "To exclude a folder that is not listed, make a separate plan for each folder that you want to include.")) }
-        @if left_out > 0 { p { (keys(left_out)) " excluded by you. " a href=(visit.with(&[("except", "")])) { "Include all" } } }
         form.stack.plan method="post" action=(address(visit, plan)) data-draft=(draft) {
             (fields(visit, plan))
             (hidden("unlisted", &(plan.writes() - list.boxes).to_string()))
@@ -282,7 +278,7 @@ fn subject(visit: &Visit, plan: &Plan) -> Html {
         @else if visit.has("only") && !visit.has("match") { (names("only")) }
         @else {
             @if visit.has("missing") { "Missing keys" }
-            @else if SELECTION.iter().any(|name| *name != "except" && visit.has(name)) { "Keys" }
+            @else if SELECTION.iter().any(|name| visit.has(name)) { "Keys" }
             @else { strong { "All keys" } }
             @if visit.has("namespace") { " in namespace " code { (visit.text("namespace")) } }
             @if visit.has("prefix") { " with the prefix " code { (visit.text("prefix")) } }
