@@ -62,6 +62,7 @@ async fn content(visit: &Visit, since_ms: u64) -> Result<Html> {
         @if found.unknown_until > 0 && !may_know_more {
             (notice("warn", &format!("Deletions up to revision {} may be missing", found.unknown_until), match inspector.backup() {
                 None if visit.session.permissions().is_tenant => "Those revisions have been compacted. An operator can restore your keys from the cluster's backup.",
+                Some(_) if backup_error.is_some() => "Those revisions have been compacted, and the backup could not be read.",
                 Some(_) => "Those revisions have been compacted, and the backup does not cover all of them.",
                 None => "Those revisions have been compacted. Start the console with `--backup URL` to read them from the continuous backup.",
             }))
