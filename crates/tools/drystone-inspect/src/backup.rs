@@ -79,13 +79,14 @@ impl Backup {
         command
     }
 
-    /// [`snapshot_records`] for the state that these flags of `utl backup export` choose.
+    /// [`snapshot_records`] for the state that these flags of `utl backup export` choose. Sets `cluster` to the one
+    /// that was read.
     ///
     /// # Errors
     /// When the backup does not have that state.
     #[doc(hidden)]
     pub async fn records(
-        &self,
+        &mut self,
         flags: &[String],
         progress: &Progress,
     ) -> Result<(SnapshotFile, String)> {
@@ -97,6 +98,7 @@ impl Backup {
             ExportReport { time_ms: 0, .. } => "the backup".to_owned(),
             it => format!("the backup of cluster {} as of {}", it.cluster, format_time(it.time_ms)),
         };
+        self.cluster.get_or_insert_with(|| exported.report.cluster.clone());
         exported.open(name, progress, records).await
     }
 

@@ -317,3 +317,20 @@ fn deleted_keys_of_a_live_lease_are_counted_and_return_on_request() {
     site.ok("ctl lease revoke $(cat id)");
     assert_eq!(site.contents(), "");
 }
+
+#[test]
+fn the_printed_steps_read_a_purged_tenant_from_the_backup_as_it_was_at_that_time() {
+    let site = Site::started(1, BACKUP);
+    site.wait_for_backup();
+    site.ok("ctl put k 1; ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k 1; sleep 2");
+    let time = site.ok("date -u +%FT%TZ; sleep 2");
+    site.ok("ctl tenant remove shop -y; ctl tenant purge shop -y");
+    site.wait_for_backup();
+
+    let plan = site.ok(&format!("ctl cluster restore backup --dry-run --to {} 2>&1", time.trim()));
+    assert!(plan.contains("--backup-cluster"), "{plan}");
+    for step in plan.lines().filter(|line| line.starts_with("  drystone ctl tenant")) {
+        site.ok(&format!("echo y | {step}"));
+    }
+    assert!(site.contents().contains("/k 1 k 1"), "{plan}");
+}

@@ -65,8 +65,8 @@ pub async fn export(
         refuse_stale(view, name, revision)?;
     } else if tenant.state.import().is_some() {
         return Err(Error::Invalid(format!(
-            "an import or restore of tenant {name} was still in progress at {view}, so the \
-             tenant's keys are incomplete at that point"
+            "an import, a restore or a purge of tenant {name} was in progress at {view}, so the \
+             tenant's keys are incomplete at that point. Choose an earlier revision or time"
         )));
     }
 

@@ -54,12 +54,16 @@ impl Location {
 
     /// The flags that make `tenant export` read `source` from here.
     fn export_flags(&self, source: &Source) -> String {
-        let backup = match self {
+        let (backup, point) = match self {
             Self::Snapshot(path) => {
                 return format!("--snapshot {}", shell_word(path.as_os_str().as_encoded_bytes()));
             }
-            Self::Backup(backup, _) => backup,
+            Self::Backup(backup, point) => (backup, point),
         };
+
+        // A revision stands for the last state that had it, in which a purge may already have begun.
+        let time = point.as_deref().and_then(|it| it.strip_prefix("--to-time="));
+        let point = time.map_or_else(|| source.description.revision.to_string(), str::to_owned);
 
         let flags = [("backup", &backup.url)]
             .into_iter()
@@ -68,19 +72,19 @@ impl Location {
             .chain(backup.timeline.iter().map(|it| ("backup-timeline", it)));
         let flags =
             Vec::from_iter(flags.map(|(name, value)| format!("--{name} {}", shell_word(value))));
-        format!("--snapshot backup:{} {}", source.description.revision, flags.join(" "))
+        format!("--snapshot {} {}", shell_word(&format!("backup:{point}")), flags.join(" "))
     }
 }
 
 pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let location = locate(context)?;
+    let mut location = locate(context)?;
     let mut task = Task::new(context)?;
     let keeps_users = task.keeps_users()?;
     let admin = task.connect_for_change().await?;
 
     // Reading a backup can take minutes, so the cluster is described again afterwards.
     let cluster = task.wait(admin.describe()).await?;
-    let source = task.wait(open(&location, &cluster, admin.progress.clone())).await?;
+    let source = task.wait(open(&mut location, &cluster, admin.progress.clone())).await?;
     let prefixes = Vec::from_iter(source.auth.tenants().map(|it| it.prefix.clone()));
     let state = &cluster.restores.unwrap_or_default();
     let resumed = Restore { source: &source, state }.resumed().map_or(0, |it| it.first_revision);
@@ -256,7 +260,7 @@ fn locate(context: &Context<'_>) -> Result<Location, Failure> {
 }
 
 async fn open(
-    location: &Location,
+    location: &mut Location,
     cluster: &RestoresDescription,
     progress: Progress,
 ) -> Result<Source, Failure> {
