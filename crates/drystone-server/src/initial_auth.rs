@@ -112,9 +112,10 @@ async fn wait_for_authentication(cluster: &Cluster, path: &str) {
             tracing::warn!(
                 path,
                 "not serving clients until authentication is enabled. A member with --join does \
-                 not apply --initial-auth-file itself. Run `drystone ctl auth enable` through \
-                 another member or, if the cluster has no users yet, start a member that has the \
-                 file and no --join. To run without authentication, remove the setting"
+                 not apply --initial-auth-file itself. Create the root user and run `drystone ctl \
+                 auth enable` through another member or, if the cluster has no users yet, start a \
+                 member that has the file and no --join. To run without authentication, remove \
+                 the setting"
             );
         }
         tokio::time::sleep(RETRY_PAUSE).await;
