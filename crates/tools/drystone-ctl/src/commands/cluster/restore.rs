@@ -72,7 +72,7 @@ impl Location {
             .chain(backup.timeline.iter().map(|it| ("backup-timeline", it)));
         let flags =
             Vec::from_iter(flags.map(|(name, value)| format!("--{name} {}", shell_word(value))));
-        format!("--snapshot {} {}", shell_word(&format!("backup:{point}")), flags.join(" "))
+        format!("--snapshot {} {}", shell_word(format!("backup:{point}")), flags.join(" "))
     }
 }
 
