@@ -292,8 +292,17 @@ suite("editing", () => {
       await second.open(new URL(await page.getAttribute("form.plan", "action"), page.url()).href);
       await tab.follow("Revert 201 keys", "Reverted 201 of 201");
       await store.put({ [prefix + changed]: "bad" });
-      await second.follow("Revert 201 keys", "Nothing was changed", `skip (changed since) 1 key ${prefix}${changed}`);
+      await second.follow("Revert 201 keys", "Nothing was changed this time", `skip (changed since) 1 key ${prefix}${changed}`);
+      await second.follow("See its result, or undo it", "Reverted 201 of 201");
     }
+  });
+
+  test("a form that does not say what the user saw writes nothing", async (tab, store, page) => {
+    await store.put({ "/x/a": "v", "/x/keep": "v" });
+    await tab.open("revert?prefix=/x/&delete=1");
+    await page.evaluate(() => document.querySelector("input[name=unlisted]").remove());
+    await tab.follow("Delete 2 keys", "does not include a plan");
+    assert.deepEqual(await store.get(), { "/x/a": "v", "/x/keep": "v" });
   });
 
   test("a plan asks again if a lease has ended since", async (tab, store) => {
@@ -323,22 +332,6 @@ suite("editing", () => {
       await tab.follow(restoreLink(page, "300 keys"), "skip (re-created) 2 keys /prod/config/1000 /prod/users/1050");
       await tab.follow("Revert 298 keys", "Reverted 298 of 300");
       assert.deepEqual(await store.get(), { ...pairs, ...recreated });
-    }, options);
-
-    test(`a deletion whose transactions do not look full is one row, ${where}`, async (tab, store, page) => {
-      // The revert also updates this key, so its first transaction deletes only 127.
-      const revision = await store.put({ "/prod/updated": "old" });
-      await store.put({ "/prod/updated": "new", ...filled(["a", "b", "c"].flatMap((name) => numbered(`/prod/${name}/`, 100))) });
-      await tab.open(`revert?prefix=/prod/&to=${revision}`);
-      await tab.submit({ "This deletes 300 keys. Type that number to confirm": "300" }, "Revert 301 keys", "Reverted 301 of 301");
-
-      for (const [prefix, row] of [["/prod/", "300 keys"], ["/prod/b/", "100 keys"]]) {
-        await tab.open(`deleted?prefix=${prefix}`);
-        assert.deepEqual(await tab.list("td.wide strong"), [row]);
-      }
-      await tab.follow(restoreLink(page, "100 keys"));
-      await tab.lacks("More keys");
-      await tab.follow("Revert 100 keys", "Reverted 100 of 100");
     }, options);
   }
 

@@ -22,6 +22,7 @@ const LOGIN_AGE_MAX: Duration = Duration::from_secs(8 * 3_600);
 /// After this time a page shows what one member has.
 const QUORUM_WAIT: Duration = Duration::from_millis(700);
 
+#[derive(Clone)]
 pub(crate) struct RevertResult {
     pub(crate) id: String,
     pub(crate) page: Html,

@@ -35,25 +35,29 @@ fn turn_of(plan: Params) -> Arc<AsyncMutex<()>> {
 }
 
 pub(crate) async fn apply(visit: &Visit) -> Result<Reply> {
-    let since = visit.number::<i64>("since")?.ok_or_else(|| {
-        Error::Invalid(
-            "this request does not include a plan. Open the plan again and confirm it".into(),
-        )
-    })?;
     let choices = Choices::of(visit)?;
+    let since =
+        visit.number::<i64>("since")?.filter(|_| choices.are_complete()).ok_or_else(|| {
+            Error::Invalid(
+                "this request does not include a plan. Open the plan again and confirm it".into(),
+            )
+        })?;
     if visit.has("show") {
         return Ok(plan::show_again(visit, &choices).await?.into());
     }
 
     let _turn = turn_of(plan::parameters(visit)).lock_owned().await;
     let plan = plan::make(visit, &choices.unchecked).await?;
-    if plan.writes() == 0
+    let earlier = earlier_result(visit, &plan, since).await?;
+    // That result no longer holds if more keys differ now than it has left.
+    if let Some(earlier) = &earlier
+        && plan.writes() == 0
+        && differing_keys(&plan) <= earlier.keys_left
         && !choices.are_skipped_by(&plan)?
-        && let Some(id) = earlier_result(visit, &plan, since).await?
     {
-        return Ok(to_result(visit, &id));
+        return Ok(Reply::Redirect(result_link(visit, &earlier.id)));
     }
-    if let Some(problem) = why_to_ask_again(visit, &plan, &choices)? {
+    if let Some(problem) = why_to_ask_again(visit, &plan, &choices, earlier.as_ref())? {
         let again = plan::show_again(visit, &choices).await?;
         return Ok(Reply::Page(StatusCode::CONFLICT, html! { (problem) (again) }));
     }
@@ -64,17 +68,30 @@ pub(crate) async fn apply(visit: &Visit) -> Result<Reply> {
     results.retain(|it| it.id != plan.header.undoes && it.id != result.id);
     results.push_front(result);
     results.truncate(RESULTS_MAX);
-    Ok(to_result(visit, &plan.header.id))
+    Ok(Reply::Redirect(result_link(visit, &plan.header.id)))
 }
 
-fn why_to_ask_again(visit: &Visit, plan: &Plan, choices: &Choices) -> Result<Option<Html>> {
+fn why_to_ask_again(
+    visit: &Visit,
+    plan: &Plan,
+    choices: &Choices,
+    earlier: Option<&RevertResult>,
+) -> Result<Option<Html>> {
     let differences = choices.differences(plan)?;
     if !differences.is_empty() {
         let advice = "The plan is no longer the one that you saw. Check it and confirm it again.";
         let rows =
             html! { @for name in &differences { tr { td.wide { (key("history", name, 0)) } } } };
         return Ok(Some(html! {
-            (notice("warn", "Nothing was changed", advice))
+            @if let Some(earlier) = earlier {
+                .notice.warn {
+                    strong { "This plan has already been applied" }
+                    p { a href=(result_link(visit, &earlier.id)) { "See its result, or undo it" } }
+                }
+                (notice("warn", "Nothing was changed this time", advice))
+            } @else {
+                (notice("warn", "Nothing was changed", advice))
+            }
             (table("Different since you opened the plan", &["Key"], "", rows))
         }));
     }
@@ -92,9 +109,8 @@ fn why_to_ask_again(visit: &Visit, plan: &Plan, choices: &Choices) -> Result<Opt
     }))
 }
 
-/// The ID of the result that this form already has, if it is sent twice or from a second tab.
-/// That result no longer holds if more keys differ now than it has left.
-async fn earlier_result(visit: &Visit, plan: &Plan, since: i64) -> Result<Option<String>> {
+/// The result that this form already has, if it is sent twice or from a second tab.
+async fn earlier_result(visit: &Visit, plan: &Plan, since: i64) -> Result<Option<RevertResult>> {
     let header = &plan.header;
     let mut ids = vec![header.id.clone()];
     // An undo gets a new ID each time that it is planned.
@@ -104,10 +120,7 @@ async fn earlier_result(visit: &Visit, plan: &Plan, since: i64) -> Result<Option
         ids = undos.map(|it| it.id).collect();
     }
 
-    let results = visit.session.results.lock();
-    let found =
-        results.iter().find(|it| ids.contains(&it.id) && differing_keys(plan) <= it.keys_left);
-    Ok(found.map(|it| it.id.clone()))
+    Ok(visit.session.results.lock().iter().find(|it| ids.contains(&it.id)).cloned())
 }
 
 fn differing_keys(plan: &Plan) -> u64 {
@@ -115,12 +128,9 @@ fn differing_keys(plan: &Plan) -> u64 {
 }
 
 /// The result is a page of its own, to which the browser can go back.
-fn to_result(visit: &Visit, id: &str) -> Reply {
+fn result_link(visit: &Visit, id: &str) -> String {
     let import = if visit.has("import") { "1" } else { "" };
-    Reply::Redirect(link(
-        "reverted",
-        &[("id", id), ("delete", visit.text("delete")), ("import", import)],
-    ))
+    link("reverted", &[("id", id), ("delete", visit.text("delete")), ("import", import)])
 }
 
 async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Result<RevertResult> {

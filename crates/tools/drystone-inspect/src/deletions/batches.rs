@@ -2,9 +2,6 @@
 //!
 //! Nothing in the history links them. But a client fills each transaction up to etcd's limits before
 //! it starts the next, as a revert does, and sends them all on one connection.
-//!
-//! A full transaction need not look full: it may also have had puts, or keys that are not selected.
-//! So if the connection is unknown, any transaction of several keys may continue in its folder.
 
 use crate::authors::client_of;
 use crate::text::folder;
@@ -14,11 +11,11 @@ use drystone_api::activitypb::Authorship;
 /// Within etcd's default limits for one transaction.
 pub(crate) const BATCH_KEYS_MAX: usize = 128;
 pub(crate) const BATCH_BYTES_MAX: usize = 1 << 20;
-/// How long a batch waits for the next one, which may be retried through an election.
+/// How long a full batch waits for the next one, which may be retried through an election.
 const WAIT_MS_MAX: u64 = 60_000;
-/// The same if the times are unknown, after a full batch and after any other.
-const FULL_WAIT_REVISIONS_MAX: i64 = 100;
-const WAIT_REVISIONS_MAX: i64 = 10;
+/// The same if the authors are unknown, and if the times are too.
+const ANONYMOUS_WAIT_MS_MAX: u64 = 5_000;
+const WAIT_REVISIONS_MAX: i64 = 100;
 /// After a batch that is not full, the next one must follow sooner than a person's next click.
 const PAUSE_MS_MAX: u64 = 200;
 
@@ -39,7 +36,7 @@ pub(super) struct Batch {
     keys: usize,
     bytes: usize,
     first_bytes: usize,
-    /// Of the last batch before it in the same deletion that was full, or may have been.
+    /// Of the last full batch before it in the same deletion.
     last_full: Option<Authorship>,
 }
 
@@ -55,15 +52,7 @@ impl Batch {
 
     /// Whether more batches are likely to follow.
     pub(super) fn may_be_full(&self) -> bool {
-        self.has_no_room_for(self.bytes / self.keys) || self.may_be_anonymous_part()
-    }
-
-    pub(super) fn is_anonymous(&self) -> bool {
-        client_of(&self.author).is_empty()
-    }
-
-    fn may_be_anonymous_part(&self) -> bool {
-        self.keys > 1 && self.may_be_transaction() && self.is_anonymous()
+        self.has_no_room_for(self.bytes / self.keys)
     }
 
     fn has_no_room_for(&self, bytes: usize) -> bool {
@@ -77,38 +66,29 @@ impl Batch {
         fits && matches!(&*self.author.operation, "" | "txn")
     }
 
-    /// Whether `next`, whose keys are below `next_prefix`, continues the deletion below `prefix`.
-    pub(super) fn is_followed_by(&self, next: &Self, prefix: &Bytes, next_prefix: &Bytes) -> bool {
+    /// Whether `next` continues the deletion below `prefix`, which it would widen to `widened`.
+    pub(super) fn is_followed_by(&self, next: &Self, prefix: &[u8], widened: &[u8]) -> bool {
         if !next.may_be_transaction() || client_of(&self.author) != client_of(&next.author) {
             return false;
         }
 
         let is_same_connection =
             !self.author.address.is_empty() && self.author.address == next.author.address;
-        let widened = common_folder(prefix, next_prefix);
         let is_inside = widened.len() == prefix.len();
         // Otherwise a single key is more likely another client's.
         let is_batch = next.keys > 1 || is_same_connection;
         if self.has_no_room_for(next.first_bytes) {
             let is_related = is_inside || widened.len() > 1;
-            return follows_soon(&self.author, &next.author, FULL_WAIT_REVISIONS_MAX)
-                && (is_batch || is_related);
-        }
 
-        // The root contains every folder, so it relates none.
-        let is_nested = widened.len() > 1 && (is_inside || (is_batch && widened == *next_prefix));
-        if self.may_be_anonymous_part()
-            && (prefix == next_prefix || is_nested)
-            && follows_soon(&self.author, &next.author, WAIT_REVISIONS_MAX)
-        {
-            return true;
+            // A hung leader can hold up the next batch for longer than a command's timeout.
+            let pause_ms = self.author.time_ms.abs_diff(next.author.time_ms);
+            let is_retry = is_batch && is_related && (1..=WAIT_MS_MAX).contains(&pause_ms);
+            return is_retry
+                || follows_soon(&self.author, &next.author) && (is_batch || is_related);
         }
 
         // A revert splits a batch in which a key has changed.
-        let follows_full = self
-            .last_full
-            .as_ref()
-            .is_some_and(|it| follows_soon(it, &next.author, FULL_WAIT_REVISIONS_MAX));
+        let follows_full = self.last_full.as_ref().is_some_and(|it| follows_soon(it, &next.author));
         let follows_at_once = self.keys > 1
             && self.may_be_transaction()
             && is_same_connection
@@ -123,18 +103,15 @@ impl Batch {
             return;
         }
 
-        let last_full = if is_full || self.may_be_anonymous_part() {
-            Some(self.author.clone())
-        } else {
-            self.last_full.take()
-        };
+        let last_full = if is_full { Some(self.author.clone()) } else { self.last_full.take() };
         *self = Self { last_full, ..next };
     }
 }
 
-fn follows_soon(batch: &Authorship, next: &Authorship, revisions_max: i64) -> bool {
-    if batch.time_ms == 0 || next.time_ms == 0 {
-        return next.revision - batch.revision <= revisions_max;
+fn follows_soon(full: &Authorship, next: &Authorship) -> bool {
+    if full.time_ms == 0 || next.time_ms == 0 {
+        return next.revision - full.revision <= WAIT_REVISIONS_MAX;
     }
-    batch.time_ms.abs_diff(next.time_ms) <= WAIT_MS_MAX
+    let wait_ms_max = if full.operation.is_empty() { ANONYMOUS_WAIT_MS_MAX } else { WAIT_MS_MAX };
+    full.time_ms.abs_diff(next.time_ms) <= wait_ms_max
 }

@@ -107,13 +107,9 @@ impl Open {
     /// Whether `next` belongs to a deletion that was too large for one transaction.
     fn is_next_batch(&self, next: &Deleted, batch: &Batch) -> bool {
         let folder = common_folder(&self.group.prefix, &next.prefix);
-        // Such as a folder that is deleted again after it was restored.
-        let is_of_newer_keys =
-            batch.is_anonymous() && next.last_created > self.group.first_revision;
         folder.len() >= self.prefix_bytes_min
-            && !is_of_newer_keys
             && self.group.had_lease == next.had_lease
-            && self.batch.is_followed_by(batch, &self.group.prefix, &next.prefix)
+            && self.batch.is_followed_by(batch, &self.group.prefix, &folder)
     }
 
     /// Notes a deletion of another group. False if this one must end, because it would cover that.

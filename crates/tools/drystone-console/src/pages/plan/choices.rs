@@ -39,6 +39,11 @@ impl Choices {
         Ok(Self { checked, unchecked, unlisted: posted.number("unlisted")? })
     }
 
+    /// False for a form with checkboxes that does not say what else the visitor saw, so that nothing could be compared.
+    pub(in crate::pages) fn are_complete(&self) -> bool {
+        self.unlisted.is_some() || self.checked.is_empty()
+    }
+
     /// Whether `plan` skips a key that the visitor wanted to write.
     pub(in crate::pages) fn are_skipped_by(&self, plan: &Plan) -> Result<bool> {
         for step in plan.steps_with(|action| !action.writes())? {

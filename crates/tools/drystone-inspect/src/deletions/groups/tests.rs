@@ -149,44 +149,26 @@ fn the_next_deletion_after_a_last_batch_or_a_range_is_its_own_group() {
 }
 
 #[test]
-fn without_authors_batches_need_not_look_full() {
-    for keys in [[28, 72], [126, 1]] {
-        let all = format!("/p/ {}", keys[0] + keys[1]);
-        assert_eq!(batched(&keys.map(|keys| ("", "/p/", keys))), [all]);
-    }
-    assert_eq!(batched(&[("", "/p/a/", 28), ("", "/p/", 72)]), ["/p/ 100"]);
-    assert_eq!(batched(&[("", "/p/", 126), ("", "/p/a/", 1), ("", "/p/", 5)]), ["/p/ 132"]);
-
-    assert_eq!(batched(&[("", "/p/", 5), ("", "/p/", 1), ("", "/p/", 1)]), ["/p/ 1", "/p/ 6"]);
-    assert_eq!(batched(&[("", "/p/a/", 5), ("", "/p/b/", 5)]), ["/p/b/ 5", "/p/a/ 5"]);
-    assert_eq!(batched(&[("", "/p/a/", 5), ("", "/p/", 1)]), ["/p/ 1", "/p/a/ 5"]);
-    assert_eq!(batched(&[("", "/", 5), ("", "/p/", 5)]), ["/p/ 5", "/ 5"]);
-}
-
-#[test]
-fn without_authors_a_deletion_continues_through_an_election_but_not_with_newer_keys() {
-    // A revision, its second (0 on etcd), its number of keys, and the revision that created them.
-    let sizes = |transactions: [(i64, u64, usize, i64); 2]| {
+fn without_authors_only_a_full_batch_waits_through_an_election() {
+    // Each transaction has a folder, a second and a number of keys.
+    let sizes = |transactions: &[(&str, u64, usize)]| {
         let mut groups = Groups::default();
-        for (revision, second, keys, create_revision) in transactions {
+        for (revision, &(folder, second, keys)) in (5..).zip(transactions) {
             let author = Authorship { revision, time_ms: 1_000 * second, ..Authorship::default() };
-            let pair = KeyValue { create_revision, ..KeyValue::default() };
             for at in 0..keys {
-                groups.add(&author, format!("/p/{revision}-{at}").as_bytes(), Some(&pair));
+                let key = format!("{folder}{revision}-{at}");
+                groups.add(&author, key.as_bytes(), Some(&KeyValue::default()));
             }
         }
         groups.close_all();
         Vec::from_iter(groups.finish().0.iter().map(|it| it.keys))
     };
 
-    assert_eq!(sizes([(5, 1, 128, 2), (900, 50, 44, 2)]), [172]);
-    assert_eq!(sizes([(5, 1, 28, 2), (900, 50, 72, 2)]), [100]);
-    assert_eq!(sizes([(5, 1, 28, 2), (6, 70, 72, 2)]), [72, 28]);
-    assert_eq!(sizes([(5, 0, 28, 2), (8, 0, 72, 2)]), [100]);
-    assert_eq!(sizes([(5, 0, 28, 2), (50, 0, 72, 2)]), [72, 28]);
-    assert_eq!(sizes([(5, 1, 28, 2), (7, 2, 28, 6)]), [28, 28]);
-    assert_eq!(sizes([(5, 1, 1, 2), (6, 20, 1, 2)]), [1, 1]);
-    assert_eq!(sizes([(5, 0, 1, 2), (6, 0, 1, 2)]), [1, 1]);
+    assert_eq!(sizes(&[("/p/", 1, 128), ("/p/", 50, 44)]), [172]);
+    assert_eq!(sizes(&[("/p/", 1, 128), ("/p/", 70, 44)]), [44, 128]);
+    assert_eq!(sizes(&[("/p/", 1, 128), ("/q/", 50, 44)]), [44, 128]);
+    assert_eq!(sizes(&[("/p/user/", 1, 2), ("/p/", 20, 128), ("/p/", 20, 122)]), [250, 2]);
+    assert_eq!(sizes(&[("/p/", 1, 128), ("/p/", 1, 122), ("/p/", 30, 2)]), [2, 250]);
 }
 
 #[test]
