@@ -2,6 +2,9 @@
 //!
 //! Nothing in the history links them. But a client fills each transaction up to etcd's limits before
 //! it starts the next, as a revert does, and sends them all on one connection.
+//!
+//! In doubt, transactions stay apart. A restore then says that more keys are missing, whereas a row with two
+//! deletions would bring back keys that were meant to be gone.
 
 use crate::authors::client_of;
 use crate::text::folder;
@@ -36,13 +39,11 @@ pub(super) struct Batch {
     keys: usize,
     bytes: usize,
     first_bytes: usize,
-    /// Of the last full batch before it in the same deletion.
-    last_full: Option<Authorship>,
 }
 
 impl Batch {
     pub(super) fn new(author: &Authorship, bytes: usize) -> Self {
-        Self { author: author.clone(), keys: 1, bytes, first_bytes: bytes, last_full: None }
+        Self { author: author.clone(), keys: 1, bytes, first_bytes: bytes }
     }
 
     pub(super) fn add(&mut self, bytes: usize) {
@@ -82,18 +83,17 @@ impl Batch {
 
             // A hung leader can hold up the next batch for longer than a command's timeout.
             let pause_ms = self.author.time_ms.abs_diff(next.author.time_ms);
-            let is_retry = is_batch && is_related && (1..=WAIT_MS_MAX).contains(&pause_ms);
+            let is_retry = is_batch && is_inside && (1..=WAIT_MS_MAX).contains(&pause_ms);
             return is_retry
                 || follows_soon(&self.author, &next.author) && (is_batch || is_related);
         }
 
         // A revert splits a batch in which a key has changed.
-        let follows_full = self.last_full.as_ref().is_some_and(|it| follows_soon(it, &next.author));
         let follows_at_once = self.keys > 1
             && self.may_be_transaction()
             && is_same_connection
             && self.author.time_ms.abs_diff(next.author.time_ms) <= PAUSE_MS_MAX;
-        (follows_full && is_inside && is_batch) || (follows_at_once && (is_inside || next.keys > 1))
+        follows_at_once && (is_inside || next.keys > 1)
     }
 
     pub(super) fn continue_with(&mut self, next: Self) {
@@ -103,8 +103,7 @@ impl Batch {
             return;
         }
 
-        let last_full = if is_full { Some(self.author.clone()) } else { self.last_full.take() };
-        *self = Self { last_full, ..next };
+        *self = next;
     }
 }
 

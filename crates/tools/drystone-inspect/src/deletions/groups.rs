@@ -107,7 +107,9 @@ impl Open {
     /// Whether `next` belongs to a deletion that was too large for one transaction.
     fn is_next_batch(&self, next: &Deleted, batch: &Batch) -> bool {
         let folder = common_folder(&self.group.prefix, &next.prefix);
-        folder.len() >= self.prefix_bytes_min
+        // Newer keys belong to another deletion, as when a folder is filled and deleted again.
+        next.last_created <= self.group.first_revision
+            && folder.len() >= self.prefix_bytes_min
             && self.group.had_lease == next.had_lease
             && self.batch.is_followed_by(batch, &self.group.prefix, &folder)
     }

@@ -132,7 +132,6 @@ fn a_deletion_that_took_several_transactions_is_one_group() {
         assert_eq!(batched(&[full("/p/a/"), full("/p/b/"), (user, "/p/c/", 44)]), ["/p/ 300"]);
         assert_eq!(batched(&[full("/p/a/"), (user, "/p/b/", 1)]), ["/p/ 129"]);
         assert_eq!(batched(&[full("/a/"), (user, "/b/", 2)]), ["/ 130"]);
-        assert_eq!(batched(&[full("/p/"), (user, "/p/a/", 64), (user, "/p/b/", 32)]), ["/p/ 224"]);
 
         let among_others = [full("/p/a/"), ("bob", "/p/b/", 1), (user, "/q/", 1), full("/p/b/")];
         assert_eq!(batched(&among_others), ["/p/ 256", "/q/ 1", "/p/b/ 1"]);
@@ -144,6 +143,8 @@ fn the_next_deletion_after_a_last_batch_or_a_range_is_its_own_group() {
     for user in ["ann", ""] {
         let after_batches = [(user, "/p/", 128), (user, "/p/", 44), (user, "/q/", 5)];
         assert_eq!(batched(&after_batches), ["/q/ 5", "/p/ 172"]);
+        let in_the_folder = [(user, "/p/", 128), (user, "/p/", 44), (user, "/p/a/", 2)];
+        assert_eq!(batched(&in_the_folder), ["/p/a/ 2", "/p/ 172"]);
         assert_eq!(batched(&[(user, "/p/a/", 300), (user, "/p/b/", 5)]), ["/p/b/ 5", "/p/a/ 300"]);
     }
 }
@@ -166,9 +167,21 @@ fn without_authors_only_a_full_batch_waits_through_an_election() {
 
     assert_eq!(sizes(&[("/p/", 1, 128), ("/p/", 50, 44)]), [172]);
     assert_eq!(sizes(&[("/p/", 1, 128), ("/p/", 70, 44)]), [44, 128]);
-    assert_eq!(sizes(&[("/p/", 1, 128), ("/q/", 50, 44)]), [44, 128]);
+    assert_eq!(sizes(&[("/p/a/", 1, 128), ("/p/b/", 50, 44)]), [44, 128]);
     assert_eq!(sizes(&[("/p/user/", 1, 2), ("/p/", 20, 128), ("/p/", 20, 122)]), [250, 2]);
     assert_eq!(sizes(&[("/p/", 1, 128), ("/p/", 1, 122), ("/p/", 30, 2)]), [2, 250]);
+}
+
+#[test]
+fn keys_that_are_newer_than_a_deletion_are_no_part_of_it() {
+    let mut groups = Groups::default();
+    for (revision, create_revision) in [(5, 2), (7, 6)] {
+        let author = Authorship { revision, ..Authorship::default() };
+        let pair = KeyValue { create_revision, ..KeyValue::default() };
+        (0..128).for_each(|at| groups.add(&author, format!("/p/{at}").as_bytes(), Some(&pair)));
+    }
+    groups.close_all();
+    assert_eq!(Vec::from_iter(groups.finish().0.iter().map(|it| it.keys)), [128, 128]);
 }
 
 #[test]
