@@ -293,7 +293,7 @@ suite("editing", () => {
       await tab.follow("Revert 201 keys", "Reverted 201 of 201");
       await store.put({ [prefix + changed]: "bad" });
       await second.follow("Revert 201 keys", "Nothing was changed this time", `skip (changed since) 1 key ${prefix}${changed}`);
-      await second.follow("See its result, or undo it", "Reverted 201 of 201");
+      await second.follow("See its result", "Reverted 201 of 201");
     }
   });
 

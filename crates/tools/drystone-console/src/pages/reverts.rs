@@ -36,12 +36,13 @@ fn turn_of(plan: Params) -> Arc<AsyncMutex<()>> {
 
 pub(crate) async fn apply(visit: &Visit) -> Result<Reply> {
     let choices = Choices::of(visit)?;
-    let since =
-        visit.number::<i64>("since")?.filter(|_| choices.are_complete()).ok_or_else(|| {
+    let since = visit.number::<i64>("since")?.filter(|_| Choices::are_complete(visit)).ok_or_else(
+        || {
             Error::Invalid(
                 "this request does not include a plan. Open the plan again and confirm it".into(),
             )
-        })?;
+        },
+    )?;
     if visit.has("show") {
         return Ok(plan::show_again(visit, &choices).await?.into());
     }
@@ -85,8 +86,8 @@ fn why_to_ask_again(
         return Ok(Some(html! {
             @if let Some(earlier) = earlier {
                 .notice.warn {
-                    strong { "This plan has already been applied" }
-                    p { a href=(result_link(visit, &earlier.id)) { "See its result, or undo it" } }
+                    strong { "This plan has already been confirmed" }
+                    p { a href=(result_link(visit, &earlier.id)) { "See its result" } }
                 }
                 (notice("warn", "Nothing was changed this time", advice))
             } @else {

@@ -40,8 +40,10 @@ impl Choices {
     }
 
     /// False for a form with checkboxes that does not say what else the visitor saw, so that nothing could be compared.
-    pub(in crate::pages) fn are_complete(&self) -> bool {
-        self.unlisted.is_some() || self.checked.is_empty()
+    pub(in crate::pages) fn are_complete(posted: &Visit) -> bool {
+        let mut fields = posted.params.iter();
+        posted.has("unlisted")
+            || !fields.any(|(name, action)| name.starts_with("listed.") && !action.is_empty())
     }
 
     /// Whether `plan` skips a key that the visitor wanted to write.
