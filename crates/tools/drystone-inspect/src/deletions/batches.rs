@@ -3,7 +3,7 @@
 //! Nothing in the history links them. But a client fills each transaction up to etcd's limits before
 //! it starts the next, as a revert does, and sends them all on one connection.
 //!
-//! In doubt, transactions stay apart. A restore then says that more keys are missing, whereas a row with two
+//! In doubt, transactions stay apart. A second row needs a second restore, whereas a row with two
 //! deletions would bring back keys that were meant to be gone.
 
 use crate::authors::client_of;
@@ -57,7 +57,10 @@ impl Batch {
     }
 
     fn has_no_room_for(&self, bytes: usize) -> bool {
-        self.may_be_transaction()
+        // One large value is more likely an ordinary deletion.
+        let is_batch = self.keys > 1 || self.author.operation == "txn";
+        is_batch
+            && self.may_be_transaction()
             && (self.keys == BATCH_KEYS_MAX || self.bytes + bytes > BATCH_BYTES_MAX)
     }
 
@@ -88,22 +91,12 @@ impl Batch {
                 || follows_soon(&self.author, &next.author) && (is_batch || is_related);
         }
 
-        // A revert splits a batch in which a key has changed.
+        // A revert splits a batch in which a key has changed. Only the connection links those parts.
         let follows_at_once = self.keys > 1
             && self.may_be_transaction()
             && is_same_connection
             && self.author.time_ms.abs_diff(next.author.time_ms) <= PAUSE_MS_MAX;
         follows_at_once && (is_inside || next.keys > 1)
-    }
-
-    pub(super) fn continue_with(&mut self, next: Self) {
-        let is_full = self.has_no_room_for(next.first_bytes);
-        // Without authors, a single key may be another client's, and the next batch may still come.
-        if is_full && next.keys == 1 && next.author.operation.is_empty() && !next.may_be_full() {
-            return;
-        }
-
-        *self = next;
     }
 }
 

@@ -223,7 +223,7 @@ impl Groups {
                 // A batch's keys are all different, and their number has no limit.
                 let is_repeated = batched.is_none() && !open.seen.insert(hash) && !next.is_bulk;
                 open.group.is_bulk |= batched.is_some();
-                open.batch.continue_with(batch);
+                open.batch = batch;
                 open.group.extend(if is_repeated {
                     Deleted { keys: 0, first_keys: Vec::new(), ..next }
                 } else {
@@ -352,7 +352,9 @@ impl Deleted {
         // Wiping a folder is never part of a routine, or of what an unknown client did.
         let is_alike = (self.is_bulk, self.had_lease) == (next.is_bulk, next.had_lease)
             && !(self.is_bulk && self.author.operation.is_empty());
+        let was_filled_again = self.is_bulk && next.last_created > self.first_revision;
         self.prefix == next.prefix
+            && !was_filled_again
             && is_soon
             && is_alike
             && client_of(&self.author) == client_of(&next.author)

@@ -143,6 +143,8 @@ fn the_next_deletion_after_a_last_batch_or_a_range_is_its_own_group() {
     for user in ["ann", ""] {
         let after_batches = [(user, "/p/", 128), (user, "/p/", 44), (user, "/q/", 5)];
         assert_eq!(batched(&after_batches), ["/q/ 5", "/p/ 172"]);
+        let after_one_key = [(user, "/p/a/", 128), (user, "/p/a/", 1), (user, "/p/b/", 2)];
+        assert_eq!(batched(&after_one_key), ["/p/b/ 2", "/p/a/ 129"]);
         let in_the_folder = [(user, "/p/", 128), (user, "/p/", 44), (user, "/p/a/", 2)];
         assert_eq!(batched(&in_the_folder), ["/p/a/ 2", "/p/ 172"]);
         assert_eq!(batched(&[(user, "/p/a/", 300), (user, "/p/b/", 5)]), ["/p/b/ 5", "/p/a/ 300"]);
@@ -174,25 +176,40 @@ fn without_authors_only_a_full_batch_waits_through_an_election() {
 
 #[test]
 fn keys_that_are_newer_than_a_deletion_are_no_part_of_it() {
-    let mut groups = Groups::default();
-    for (revision, create_revision) in [(5, 2), (7, 6)] {
-        let author = Authorship { revision, ..Authorship::default() };
-        let pair = KeyValue { create_revision, ..KeyValue::default() };
-        (0..128).for_each(|at| groups.add(&author, format!("/p/{at}").as_bytes(), Some(&pair)));
+    for (operation, keys) in [("", 128), ("txn", 128), ("txn", 20)] {
+        let mut groups = Groups::default();
+        for (revision, create_revision) in [(5, 2), (7, 6)] {
+            let operation = operation.to_owned();
+            let author =
+                Authorship { revision, operation, time_ms: 1_000, ..Authorship::default() };
+            let pair = KeyValue { create_revision, ..KeyValue::default() };
+            (0..keys)
+                .for_each(|at| groups.add(&author, format!("/p/{at}").as_bytes(), Some(&pair)));
+        }
+        groups.close_all();
+        assert_eq!(Vec::from_iter(groups.finish().0.iter().map(|it| it.keys)), [keys, keys]);
     }
-    groups.close_all();
-    assert_eq!(Vec::from_iter(groups.finish().0.iter().map(|it| it.keys)), [128, 128]);
 }
 
 #[test]
 fn large_values_fill_a_batch_too() {
-    let mut groups = Groups::default();
-    let pair = KeyValue { value: vec![0; 600_000].into(), ..KeyValue::default() };
-    for (revision, key) in [(2, "/p/a/1"), (3, "/p/b/1"), (4, "/p/c/1")] {
-        groups.add(&Authorship { revision, ..Authorship::default() }, key.as_bytes(), Some(&pair));
-    }
-    groups.close_all();
-    assert_eq!(Vec::from_iter(groups.finish().0.iter().map(|it| it.keys)), [3]);
+    let sizes = |operation: &str, keys: usize| {
+        let mut groups = Groups::default();
+        let pair = KeyValue { value: vec![0; 800_000 / keys].into(), ..KeyValue::default() };
+        for (revision, folder) in [(2, "/p/a/"), (3, "/p/b/"), (4, "/p/c/")] {
+            let author =
+                Authorship { revision, operation: operation.into(), ..Authorship::default() };
+            (0..keys).for_each(|at| {
+                groups.add(&author, format!("{folder}{at}").as_bytes(), Some(&pair))
+            });
+        }
+        groups.close_all();
+        Vec::from_iter(groups.finish().0.iter().map(|it| it.keys))
+    };
+
+    assert_eq!(sizes("txn", 1), [3]);
+    assert_eq!(sizes("", 2), [6]);
+    assert_eq!(sizes("", 1), [1, 1, 1]);
 }
 
 proptest! {
