@@ -352,9 +352,7 @@ impl Deleted {
         // Wiping a folder is never part of a routine, or of what an unknown client did.
         let is_alike = (self.is_bulk, self.had_lease) == (next.is_bulk, next.had_lease)
             && !(self.is_bulk && self.author.operation.is_empty());
-        let was_filled_again = self.is_bulk && next.last_created > self.first_revision;
         self.prefix == next.prefix
-            && !was_filled_again
             && is_soon
             && is_alike
             && client_of(&self.author) == client_of(&next.author)

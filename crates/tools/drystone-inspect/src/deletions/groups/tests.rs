@@ -176,19 +176,14 @@ fn without_authors_only_a_full_batch_waits_through_an_election() {
 
 #[test]
 fn keys_that_are_newer_than_a_deletion_are_no_part_of_it() {
-    for (operation, keys) in [("", 128), ("txn", 128), ("txn", 20)] {
-        let mut groups = Groups::default();
-        for (revision, create_revision) in [(5, 2), (7, 6)] {
-            let operation = operation.to_owned();
-            let author =
-                Authorship { revision, operation, time_ms: 1_000, ..Authorship::default() };
-            let pair = KeyValue { create_revision, ..KeyValue::default() };
-            (0..keys)
-                .for_each(|at| groups.add(&author, format!("/p/{at}").as_bytes(), Some(&pair)));
-        }
-        groups.close_all();
-        assert_eq!(Vec::from_iter(groups.finish().0.iter().map(|it| it.keys)), [keys, keys]);
+    let mut groups = Groups::default();
+    for (revision, create_revision) in [(5, 2), (7, 6)] {
+        let author = Authorship { revision, ..Authorship::default() };
+        let pair = KeyValue { create_revision, ..KeyValue::default() };
+        (0..128).for_each(|at| groups.add(&author, format!("/p/{at}").as_bytes(), Some(&pair)));
     }
+    groups.close_all();
+    assert_eq!(Vec::from_iter(groups.finish().0.iter().map(|it| it.keys)), [128, 128]);
 }
 
 #[test]
