@@ -136,6 +136,12 @@ impl Auth {
         self.was_disabled.unwrap_or_else(|| self.user(ROOT).is_some_and(|root| root.has_role(ROOT)))
     }
 
+    /// [`Auth::was_disabled`], but only if the store has a record of it.
+    #[must_use]
+    pub fn has_record_of_disabling(&self) -> bool {
+        self.was_disabled == Some(true)
+    }
+
     /// Keeps [`Auth::was_disabled`] at the value that it had `before` the users changed. It writes a record only
     /// if that is needed, and never while auth is enabled.
     pub fn keep_was_disabled(&mut self, out: &mut Batch, before: bool) {

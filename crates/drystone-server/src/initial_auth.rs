@@ -52,7 +52,7 @@ fn is_pending(auth: &Auth) -> bool {
         || auth.revision() <= Auth::default().revision() && !auth.is_enabled()
 }
 
-pub(crate) fn may_serve(auth: &Auth) -> bool {
+fn may_serve(auth: &Auth) -> bool {
     auth.is_enabled() || auth.was_disabled()
 }
 
@@ -106,7 +106,8 @@ pub(crate) async fn ensure(
 /// Whoever enables authentication, be it another member with the file or an operator, may need this one for a quorum.
 async fn wait_for_authentication(cluster: &Cluster, path: &str) {
     // Below feature level 11, `may_serve` would take the operator's new root user for a sign of `auth disable`.
-    let must_wait = |auth: &Auth| is_pending(auth) || !auth.is_enabled();
+    let is_decided = |auth: &Auth| auth.is_enabled() || auth.has_record_of_disabling();
+    let must_wait = |auth: &Auth| is_pending(auth) || !is_decided(auth);
     for round in (0_u64..).take_while(|_| must_wait(&cluster.auth())) {
         if round % PAUSES_PER_WARNING == 0 {
             tracing::warn!(

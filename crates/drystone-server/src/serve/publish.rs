@@ -14,6 +14,7 @@ use drystone_limits::admission::Admission;
 use drystone_limits::connection::{Accept, Connection};
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -32,6 +33,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     initial_auth_file: Option<initial_auth::AuthFile>,
     mut stop: watch::Receiver<bool>,
 ) {
+    let awaits_authentication = AtomicBool::new(false);
     let prepared = async {
         while !publish(&services.proposer).await {
             tokio::time::sleep(PUBLISH_PAUSE).await;
@@ -42,12 +44,14 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
             recheck.run(&services.reader).await;
         }
         crate::membership::version::decided(&services.proposer).await;
-        if let Some(file) = &initial_auth_file
-            && let Err(reason) =
-                initial_auth::ensure(&services.proposer, &services.authorizer.passwords, file).await
-        {
-            services.cluster.lifecycle.refuse_clients(reason);
-            return true;
+        if let Some(file) = &initial_auth_file {
+            awaits_authentication.store(true, Ordering::Relaxed);
+            let passwords = &services.authorizer.passwords;
+            if let Err(reason) = initial_auth::ensure(&services.proposer, passwords, file).await {
+                services.cluster.lifecycle.refuse_clients(reason);
+                return true;
+            }
+            awaits_authentication.store(false, Ordering::Relaxed);
         }
         crate::membership::superseded::stop_if_superseded(&services.cluster).await
     };
@@ -67,7 +71,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     tokio::select! {
         is_barred = prepared => if is_barred { return },
         never = report_fork(&services.cluster, &mut serve) => match never {},
-        never = log_waiting(&services.cluster, initial_auth_file.is_some()) => match never {},
+        never = log_waiting(&services.cluster, &awaits_authentication) => match never {},
         _ = stop.changed() => return,
     }
     // Entries that were applied again at start may have registered tokens that expired long ago. A
@@ -102,7 +106,7 @@ async fn report_fork(cluster: &Cluster, serve: impl FnOnce()) -> Infallible {
 }
 
 /// Logs from time to time why clients are not served yet.
-async fn log_waiting(cluster: &Cluster, has_auth_file: bool) -> Infallible {
+async fn log_waiting(cluster: &Cluster, awaits_authentication: &AtomicBool) -> Infallible {
     loop {
         tokio::time::sleep(WAITING_LOG_PAUSE).await;
         let membership = cluster.membership();
@@ -116,7 +120,7 @@ async fn log_waiting(cluster: &Cluster, has_auth_file: bool) -> Infallible {
         } else if membership.version().is_none() {
             "this member's data has no cluster version. If the other members are serving clients, \
              this member is missing data: replace it"
-        } else if has_auth_file && !initial_auth::may_serve(&cluster.auth()) {
+        } else if awaits_authentication.load(Ordering::Relaxed) {
             "this member has --initial-auth-file, and authentication is not enabled yet"
         } else {
             "this member is catching up, or comparing its data with the other members"

@@ -135,8 +135,8 @@ fn a_member_with_the_file_gets_no_vote_in_a_cluster_without_authentication() {
     assert!(site.ok("ctl auth status").contains("Status: false"));
 }
 
-#[test]
-fn a_member_that_has_joined_never_turns_authentication_on() {
+/// Two voters without authentication. The second has joined, has the file now, and waits.
+fn with_a_waiting_voter() -> Site {
     let mut site = Site::started(1, WITHOUT_FILE);
     site.ok(&format!("drystone init --join m2={}", site.address(2)));
     site.start(2, WITHOUT_FILE);
@@ -154,10 +154,27 @@ fn a_member_that_has_joined_never_turns_authentication_on() {
     site.eventually("first; ctl put k v");
     assert!(site.ok("first; ctl auth status").contains("Status: false"));
     assert!(!last_start().contains("ready to serve"));
+    site
+}
+
+#[test]
+fn a_member_that_has_joined_never_turns_authentication_on() {
+    let site = with_a_waiting_voter();
 
     // The first user must not make it exit before the operator has finished.
     site.ok(&format!("first; {ADD_ROOT}; sleep 4; ctl auth enable"));
     site.wait_for_voters(2);
+}
+
+#[test]
+fn a_waiting_member_serves_after_authentication_was_on_for_a_moment() {
+    let site = with_a_waiting_voter();
+
+    site.ok(&format!("first; {ADD_ROOT}; ctl auth enable; ctl auth disable"));
+    super::awaited(|| {
+        let log = site.running[&2].log().rsplit("Running: ").next().unwrap().to_owned();
+        log.contains("ready to serve").then_some(()).ok_or(log)
+    });
 }
 
 #[test]
