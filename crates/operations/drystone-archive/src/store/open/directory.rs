@@ -4,6 +4,7 @@
 //! and it leaves files behind when its process is killed.
 
 mod files;
+mod mount;
 
 use async_trait::async_trait;
 use files::Staged;
@@ -48,7 +49,7 @@ pub(super) fn create(root: &std::path::Path) -> io::Result<()> {
 
 impl Directory {
     /// Does no I/O, unlike [`LocalFileSystem::new_with_prefix`], because `root` may be on a share that is down.
-    /// A missing `root` looks empty, and the first write creates it.
+    /// A missing `root` looks empty unless its share is not mounted, and the first write creates it.
     pub(super) fn new(root: &std::path::Path) -> io::Result<Self> {
         let prefix = Path::from_absolute_path(root).map_err(io::Error::other)?;
         let reader = PrefixStore::new(LocalFileSystem::new(), prefix);
@@ -70,6 +71,7 @@ impl Directory {
         });
         let folder = folder.map(|folder| root.join(folder));
         blocking(path.clone(), move || {
+            mount::check(&root)?;
             if let Some(folder) = folder {
                 files::sweep(&folder);
             }
@@ -155,6 +157,11 @@ impl ObjectStore for Directory {
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        // Every reader starts here, to find the clusters or the timelines. The check comes first, because a mount
+        // between the two steps must not confirm a listing of the bare mount point.
+        let root = self.root.clone();
+        blocking(root.to_path_buf(), move || mount::check(&root)).await?;
+
         let mut found = self.reader.list_with_delimiter(prefix).await?;
         let root = self.root.clone();
         blocking(root.to_path_buf(), move || {

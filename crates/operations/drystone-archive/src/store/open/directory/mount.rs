@@ -1,0 +1,166 @@
+//! Tells an empty archive from a share that is not mounted. Both are directories without folders.
+//!
+//! Taking the second for the first would let members without data bootstrap an empty cluster, and would put new
+//! backups where the mount later hides them.
+
+use rustix::fs::{Access, AtFlags, CWD, accessat};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// Fails if `root` holds no backup, and there is a sign that its share is not mounted. Blocks.
+pub(super) fn check(root: &Path) -> io::Result<()> {
+    check_with_settings(root, Path::new("/etc"))
+}
+
+fn check_with_settings(root: &Path, etc: &Path) -> io::Result<()> {
+    // During an outage, an operator may copy a backup into the mount point. It must be readable there.
+    if entries(root).any(|it| it.is_dir()) {
+        return Ok(());
+    }
+
+    let resolved = resolve(root);
+    for DeclaredMount { point, file } in in_fstab(etc).into_iter().chain(in_systemd_units(etc)) {
+        if is_below_unmounted(&resolved, &point) {
+            return Err(io::Error::other(format!(
+                "{} is not mounted, although {} lists it. Mount it, or remove that entry",
+                point.display(),
+                file.display()
+            )));
+        }
+    }
+
+    // A share that is mounted by hand leaves no entry. But its bare mount point usually belongs to root.
+    if root.is_dir() && accessat(CWD, root, Access::WRITE_OK, AtFlags::EACCESS).is_err() {
+        return Err(io::Error::other(
+            "the directory has no backups and is not writable. If it is a mount point, mount the \
+             share. Otherwise, give the member's user write access",
+        ));
+    }
+    Ok(())
+}
+
+/// `path` without symbolic links. Its end need not exist: systemd creates a mount point only when it mounts.
+fn resolve(path: &Path) -> PathBuf {
+    let resolved =
+        |base: &Path| Some(base.canonicalize().ok()?.join(path.strip_prefix(base).ok()?));
+    path.ancestors().find_map(resolved).unwrap_or_default()
+}
+
+/// Compares devices, because systemd's `ReadWritePaths=` makes even a bare directory a mount point.
+fn is_below_unmounted(path: &Path, point: &Path) -> bool {
+    let device = |path: &Path| path.ancestors().find_map(|it| Some(fs::metadata(it).ok()?.dev()));
+    let (Some(parent), Some(name)) = (point.parent(), point.file_name()) else { return false };
+    // Another share may hang, so only the entries that `path` names are accessed.
+    if !path.iter().any(|it| it == name) {
+        return false;
+    }
+
+    let parent = resolve(parent);
+    path.starts_with(parent.join(name)) && device(path) == device(&parent)
+}
+
+/// A file system that this machine is set up to mount.
+struct DeclaredMount {
+    point: PathBuf,
+    /// The file that says so.
+    file: PathBuf,
+}
+
+/// A bind mount may be on the same device as its parent, so it cannot be told from a bare directory.
+fn is_bind(options: &str) -> bool {
+    options.split(',').any(|it| matches!(it, "bind" | "rbind"))
+}
+
+fn in_fstab(etc: &Path) -> Vec<DeclaredMount> {
+    let file = etc.join("fstab");
+    let declared = |line: &str| {
+        let mut fields = line.split_whitespace();
+        let point = fields.next().filter(|source| !source.starts_with('#')).and(fields.next())?;
+        let options = fields.nth(1).unwrap_or_default();
+        let point = point.replace(r"\040", " ").into();
+        (!is_bind(options)).then(|| DeclaredMount { point, file: file.clone() })
+    };
+    read(&file).lines().filter_map(declared).collect()
+}
+
+fn in_systemd_units(etc: &Path) -> Vec<DeclaredMount> {
+    let declared = |file: PathBuf| {
+        let unit = read(&file);
+        let setting = |name: &str| {
+            let mut settings = unit.lines().filter_map(|line| line.split_once('='));
+            settings.rfind(|(key, _)| key.trim() == name).map(|(_, value)| value.trim())
+        };
+        let point = setting("Where")?.into();
+        (!setting("Options").is_some_and(is_bind)).then_some(DeclaredMount { point, file })
+    };
+    let units = entries(&etc.join("systemd/system"));
+    units.filter(|it| it.extension().is_some_and(|it| it == "mount")).filter_map(declared).collect()
+}
+
+/// A container often has none of these files, so one that cannot be read declares nothing.
+fn read(file: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
+}
+
+fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A directory that serves as `/etc`, and has the empty folder `my share`.
+    fn machine(file: &str, text: &str) -> (tempfile::TempDir, PathBuf) {
+        let etc = tempfile::tempdir().unwrap();
+        let share = etc.path().join("my share");
+        fs::create_dir_all(etc.path().join("systemd/system")).unwrap();
+        fs::create_dir(&share).unwrap();
+        fs::write(etc.path().join(file), text.replace("ETC", etc.path().to_str().unwrap()))
+            .unwrap();
+        (etc, share)
+    }
+
+    #[test]
+    fn a_declared_share_that_is_not_mounted_is_no_empty_archive() {
+        for (file, text) in [
+            ("fstab", "/dev/a / ext4 defaults 0 1\n\nnas:/b\tETC/my\\040share/ nfs nofail 0 0\n"),
+            ("systemd/system/share.mount", "[Mount]\nWhat=nas:/b\nWhere = ETC/my share\n"),
+        ] {
+            let (etc, share) = machine(file, text);
+            let link = etc.path().join("link");
+            std::os::unix::fs::symlink(&share, &link).unwrap();
+            fs::write(share.join("NOT-MOUNTED"), "").unwrap();
+
+            for root in [share.clone(), share.join("missing/too"), link.join("missing")] {
+                let error = check_with_settings(&root, etc.path()).unwrap_err().to_string();
+                assert!(error.contains("is not mounted") && error.contains(file), "{error}");
+            }
+
+            check_with_settings(&etc.path().join("my share 2"), etc.path()).unwrap();
+            fs::create_dir(share.join("000000000000000c")).unwrap();
+            check_with_settings(&share, etc.path()).unwrap();
+
+            fs::remove_dir_all(&share).unwrap();
+            check_with_settings(&share, etc.path()).unwrap_err();
+        }
+    }
+
+    #[test]
+    fn other_entries_block_nothing() {
+        for text in [
+            "/dev/a / ext4 defaults 0 1\n/dev/b none swap sw 0 0\nincomplete\n",
+            "  #nas:/b ETC/my\\040share nfs defaults 0 0\n",
+            "/srv ETC/my\\040share none rw,bind 0 0\n",
+        ] {
+            let (etc, share) = machine("fstab", text);
+            check_with_settings(&share, etc.path()).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_mounted_file_system_is_recognized() {
+        assert!(!is_below_unmounted(Path::new("/dev"), Path::new("/dev")));
+    }
+}
