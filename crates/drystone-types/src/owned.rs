@@ -56,6 +56,14 @@ pub fn root_in_question(key: &[u8]) -> Option<&[u8]> {
     root_of_lease_object(key).filter(|root| !root.ends_with(DEFAULT_ROOT))
 }
 
+/// The [`root_in_question`] whose Namespace object this key may be, judging by its name alone.
+#[must_use]
+pub fn root_of_namespace(key: &[u8]) -> Option<&[u8]> {
+    let folder = &key[..=key.iter().rposition(|byte| *byte == b'/')?];
+    let root = folder.strip_suffix(NAMESPACES)?;
+    (root.ends_with(b"/") && !root.ends_with(DEFAULT_ROOT)).then_some(root)
+}
+
 /// The keys among which an API server with this `--etcd-prefix` stores its Namespace objects.
 #[must_use]
 pub fn namespaces_of(root: &[u8]) -> KeyRange {
@@ -115,6 +123,11 @@ mod tests {
         assert_eq!(root_in_question(b"/k8s/leases/a/b"), Some(&b"/k8s/"[..]));
         assert_eq!(root_in_question(b"/leases/a/b"), Some(&b"/"[..]));
         assert_eq!(root_in_question(b"/registry/leases/a/b"), None);
+
+        assert_eq!(root_of_namespace(b"/k8s/namespaces/a"), Some(&b"/k8s/"[..]));
+        for key in ["/registry/namespaces/a", "/mynamespaces/a", "/k8s/namespaces/a/b", "a"] {
+            assert_eq!(root_of_namespace(key.as_bytes()), None, "{key}");
+        }
     }
 
     #[test]

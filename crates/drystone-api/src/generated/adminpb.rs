@@ -414,7 +414,7 @@ pub struct Staged {
     pub fingerprint: u64,
 }
 /// A state that a restore or a rollback has replaced.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Kept {
     /// Its last revision, which is also its ID.
     #[prost(int64, tag = "1")]
@@ -433,6 +433,29 @@ pub struct Kept {
     /// The size of its keys that have leases. Unset if it was kept below feature level 10.
     #[prost(uint64, optional, tag = "7")]
     pub leased_bytes: ::core::option::Option<u64>,
+    /// Unset if it was kept below feature level 11.
+    #[prost(message, optional, tag = "8")]
+    pub contents: ::core::option::Option<Contents>,
+}
+/// What the plan of a rollback needs to know about the keys of a kept state, whose index is not in memory.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Contents {
+    /// The keys below the prefix of each tenant that has any.
+    #[prost(btree_map = "string, message", tag = "1")]
+    pub size_by_prefix: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Size,
+    >,
+    /// The prefixes that have Kubernetes' Namespace objects, unless they end in `/registry/`.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub kubernetes_roots: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Size {
+    #[prost(uint64, tag = "1")]
+    pub keys: u64,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
 }
 /// The result of a restore or a rollback.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -471,9 +494,12 @@ pub struct DescribeRestoresRequest {
     pub kept_revision: i64,
     #[prost(bool, tag = "3")]
     pub wants_outline: bool,
-    /// The prefixes of the tenants in a source that is not staged yet.
+    /// The prefixes of the tenants in the source of a restore.
     #[prost(string, repeated, tag = "4")]
     pub prefixes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Its roots, as in `Contents`.
+    #[prost(bytes = "bytes", repeated, tag = "5")]
+    pub kubernetes_roots: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoresDescription {
@@ -508,10 +534,10 @@ pub struct Outline {
     #[prost(uint64, tag = "4")]
     pub bytes: u64,
     /// The size of the keys below the prefix of each tenant of either state.
-    #[prost(btree_map = "string, uint64", tag = "5")]
-    pub bytes_by_prefix: ::prost::alloc::collections::BTreeMap<
+    #[prost(btree_map = "string, message", tag = "5")]
+    pub size_by_prefix: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
-        u64,
+        Size,
     >,
     /// The size of the keys that have leases, or were written after the standby state's keys got their revisions.
     #[prost(uint64, tag = "6")]

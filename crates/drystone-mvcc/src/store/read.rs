@@ -52,16 +52,19 @@ impl Store {
     /// The number of keys and their size. Unlike [`Store::live_bytes`], both are equal on all members.
     #[must_use]
     pub fn count_keys(&self) -> (u64, u64) {
-        let (keys, bytes, _) = self.measure_keys();
+        let (keys, bytes, _) = self.measure_keys(b"");
         (keys, bytes)
     }
 
-    /// [`Store::count_keys`], and the size of the [`Store::leased_keys`].
+    /// [`Store::count_keys`], and the size of the [`Store::leased_keys`], for the keys with this prefix.
     #[doc(hidden)]
     #[must_use]
-    pub fn measure_keys(&self) -> (u64, u64, u64) {
+    pub fn measure_keys(&self, prefix: &[u8]) -> (u64, u64, u64) {
+        let end = drystone_types::prefix_end(prefix);
+        let span = Span { start: prefix, end: end.as_deref() };
+
         let (mut keys, mut bytes, mut leased_bytes) = (0, 0, 0);
-        self.tree.for_each(Span::ALL, true, |_, entry| {
+        self.tree.for_each(span, true, |_, entry| {
             // Only the record of a raised revision is empty.
             let (_, length) = entry.newest_pair();
             keys += u64::from(length > 0);

@@ -75,7 +75,8 @@ impl AdminService {
         let cluster = self.describe(request, by).await?;
 
         // An earlier attempt may have switched meanwhile.
-        let earlier = Earlier::standby(&cluster, &pb::Kept::default());
+        let without_sizes = pb::Kept::default();
+        let earlier = Earlier::standby(&cluster, &without_sizes);
         match plan(&cluster, &earlier, Some(switch.keeps_users)) {
             Err(refusal) if self.check(step)? => Err(refuse(refusal)),
             _ => Ok(()),

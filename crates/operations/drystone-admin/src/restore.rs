@@ -16,7 +16,7 @@ use drystone_api::adminpb::{
     RestoresDescription, Staged, Switch, Switched,
 };
 use drystone_machine::restore::accounts::Origin;
-use drystone_machine::restore::plan::{Cost, Earlier};
+use drystone_machine::restore::plan::{Cost, Earlier, Keys};
 use drystone_machine::restore::{KEPT_MAX, Refusal, is_copied};
 
 pub use drystone_machine::restore::{is_unused, plan, tenants, unfinished_rollback};
@@ -80,7 +80,7 @@ impl Restore<'_> {
             origin: if is_foreign { Origin::AnotherCluster } else { Origin::ThisCluster },
             has_begun: self.resumed().is_some(),
             records: &source.records,
-            keys: Some(&source.keys),
+            keys: Keys::All(&source.keys),
             key_count: source.description.keys,
             bytes: source.description.bytes,
             leased_bytes: source.leased_bytes,

@@ -4,7 +4,7 @@ use drystone_api::adminpb::{self as pb, Chunk, Record};
 use drystone_api::mvccpb::KeyValue;
 use drystone_backend::own::records;
 use drystone_backend::{Backend, Table};
-use drystone_machine::restore::{TABLES, fingerprint, is_valid};
+use drystone_machine::restore::{TABLES, fingerprint, is_valid, plan};
 use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{Auth, FeatureLevel, HistoryId};
 use drystone_mvcc::{PrefixQuota, RangeQuery, Snapshot, Store};
@@ -148,6 +148,15 @@ impl Source {
             records: small,
             revisions,
         })
+    }
+
+    /// What a member has to know about this source to outline its restore.
+    pub fn outline_request(&self) -> pb::DescribeRestoresRequest {
+        pb::DescribeRestoresRequest {
+            prefixes: self.auth.tenants().map(|it| it.prefix.clone()).collect(),
+            kubernetes_roots: plan::kubernetes_roots(&self.keys),
+            ..Default::default()
+        }
     }
 
     pub fn has_keys(&self, range: KeyRange) -> bool {

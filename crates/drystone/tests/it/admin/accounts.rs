@@ -3,6 +3,8 @@
 use super::{GRANT, Site};
 
 const PURGE_SHOP: &str = "ctl tenant remove shop -y; ctl tenant purge shop -y";
+/// `fill PREFIX` writes 7 MB.
+const FILL: &str = "fill() { for n in 1 2 3 4 5 6 7; do head -c 750000 /dev/urandom | base64 -w0 | ctl put $1$n; done; }";
 
 impl Site {
     /// Replaces the only member with an empty cluster.
@@ -222,12 +224,37 @@ fn a_rollback_does_not_discard_the_keys_of_an_exported_tenant_unasked() {
 #[test]
 fn the_quota_check_of_a_rollback_counts_a_tenant_that_was_added_since() {
     let site = Site::started(1, "--quota-backend-bytes=12000000");
-    site.ok(r#"fill() { for n in 1 2 3 4 5 6 7; do head -c 750000 /dev/urandom | base64 -w0 | ctl put $1$n; done; }
-        ctl put k 1; ctl snapshot save s.db; fill /big/; ctl cluster restore s.db -y
-        ctl tenant add new --quota 9MiB; fill /tenants/new/"#);
+    site.ok(&format!(
+        "{FILL}; ctl put k 1; ctl snapshot save s.db; fill /big/; ctl cluster restore s.db -y
+        ctl tenant add new --quota 9MiB; fill /tenants/new/"
+    ));
 
     site.fails("ctl cluster rollback -y", "quota");
     site.ok("ctl del /tenants/new/ --prefix; ctl cluster rollback -y; ctl put k 2");
+}
+
+#[test]
+fn the_quota_check_of_a_rollback_counts_an_exported_tenant_once() {
+    let site = Site::started(1, "--quota-backend-bytes=12000000");
+    site.ok(&format!(
+        "{FILL}; ctl tenant add shop --quota 9MiB; ctl put k 1; ctl snapshot save s.db; fill /big/"
+    ));
+    let without_shop = site.ok(
+        "ctl cluster restore s.db -y -w json | grep -o 'previous_state\":[0-9]*' | cut -d: -f2",
+    );
+    site.ok(&format!(
+        "{FILL}; fill /tenants/shop/old; ctl cluster restore s.db -y
+        fill /tenants/shop/new; ctl tenant freeze shop; ctl tenant export shop shop.db"
+    ));
+
+    // The tenant's present keys take the place of those that it had in the state, and of no others.
+    site.fails(
+        &format!("ctl cluster rollback -y --keep-users {without_shop}"),
+        "exceeds the quota",
+    );
+    site.ok("ctl cluster rollback -y --keep-users; ctl put k 2");
+    let keys = site.ok("ctl get / --prefix --keys-only");
+    assert_eq!((keys.matches("/new").count(), keys.matches("/old").count()), (7, 0));
 }
 
 #[test]

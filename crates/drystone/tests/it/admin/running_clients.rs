@@ -67,6 +67,24 @@ fn lease_objects_that_exist_stay_and_the_others_are_restored() {
 }
 
 #[test]
+fn lease_objects_stay_and_are_counted_if_only_the_earlier_state_has_their_namespaces() {
+    let site = Site::started(1, "");
+    site.ok(r#"ctl put /k8s/namespaces/ns '{"apiVersion":"v1"}'; ctl put /app/namespaces/ns plain
+        ctl put /k8s/leases/ns/a old; ctl put /app/leases/ns/a old
+        ctl snapshot save s.db; ctl cluster restore s.db -y"#);
+
+    for command in ["rollback", "restore s.db"] {
+        site.ok("ctl del /k8s/namespaces/ns; ctl put /k8s/leases/ns/a new; ctl put /app/leases/ns/a new");
+        let plan = site.ok(&format!("ctl cluster {command} -y 2>&1"));
+        assert!(plan.contains("Lease objects that stay as they are: 1."), "{plan}");
+
+        let values =
+            site.ok("for root in app k8s; do ctl get /$root/leases/ns/a --print-value-only; done");
+        assert_eq!(values, "old\nnew\n", "{command}");
+    }
+}
+
+#[test]
 fn after_a_recovery_a_resume_still_passes_a_copy_with_the_bump_that_the_export_names() {
     let mut site = Site::started(2, "");
     let export =

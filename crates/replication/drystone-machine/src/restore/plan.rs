@@ -7,11 +7,11 @@ use super::accounts::{Origin, are_kept_by_default, check_places};
 use super::incoming::{Incoming, tables};
 use super::tenants::{Fate, Untouched, fates};
 use super::{Refusal, TABLES, is_unused, owned, standby_records, unfinished_rollback};
-use crate::tenancy::{Tenancy as _, Tenant};
+use crate::tenancy::Tenant;
 use crate::{Auth, FeatureLevel};
 use bytes::Bytes;
 use drystone_api::adminpb::{
-    DescribeRestoresRequest, Kept, Outline, Record, Restores, RestoresDescription,
+    Contents, DescribeRestoresRequest, Kept, Outline, Record, Restores, RestoresDescription, Size,
 };
 use drystone_backend::own::{OwnRecord, records};
 use drystone_backend::{BackendError, Read, Table};
@@ -25,6 +25,15 @@ use std::convert::Infallible;
 /// Clients may write this many revisions between the last check and the switch.
 const MARGIN_REVISIONS: i64 = 10_000;
 
+/// What is known about the keys of an [`Earlier`] state.
+#[derive(Clone, Copy, Debug)]
+pub enum Keys<'a> {
+    All(&'a Snapshot),
+    Recorded(&'a Contents),
+    /// The state was kept below feature level 11.
+    Unknown,
+}
+
 /// The state that a switch would make live.
 #[derive(Debug)]
 pub struct Earlier<'a> {
@@ -33,8 +42,7 @@ pub struct Earlier<'a> {
     pub has_begun: bool,
     /// Its users, roles, tenants and quotas.
     pub records: &'a [Record],
-    /// Unknown for a standby state.
-    pub keys: Option<&'a Snapshot>,
+    pub keys: Keys<'a>,
     pub key_count: u64,
     pub bytes: u64,
     /// The size of its keys that have leases. The switch copies them again if their leases have ended.
@@ -43,14 +51,14 @@ pub struct Earlier<'a> {
 
 impl<'a> Earlier<'a> {
     /// The standby state that `cluster` was asked about. `kept` has its sizes.
-    pub fn standby(cluster: &'a RestoresDescription, kept: &Kept) -> Self {
+    pub fn standby(cluster: &'a RestoresDescription, kept: &'a Kept) -> Self {
         let outline = cluster.outline.as_ref();
         let has_leases = outline.is_some_and(|it| it.has_leases);
         Self {
             origin: Origin::Kept,
             has_begun: outline.is_some_and(|it| it.has_begun),
             records: outline.map_or(&[][..], |it| &it.standby_records),
-            keys: None,
+            keys: kept.contents.as_ref().map_or(Keys::Unknown, Keys::Recorded),
             key_count: kept.keys,
             bytes: kept.bytes,
             leased_bytes: kept.leased_bytes.unwrap_or(if has_leases { kept.bytes } else { 0 }),
@@ -107,7 +115,7 @@ pub fn plan(
 
     let tenants = fates(&present.auth, &source.auth, &state, keeps_users, is_unused);
     if !keeps_users && !is_unused {
-        let has_keys = |prefix: &str| outline.bytes_by_prefix.get(prefix).is_some_and(|it| *it > 0);
+        let has_keys = |prefix: &str| size_below(outline, prefix.as_bytes()).keys > 0;
         check_places(&present.auth, &present.records, has_keys, &source, &tenants)?;
     }
 
@@ -115,15 +123,28 @@ pub fn plan(
     let untouched = Untouched::of(&tenants);
     require_level(outline, untouched.prefixes().count() == 0 && outline.lease_objects == 0)?;
 
-    // A tenant that one transfer has kept offline in both states has the same keys in both.
-    let unchanged = tenants.iter().filter(|(tenant, fate)| {
-        let old = source.auth.tenant(&tenant.name);
-        *fate == Fate::Untouched
-            && old.is_some_and(|old| tenant.is_same(old) && tenant.transfer == old.transfer)
-    });
-    let unchanged = Vec::from_iter(unchanged.map(|(tenant, _)| tenant.prefix.as_bytes()));
+    let left_out = match earlier.keys {
+        Keys::All(keys) => {
+            let mut size = Size::default();
+            for_each_key(keys, |key, bytes| {
+                if untouched.contains(key) {
+                    add(&mut size, Size { keys: 1, bytes });
+                }
+            });
+            size
+        }
+        Keys::Recorded(contents) => {
+            let sizes = contents.size_by_prefix.iter();
+            sum(sizes.filter(|it| untouched.contains(it.0.as_bytes())).map(|it| *it.1))
+        }
+        // The best guess for a tenant of both states is its present size.
+        Keys::Unknown => {
+            let shared = tenants.iter().filter(|it| it.1 == Fate::Untouched && source.has(&it.0));
+            sum(shared.map(|(tenant, _)| size_below(outline, tenant.prefix.as_bytes())))
+        }
+    };
 
-    let (cost, way_back) = costs(cluster.keys, outline, earlier, &untouched, &unchanged);
+    let (cost, way_back) = costs(cluster.keys, outline, earlier, &untouched, left_out);
     Ok(Plan {
         present: present.auth,
         source: source.auth,
@@ -145,41 +166,26 @@ fn require_level(outline: &Outline, is_exempt: bool) -> Result<(), Refusal> {
     Err(Refusal::Level(outline.level_error.clone()))
 }
 
-/// The cost of the switch, and that of the way back to the present state, which has `keys`.
+/// The cost of the switch, and that of the way back to the present state, which has `keys`. `left_out` is what
+/// the earlier state has below the `untouched` prefixes.
 fn costs(
     keys: u64,
     outline: &Outline,
     earlier: &Earlier<'_>,
     untouched: &Untouched,
-    unchanged: &[&[u8]],
+    left_out: Size,
 ) -> (Cost, Cost) {
-    let size = |prefix: &[u8]| {
-        outline.bytes_by_prefix.get(&*String::from_utf8_lossy(prefix)).copied().unwrap_or(0)
-    };
-    let untouched_bytes: u64 = untouched.prefixes().map(size).sum();
-    let staying_bytes =
-        untouched_bytes + outline.lease_object_bytes + outline.leased_or_newer_bytes;
-
-    // The sizes of a kept state's prefixes are unknown, except for those that are `unchanged`.
-    let (mut left_out_keys, mut left_out_bytes) = (0, 0);
-    match earlier.keys {
-        Some(keys) => for_each_key(keys, |key, bytes| {
-            if untouched.contains(key) {
-                left_out_keys += 1;
-                left_out_bytes += bytes;
-            }
-        }),
-        None => left_out_bytes = unchanged.iter().copied().map(size).sum(),
-    }
-    let restored_keys = earlier.key_count.saturating_sub(left_out_keys);
-    let restored_bytes = earlier.bytes.saturating_sub(left_out_bytes);
+    let spared = sum(untouched.prefixes().map(|prefix| size_below(outline, prefix)));
+    let staying_bytes = spared.bytes + outline.lease_object_bytes + outline.leased_or_newer_bytes;
+    let restored_keys = earlier.key_count.saturating_sub(left_out.keys);
+    let restored_bytes = earlier.bytes.saturating_sub(left_out.bytes);
 
     let of_earlier =
         if outline.is_overtaken { earlier.bytes } else { earlier.leased_bytes.min(earlier.bytes) };
     let cost = Cost {
-        live_bytes: staged_bytes(restored_keys, restored_bytes) + untouched_bytes,
+        live_bytes: staged_bytes(restored_keys + spared.keys, restored_bytes + spared.bytes),
         // The switch also reads each key that it leaves out.
-        copied_bytes: staying_bytes + left_out_bytes + of_earlier,
+        copied_bytes: staying_bytes + left_out.bytes + of_earlier,
     };
 
     let way_back = Cost {
@@ -187,6 +193,22 @@ fn costs(
         copied_bytes: staying_bytes + outline.leased_or_newer_bytes,
     };
     (cost, way_back)
+}
+
+/// What the present state has below the prefix of a tenant.
+fn size_below(outline: &Outline, prefix: &[u8]) -> Size {
+    outline.size_by_prefix.get(&*String::from_utf8_lossy(prefix)).copied().unwrap_or_default()
+}
+
+fn add(total: &mut Size, size: Size) {
+    total.keys += size.keys;
+    total.bytes += size.bytes;
+}
+
+fn sum(sizes: impl Iterator<Item = Size>) -> Size {
+    let mut total = Size::default();
+    sizes.for_each(|size| add(&mut total, size));
+    total
 }
 
 /// What [`plan`] needs from a member, except for the feature level. It visits all keys.
@@ -216,8 +238,11 @@ pub fn outline(
 
     let tenants = outline.records.iter().chain(&outline.standby_records).filter_map(as_tenant);
     let prefixes = tenants.map(|it| it.prefix).chain(request.prefixes.iter().cloned());
-    outline.bytes_by_prefix = prefixes.map(|prefix| (prefix, 0)).collect();
-    measure(keys, &mut outline);
+    outline.size_by_prefix = prefixes.map(|prefix| (prefix, Size::default())).collect();
+
+    let kept = state.kept.iter().find(|it| it.revision == id).and_then(|it| it.contents.as_ref());
+    let earlier_roots = kept.map_or(&request.kubernetes_roots, |it| &it.kubernetes_roots);
+    measure(keys, earlier_roots, &mut outline);
 
     // The switch also copies what has changed since the keys got their revisions.
     let staged = state.staged.as_ref().map(|it| it.first_revision).filter(|first| *first == id);
@@ -245,7 +270,7 @@ fn as_tenant(record: &Record) -> Option<Tenant> {
 }
 
 /// Adds up the sizes of all keys, of those below each prefix of the outline, and of the Lease objects.
-fn measure(keys: &Snapshot, outline: &mut Outline) {
+fn measure(keys: &Snapshot, earlier_roots: &[Bytes], outline: &mut Outline) {
     let mut candidates = BTreeMap::new();
     for_each_key(keys, |key, bytes| {
         outline.bytes += bytes;
@@ -256,20 +281,37 @@ fn measure(keys: &Snapshot, outline: &mut Outline) {
         // The prefix of a tenant is text, and ends with a slash.
         let text = key.utf8_chunks().next().map_or("", |chunk| chunk.valid());
         for (slash, _) in text.match_indices('/') {
-            if let Some(sum) = outline.bytes_by_prefix.get_mut(&text[..=slash]) {
-                *sum += bytes;
+            if let Some(total) = outline.size_by_prefix.get_mut(&text[..=slash]) {
+                add(total, Size { keys: 1, bytes });
             }
         }
     });
 
-    let first_pairs = |range: &KeyRange| {
-        let first = keys.range(&RangeQuery { limit: 1, ..RangeQuery::new(range.clone()) });
-        let pairs = first.map(|found| found.kvs).unwrap_or_default();
-        Ok::<_, Infallible>(pairs.iter().filter_map(|it| KeyValue::decode(it).ok()).collect())
+    let is_kubernetes = |root: &[u8]| {
+        let Ok(has_namespaces) =
+            owned::has_namespaces(root, |range| Ok::<_, Infallible>(first_pair(keys, range)));
+        Ok::<_, Infallible>(has_namespaces || earlier_roots.iter().any(|it| it[..] == *root))
     };
-    let Ok(objects) = owned::confirm(candidates.keys().cloned().collect(), first_pairs);
+    let Ok(objects) = owned::confirm(candidates.keys().cloned().collect(), is_kubernetes);
     outline.lease_objects = objects.len() as u64;
     outline.lease_object_bytes = objects.iter().map(|key| candidates[key]).sum();
+}
+
+/// What [`outline`] needs to know about the keys of a source: the roots that have Kubernetes' Namespace objects.
+pub fn kubernetes_roots(keys: &Snapshot) -> Vec<Bytes> {
+    let mut namespaces = Vec::new();
+    for_each_key(keys, |key, _| {
+        namespaces.extend(owned::is_namespace_candidate(key).then(|| Bytes::copy_from_slice(key)));
+    });
+
+    let Ok(roots) =
+        owned::kubernetes_roots(&namespaces, |range| Ok::<_, Infallible>(first_pair(keys, range)));
+    roots
+}
+
+fn first_pair(keys: &Snapshot, range: &KeyRange) -> Option<KeyValue> {
+    let found = keys.range(&RangeQuery { limit: 1, ..RangeQuery::new(range.clone()) }).ok()?;
+    KeyValue::decode(found.kvs.first()?).ok()
 }
 
 fn for_each_key(keys: &Snapshot, mut visit: impl FnMut(&[u8], u64)) {

@@ -68,6 +68,8 @@ pub(crate) struct Rules {
     pub(crate) has_options: bool,
     /// A kept state records the size of its leased keys.
     pub(crate) measures_leased_keys: bool,
+    /// A kept state records the sizes of its tenants, and its Kubernetes roots.
+    pub(crate) records_contents: bool,
     /// A switch records whether it has replaced the accounts.
     pub(crate) reports_accounts: bool,
     /// After `auth disable`, authentication still counts as disabled on purpose.
@@ -84,6 +86,7 @@ impl Rules {
         stages_ahead: false,
         has_options: false,
         measures_leased_keys: false,
+        records_contents: false,
         reports_accounts: false,
         remembers_auth_disable: false,
     };
@@ -107,6 +110,7 @@ impl Rules {
         owned_keys: OwnedKeys::All,
         renumbering: Renumbering::All,
         stages_ahead: true,
+        records_contents: true,
         reports_accounts: true,
         remembers_auth_disable: true,
         ..Self::LEVEL_10

@@ -40,10 +40,8 @@ async fn a_restore_its_undo_and_a_revert_keep_the_same_lease_objects() {
 
         let said = script(&format!("{command} 2>&1"));
         assert_eq!(script(HOLDERS), "node-b node-b node-a node-a node-a node-b\n", "{command}");
-        if command.starts_with("ctl tenant") {
-            assert!(said.contains("Lease objects that stay as they are: 3."), "{said}");
-        }
         if !command.contains("revert") {
+            assert!(said.contains("Lease objects that stay as they are: 3."), "{said}");
             assert_eq!(script(numbers), before, "{command}");
         }
     }

@@ -20,7 +20,7 @@ use crate::restore::{
 use crate::tenancy::{Tenancy as _, Tenant, replacement_id};
 use crate::{AuthReader, Output, TokenChange};
 use bytes::Bytes;
-use drystone_api::adminpb::{Kept, Switch, Switched};
+use drystone_api::adminpb::{Contents, Kept, Size, Switch, Switched};
 use drystone_backend::own::{OwnRecord, records, standby_prefix};
 use drystone_backend::{BackendError, Table};
 use drystone_mvcc::scope::Revisions;
@@ -39,6 +39,10 @@ const ACCOUNTS: [(Table, &[u8]); 5] = [
     (Table::Meta, OwnRecord::Tenant.key()),
     (Table::Meta, OwnRecord::Quota.key()),
 ];
+
+fn first_pair(state: &Store, range: &KeyRange) -> Result<Option<KeyValue>, MachineError> {
+    Ok(state.first_keys(range).first().map_or(Ok(None), |key| state.pair(key))?)
+}
 
 impl Machine {
     /// Returns false, and changes nothing, if the state has invalid records or no room for a tenant that must stay.
@@ -140,7 +144,7 @@ impl Machine {
         Ok((self.store.open_standby(Revisions::decode(&kept.revisions)?)?, 0))
     }
 
-    fn keep_live_state(&mut self, replaced_at_ms: u64) -> Result<(), BackendError> {
+    fn keep_live_state(&mut self, replaced_at_ms: u64) -> Result<(), MachineError> {
         let revision = self.store.revision();
         for (table, prefix) in TABLES {
             let kept_prefix = standby_prefix(revision, table);
@@ -149,18 +153,33 @@ impl Machine {
             }
         }
 
-        let (keys, bytes, leased_bytes) = self.store.measure_keys();
+        let rules = self.restore_rules();
+        let contents = rules.records_contents.then(|| self.live_contents()).transpose()?;
+        let (keys, bytes, leased_bytes) = self.store.measure_keys(b"");
         let revisions = self.store.revisions().encode();
         self.standby.state.kept.push(Kept {
             revision,
             revisions,
             keys,
             bytes,
-            leased_bytes: self.restore_rules().measures_leased_keys.then_some(leased_bytes),
+            leased_bytes: rules.measures_leased_keys.then_some(leased_bytes),
             replaced_at_ms,
             is_auth_enabled: self.auth.is_enabled(),
+            contents,
         });
         Ok(())
+    }
+
+    fn live_contents(&self) -> Result<Contents, MachineError> {
+        let sizes = self.auth.tenants().filter_map(|tenant| {
+            let (keys, bytes, _) = self.store.measure_keys(tenant.prefix.as_bytes());
+            (keys > 0).then(|| (tenant.prefix.clone(), Size { keys, bytes }))
+        });
+
+        let namespaces = self.store.keys_where(owned::is_namespace_candidate);
+        let kubernetes_roots =
+            owned::kubernetes_roots(&namespaces, |range| first_pair(&self.store, range))?;
+        Ok(Contents { size_by_prefix: sizes.collect(), kubernetes_roots })
     }
 
     /// Decides the leased keys of `next`. Returns how many are left out because a live lease has given them up.
@@ -235,20 +254,16 @@ impl Machine {
 
     /// The present keys that running programs own without a lease. `next` must not have been changed yet.
     fn owned_keys(&self, next: &Store) -> Result<Vec<Bytes>, MachineError> {
-        let first_pairs = |range: &KeyRange| {
-            let mut pairs = Vec::new();
-            for state in [&self.store, next] {
-                if let Some(key) = state.first_keys(range).first() {
-                    pairs.extend(state.pair(key)?);
-                }
-            }
-            Ok::<_, MachineError>(pairs)
+        let is_kubernetes = |root: &[u8]| {
+            let is_in =
+                |state: &Store| owned::has_namespaces(root, |range| first_pair(state, range));
+            Ok::<_, MachineError>(is_in(&self.store)? || is_in(next)?)
         };
 
         match self.restore_rules().owned_keys {
             OwnedKeys::None => Ok(Vec::new()),
             OwnedKeys::All if !mutant!("machine.lease_object_restored") => {
-                owned::confirm(self.store.keys_where(owned::is_candidate), first_pairs)
+                owned::confirm(self.store.keys_where(owned::is_candidate), is_kubernetes)
             }
             OwnedKeys::All | OwnedKeys::Compactor => Ok(self.store.keys_where(is_compactor_key)),
         }

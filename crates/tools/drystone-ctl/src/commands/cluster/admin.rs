@@ -78,14 +78,15 @@ impl Admin {
     }
 
     /// [`Self::describe`] with all that a plan needs, also about the kept or staged state `kept_revision` (0 for none)
-    /// and the `prefixes` of a source's tenants.
+    /// and the `source` of a restore.
     pub(super) async fn describe_for_plan(
         &self,
         kept_revision: i64,
-        prefixes: &[String],
+        source: Option<&Source>,
     ) -> Result<pb::RestoresDescription, String> {
-        let prefixes = prefixes.to_vec();
-        let request = pb::DescribeRestoresRequest { kept_revision, prefixes, wants_outline: true };
+        let about_source = source.map(Source::outline_request).unwrap_or_default();
+        let request =
+            pb::DescribeRestoresRequest { kept_revision, wants_outline: true, ..about_source };
         let cluster = persistently(|| call!(self.client, describe_restores, request.clone()))
             .await
             .map_err(explain)?;

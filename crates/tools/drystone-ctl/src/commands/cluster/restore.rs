@@ -12,7 +12,6 @@ use drystone_admin::revisions::{revision_after_loss, staging_revision};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::{ClusterSurvey, RestoresDescription, Switch};
 use drystone_inspect::{Backup, Point, Progress, format_time, now_ms, snapshot_records};
-use drystone_machine::tenancy::Tenancy as _;
 use drystone_types::text::shell_word;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -85,10 +84,9 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     // Reading a backup can take minutes, so the cluster is described again afterwards.
     let cluster = task.wait(admin.describe()).await?;
     let source = task.wait(open(&mut location, &cluster, admin.progress.clone())).await?;
-    let prefixes = Vec::from_iter(source.auth.tenants().map(|it| it.prefix.clone()));
     let state = &cluster.restores.unwrap_or_default();
     let resumed = Restore { source: &source, state }.resumed().map_or(0, |it| it.first_revision);
-    let cluster = task.wait(admin.describe_for_plan(resumed, &prefixes)).await?;
+    let cluster = task.wait(admin.describe_for_plan(resumed, Some(&source))).await?;
     let restore = Restore { source: &source, state: &cluster.restores.clone().unwrap_or_default() };
     let unreported = restore.already_switched();
     if let Some(done) = unreported.filter(|done| cluster.revision == done.revision) {
@@ -148,7 +146,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         // Staging takes minutes, in which disks fill and tenants change.
         let state = admin.describe().await?.restores.unwrap_or_default();
         if let Some(staged) = state.staged.filter(|it| it.id == id) {
-            let cluster = admin.describe_for_plan(staged.first_revision, &[]).await?;
+            let cluster = admin.describe_for_plan(staged.first_revision, Some(&source)).await?;
             let survey = admin.survey().await?;
             let (now, _) = check(&source, &cluster, &survey, Some(effects.keeps_users))?;
             require_same_plan(&effects, &now)?;

@@ -219,7 +219,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let [name] = given.unwrap_or_else(|| [last.kept_revision.to_string()]);
     let kept = find_kept(&state, &name)?;
     let survey = task.wait(admin.survey()).await?;
-    let described = task.wait(admin.describe_for_plan(kept.revision, &[])).await?;
+    let described = task.wait(admin.describe_for_plan(kept.revision, None)).await?;
     let approved = check(kept, &described, &survey, keeps_users)?;
 
     let has_leases = described.outline.as_ref().is_some_and(|it| it.has_leases);
@@ -240,7 +240,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     task.wait(prepare_rollback(&admin, id, kept.revision, u32::MAX, ahead)).await?;
 
     // Copying takes minutes, in which disks fill and tenants change.
-    let described = task.wait(admin.describe_for_plan(kept.revision, &[])).await?;
+    let described = task.wait(admin.describe_for_plan(kept.revision, None)).await?;
     let survey = task.wait(admin.survey()).await?;
     let now = check(kept, &described, &survey, Some(approved.keeps_users));
     now.and_then(|now| require_same_plan(&approved, &now)).map_err(|reason| {
