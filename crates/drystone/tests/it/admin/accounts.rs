@@ -188,6 +188,20 @@ fn no_advice_after_a_total_loss_leaves_authentication_off() {
 }
 
 #[test]
+fn no_advice_after_a_total_loss_asks_for_a_password_that_root_never_had() {
+    let mut site = Site::started(1, "");
+    site.ok("ctl put secret 1; ctl snapshot save s.db");
+    site.start_over("--initial-auth-file=");
+
+    for flag in ["--keep-users", "--user root:guess"] {
+        site.fails(&format!("ctl cluster restore s.db -y {flag}"), "a client certificate for root");
+    }
+
+    site.ok("ctl cluster restore s.db -y");
+    assert_has(&site.ok("ctl auth status"), &["Status: true"]);
+}
+
+#[test]
 fn a_restore_waits_for_the_feature_level_and_names_the_member_that_holds_it_back() {
     let source = Site::started(1, "");
     source.ok("ctl put k v; ctl snapshot save s.db");

@@ -13,13 +13,24 @@ pub(super) fn exposure(plan: &Plan, state: &str) -> Option<String> {
     match (plan.keeps_users, plan.present.is_enabled(), plan.source.is_enabled()) {
         (true, false, true) => Some(format!(
             "{state} has authentication enabled, but this cluster would serve its keys without \
-             authentication. Pass --restore-users, and --user with the root password of that state"
+             authentication. Pass --restore-users, and {}",
+            login_flags(&plan.source)
         )),
         (false, true, false) => Some(format!(
             "{state} has authentication disabled, so any client could access the cluster without \
              authentication. Pass --keep-users to keep the current users"
         )),
         _ => None,
+    }
+}
+
+/// How to log in as root to a state with these accounts.
+fn login_flags(auth: &Auth) -> &'static str {
+    if auth.user(ROOT).is_some_and(|root| root.password_hash().is_empty()) {
+        "--cert and --key with a client certificate for root, who has no password in that state \
+         (the members need --client-cert-auth)"
+    } else {
+        "--user with the root password of that state"
     }
 }
 
@@ -46,9 +57,9 @@ impl<'a> Caller<'a> {
 
         // Without authentication here, keeping the users would expose the keys.
         let advice = if plan.present.is_enabled() {
-            "Log in as a root user that both states have, pass --keep-users"
+            "Log in as a root user that both states have, pass --keep-users".to_owned()
         } else {
-            "Pass --user with the root password of that state"
+            format!("Pass {}", login_flags(&plan.source))
         };
         Some(format!("{state} would lock you out: {}. {advice}", self.obstacle(&plan.source)?))
     }
@@ -65,8 +76,12 @@ impl<'a> Caller<'a> {
             return Some(format!("user {name} does not have the root role in that state"));
         }
 
-        let matches =
-            password_matches(self.password?.as_bytes(), user.password_hash(), BCRYPT_COST_MAX);
+        let (password, hash) = (self.password?, user.password_hash());
+        if hash.is_empty() {
+            return Some(format!("user {name} has no password in that state"));
+        }
+
+        let matches = password_matches(password.as_bytes(), hash, BCRYPT_COST_MAX);
         (!matches).then(|| format!("user {name} has a different password in that state"))
     }
 }
