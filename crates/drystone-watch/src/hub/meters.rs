@@ -38,7 +38,7 @@ impl Hub {
 
             // It will read and encode the events again, so they count as its own.
             let (bytes, queue) = (self.streams[slot].refused_bytes, &mut self.streams[slot].queue);
-            let has_room = queue.has_room(&self.config, self.queued_bytes)
+            let has_room = queue.has_room(&self.config)
                 && queue.report([0, bytes], Some(&mut Default::default()));
             queue.report([0; 2], None);
             if has_room {
