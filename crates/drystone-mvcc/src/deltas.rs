@@ -23,7 +23,7 @@ impl Delta {
     }
 }
 
-/// The newest changes, bounded in bytes.
+/// The newest changes that are not compacted, bounded in bytes.
 #[derive(Debug)]
 pub(crate) struct DeltaLog {
     log: Mutex<Log>,
@@ -37,6 +37,21 @@ struct Log {
     sealed: VecDeque<Arc<Vec<Delta>>>,
     tail: Vec<Delta>,
     bytes: usize,
+}
+
+impl Log {
+    fn oldest_piece(&self) -> &[Delta] {
+        self.sealed.front().map_or(self.tail.as_slice(), |piece| piece.as_slice())
+    }
+
+    fn drop_oldest_piece(&mut self) {
+        let dropped = match self.sealed.pop_front() {
+            Some(piece) => piece,
+            None => Arc::new(std::mem::take(&mut self.tail)),
+        };
+        self.bytes -= dropped.iter().map(Delta::bytes).sum::<usize>();
+        self.floor = dropped.last().map_or(self.floor, |delta| delta.main);
+    }
 }
 
 impl DeltaLog {
@@ -57,12 +72,15 @@ impl DeltaLog {
             }
         }
         while log.bytes > self.bytes_max {
-            let dropped = match log.sealed.pop_front() {
-                Some(piece) => piece,
-                None => Arc::new(std::mem::take(&mut log.tail)),
-            };
-            log.bytes -= dropped.iter().map(Delta::bytes).sum::<usize>();
-            log.floor = dropped.last().map_or(log.floor, |delta| delta.main);
+            log.drop_oldest_piece();
+        }
+    }
+
+    /// Drops the pieces that end at or before `compacted`. A count at a revision needs only the changes after it.
+    pub(crate) fn forget_up_to(&self, compacted: i64) {
+        let mut log = self.log.lock();
+        while log.oldest_piece().last().is_some_and(|delta| delta.main <= compacted) {
+            log.drop_oldest_piece();
         }
     }
 
@@ -95,4 +113,38 @@ pub(crate) fn growth(deltas: &[Delta], span: Span<'_>, older: i64, newer: i64) -
         .filter(|delta| inside(&delta.key))
         .map(|delta| if delta.born { 1 } else { -1 })
         .sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Config, NoLeases, Put, Store};
+    use drystone_backend::{Backend as _, Batch, MemBackend};
+
+    /// Regression: the log grew to its limit however often the store was compacted.
+    #[test]
+    fn compaction_frees_the_changes_that_no_count_needs() {
+        let backend = Arc::new(MemBackend::new());
+        let mut store = Store::open(backend.clone(), Config::default()).unwrap();
+        let out = &mut Batch::new();
+        for key in 0..1_000 {
+            store.put(out, &Put::new(key.to_string(), ""), &NoLeases).unwrap();
+        }
+        backend.write(out).unwrap();
+        store.publish();
+
+        // The first piece ends at revision 257.
+        for (compacted, floor) in [(256, 1), (257, 257), (600, 513), (1_001, 1_001)] {
+            let out = &mut Batch::new();
+            store.compact(out, compacted).unwrap();
+            backend.write(out).unwrap();
+            store.publish();
+
+            let deltas = &store.shared.deltas;
+            let later = isize::try_from(1_001 - compacted).unwrap();
+            assert_eq!(deltas.growth(Span::ALL, compacted, 1_001), Some(later));
+            assert_eq!(deltas.growth(Span::ALL, floor - 1, 1_001), None);
+        }
+        assert_eq!(store.shared.deltas.log.lock().bytes, 0);
+    }
 }

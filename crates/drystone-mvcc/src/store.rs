@@ -287,6 +287,7 @@ impl Store {
         // One delete can replace millions.
         staged.replaced.shrink_to(staged.pairs.capacity());
         self.show();
+        self.shared.deltas.forget_up_to(self.compacted);
         std::mem::take(&mut self.staged.events)
     }
 
