@@ -297,6 +297,17 @@ suite("editing", () => {
     }
   });
 
+  test("a form that is sent again with other checkboxes links to its first result", async (tab, store, page, context) => {
+    await store.put(filled(["/u/a", "/u/b"]));
+    const second = await anotherTab(context);
+    const url = await store.ui("--write");
+    await Promise.all([tab, second].map((it) => it.open(`${url}revert?prefix=/u/&delete=1`)));
+    await box(second.page, "/u/b").uncheck();
+    await tab.follow("Delete 2 keys", "Deleted 2 of 2");
+    await second.follow("Delete 1 key", "This plan has already been confirmed");
+    await second.follow("See its result", "Deleted 2 of 2");
+  });
+
   test("a form that does not say what the user saw writes nothing", async (tab, store, page) => {
     await store.put({ "/x/a": "v", "/x/keep": "v" });
     await tab.open("revert?prefix=/x/&delete=1");
@@ -335,20 +346,48 @@ suite("editing", () => {
     }, options);
   }
 
-  test("a restore leaves out what others deleted between its transactions", async (tab, store, page) => {
-    const [first, second] = [numbered("/p/a/", 128), numbered("/p/b/", 5)];
-    await store.put(filled([...first, ...second]));
-    const { lease } = await store.putWithLease("/p/a/lock", "v");
+  test("a restore leaves out what others deleted between its transactions", async (tab, store, page, context) => {
+    const pairs = filled([...numbered("/p/a/", 128), ...numbered("/p/b/", 5)]);
+    await store.put(pairs);
+    const [{ url }] = store.members;
+    store.members[0].url = await slowly(context, url);
+    await tab.open(await store.ui("--write"));
+    store.members[0].url = url;
+    await tab.open("revert?prefix=/p/&delete=1");
+    await store.put({ "/p/a/theirs": "v" });
+
+    const interfere = async () => {
+      await eventually(async () => assert.deepEqual(await store.get("/p/a/1000"), {}));
+      await call(url, "kv/deleterange", { key: btoa("/p/a/theirs") });
+    };
+    const confirmation = { "This deletes 133 keys. Type that number to confirm": "133" };
+    await Promise.all([interfere(), tab.submit(confirmation, "Delete 133 keys", "Deleted 133 of 134")]);
+
+    await tab.open(await store.ui("--write"));
+    await tab.open("deleted?prefix=/p/b/", "5 keys in /p/b/");
+    await tab.open("deleted", "/p/a/theirs");
+    assert.deepEqual(await tab.list("td.wide strong"), ["133 keys"]);
+    await tab.follow(restoreLink(page, "133 keys"), "for example /p/a/theirs");
+    await tab.follow("Revert 133 keys", "Reverted 133 of 133");
+    assert.deepEqual(await store.get(), pairs);
+  });
+
+  test("separate deletions have separate rows, unless the row says so", async (tab, store, page) => {
     const [{ url }] = store.members;
     const remove = (keys) => call(url, "kv/txn", { success: keys.map((key) => ({ requestDeleteRange: { key: btoa(key) } })) });
-    await remove(first);
-    await store.ctl("lease", "revoke", lease);
-    await remove(second);
+    const [full, sibling, single] = [numbered("/p/a/", 128), numbered("/p/b/", 5), numbered("/single/", 3)];
+    await store.put(filled([...full, ...sibling, ...single]));
+    await remove(full);
+    await remove(sibling);
+    for (const length of [7, 6]) {
+      await store.put(filled(numbered("/refilled/", length)));
+      await remove(numbered("/refilled/", length));
+    }
+    for (const key of single) await remove([key]);
 
-    await tab.open("deleted");
-    assert.deepEqual(await tab.list("td.wide strong"), ["133 keys"]);
-    await tab.follow(restoreLink(page, "133 keys"));
-    await tab.follow("Revert 133 keys", "Reverted 133 of 133");
+    await tab.open("deleted", "3 separate deletions");
+    assert.deepEqual(await tab.list("td.wide strong"), ["3 keys", "6 keys", "7 keys", "5 keys", "128 keys"]);
+    await tab.follow(restoreLink(page, "separate deletions"), "deleted one at a time", "Revert 3 keys");
   }, { hasAudit: true });
 
   for (const [where, options] of [["in Drystone", {}], ["in etcd", ETCD]]) {
@@ -438,6 +477,9 @@ suite("editing", () => {
     await tab.follow(tab.control("Undo").first());
     await tab.follow("Revert 2 keys", "Reverted 2 of 2", "from the console's machine");
     await tab.open("reverts", /undid (\w+), record \w+ 2 undone .* \/u\/ deleted, record \1 2 Undo/, "listed only for that tenant");
+    await tab.follow(page.locator("tr", { hasText: "deleted, record" }).getByRole("link", { name: "Undo" }));
+    await tab.follow("Revert 2 keys", "Reverted 2 of 2");
+    assert.deepEqual(await store.get("/u/"), filled(["/u/a", "/u/b"]));
   });
 
   test("only an operator is told to run a command on the console's machine", async (tab, store) => {

@@ -4,13 +4,15 @@ use crate::counters::Counters;
 use crate::guard::{is_secret, new_secret};
 use crate::password::{Owner, Password};
 use crate::permissions::Permissions;
+use crate::visit::Params;
 use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
+use bytes::Bytes;
 use drystone_client::{Client, Config, Credentials};
 use drystone_inspect::{Cluster, Error, Inspector, LoadWindow, Progress, Result};
 use maud::Html;
 use parking_lot::Mutex;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,6 +27,9 @@ const QUORUM_WAIT: Duration = Duration::from_millis(700);
 #[derive(Clone)]
 pub(crate) struct RevertResult {
     pub(crate) id: String,
+    /// What its form has said: the plan, and the keys to leave out.
+    pub(crate) plan: Params,
+    pub(crate) unchecked: BTreeSet<Bytes>,
     pub(crate) page: Html,
     /// The keys that the page reports as not reverted.
     pub(crate) keys_left: u64,

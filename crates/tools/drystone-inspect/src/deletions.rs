@@ -1,8 +1,8 @@
 //! Recent deletions, in the groups in which a person would take them back.
 
-pub(crate) mod batches;
 mod groups;
 mod namespace;
+mod thinning;
 
 pub use groups::{Deleted, Revisions};
 
@@ -11,7 +11,9 @@ use crate::backup_log::LogStart;
 use crate::error::{Error, Result};
 use crate::events::Wanted;
 use crate::inspector::Inspector;
+use crate::revert::{RecordedDeletions, Records};
 use crate::roots::Roots;
+use crate::temp_table::blocking;
 use crate::view::View;
 use drystone_api::activitypb::Authorship;
 use drystone_api::mvccpb::KeyValue;
@@ -24,7 +26,7 @@ use groups::{Groups, VERSIONS_MAX};
 pub struct Deletions {
     /// Namespaces of Kubernetes first, and then the newest.
     pub groups: Vec<Deleted>,
-    /// Whether older groups are left out.
+    /// Whether some groups are left out.
     pub has_more: bool,
     /// Deletions up to this revision are unknown although they may be recent enough; 0 if there are none.
     pub unknown_until: i64,
@@ -34,11 +36,13 @@ pub struct Deletions {
 
 impl Deletions {
     /// Reads the cluster's history. `with_backup` reads the backup as well, which takes as long as a restore.
+    /// The transactions that one of the `records` lists are one group.
     ///
     /// # Errors
     /// If one of them cannot be read.
     pub async fn find(
         inspector: &Inspector,
+        records: &Records,
         selection: &KeySelection,
         since_ms: u64,
         with_backup: bool,
@@ -46,7 +50,10 @@ impl Deletions {
         let cluster = inspector.cluster()?;
         let members = MemberAuthors::of(inspector).await;
         let since = members.times.revision_at(since_ms).map_or(0, |(revision, _)| revision);
-        let mut groups = Groups::default();
+        let (records, identity) = (records.clone(), cluster.identity(selection.prefix()).await?);
+        let recorded = blocking(move || Ok(RecordedDeletions::since(&records, identity, since_ms)));
+        let mut groups = Groups::new(recorded.await?);
+
         let mut unread = Vec::from_iter(std::iter::once(since + 1..=i64::MAX));
         if with_backup {
             let read =
@@ -78,8 +85,7 @@ impl Deletions {
                 continue;
             }
 
-            // Deletions are grouped by their authors, so those are looked up first.
-            groups.continue_at(*kept.start());
+            groups.interrupt();
             let mut events =
                 cluster.read_events(&selection.range(), kept, Wanted::DeletedPairs).await?;
             while let Some(events) = events.next().await? {
@@ -88,6 +94,7 @@ impl Deletions {
                 let deletions = Vec::from_iter(
                     deletions.filter(|(deleted, _)| selection.contains(&deleted.key)),
                 );
+                // Routines are told apart by their authors, so those are looked up first.
                 let authors =
                     members.find(deletions.iter().map(|(it, _)| it.mod_revision).collect()).await;
                 for (deleted, before) in &deletions {
@@ -96,7 +103,6 @@ impl Deletions {
                 count += deletions.len() as u64;
                 inspector.progress().set("deletions read", count);
             }
-            groups.close_all();
         }
 
         let mut roots = Roots::new(vec![now.clone()], selection);

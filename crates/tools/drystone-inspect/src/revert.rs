@@ -9,6 +9,7 @@ mod newer;
 mod plan;
 mod readers;
 mod record;
+mod recorded_deletions;
 mod records;
 mod step;
 mod undo;
@@ -17,6 +18,7 @@ pub use apply::{Outcome, Report};
 pub use plan::{Options, Plan, Recreated};
 #[doc(hidden)]
 pub use record::{Header, RecordWriter};
+pub(crate) use recorded_deletions::RecordedDeletions;
 #[doc(hidden)]
 pub use records::{Recorded, Records};
 pub use step::{Action, Step};

@@ -22,7 +22,9 @@ const CONSOLE: &str = r#"
     rows() { curl -sSfL "${url}deleted" | tr -d '\n' | sed 's/<tr/\n&/g' | grep 'revert?'; }
     restore() {
         query=$(rows | grep -m1 -- "$1" | grep -o 'revert?[^"]*">Restore' | sed 's/^revert?//; s/">Restore//; s/&amp;/\&/g')
-        curl -sSf -H "Origin: $(cut -d/ -f1-3 url)" -d "$query&since=$(revision)" "${url}revert"
+        query+="&since=$(revision)"
+        writes=$(curl -sSf "${url}revert?$query" | grep -o 'data-writes="[0-9]*' | tr -dc 0-9)
+        curl -sSf -H "Origin: $(cut -d/ -f1-3 url)" -d "$query&unlisted=$writes" "${url}revert"
     }
 "#;
 

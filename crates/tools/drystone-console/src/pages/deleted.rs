@@ -6,7 +6,7 @@ use crate::parts::{
 };
 use crate::visit::{Reply, Visit, link};
 use drystone_inspect::text::escape;
-use drystone_inspect::{Deleted, Deletions, KeySelection, Result, by_whom, now_ms};
+use drystone_inspect::{Deleted, Deletions, KeySelection, Result, Revisions, by_whom, now_ms};
 use maud::{Html, html};
 
 /// The value of the parameter, its title, and its hours. The first is the default.
@@ -35,13 +35,13 @@ pub(crate) async fn page(visit: &Visit) -> Reply {
 async fn content(visit: &Visit, since_ms: u64) -> Result<Html> {
     let inspector = visit.inspector();
     let selection = visit.selection()?;
-    let (found, backup_error) =
-        match Deletions::find(inspector, &selection, since_ms, visit.has("backup")).await {
-            Err(error) if visit.has("backup") => {
-                (Deletions::find(inspector, &selection, since_ms, false).await?, Some(error))
-            }
-            found => (found?, None),
-        };
+    let find = |with_backup| {
+        Deletions::find(inspector, &visit.settings.records, &selection, since_ms, with_backup)
+    };
+    let (found, backup_error) = match find(visit.has("backup")).await {
+        Err(error) if visit.has("backup") => (find(false).await?, Some(error)),
+        found => (found?, None),
+    };
     let lacks_authors = found.groups.iter().any(|group| group.author.operation.is_empty());
     let may_know_more = inspector.backup().is_some()
         && !visit.has("backup")
@@ -69,7 +69,7 @@ async fn content(visit: &Visit, since_ms: u64) -> Result<Html> {
         }
         (table("Deleted", &TITLES, empty, html! { @for group in others { (row(visit, group)) } }))
         @if !leased.is_empty() { (table("Keys that had a lease", &TITLES, "", html! { @for group in leased { (row(visit, group)) } })) }
-        @if found.has_more { p.muted { "Older deletions are not shown. Filter by prefix or namespace to see them." } }
+        @if found.has_more { p.muted { "Some older deletions are not shown. Filter by prefix or namespace to see them." } }
     };
     Ok(if may_know_more { until_backup_is_read(visit, &content) } else { content })
 }
@@ -90,6 +90,7 @@ fn row(visit: &Visit, group: &Deleted) -> Html {
                     p { (key("history", name, 0)) @if group.recreated.contains(name) { " " span.tag { "re-created" } } }
                 }
                 @if unnamed > 0 { p.muted { "and " (count(unnamed)) " more" } }
+                @if group.deletions > 1 { p { span.tag { (count(group.deletions)) " separate deletions" } } }
                 @if is_inferred {
                     p.muted { "This namespace is encrypted, so the revision at which its deletion began is inferred from the order of changes. If objects are missing from the plan, choose a different revision." }
                 }
@@ -147,16 +148,15 @@ fn restore_link(visit: &Visit, group: &Deleted, began: i64) -> String {
         (visit.text("prefix"), visit.text("namespace"))
     };
 
-    let revisions = group.revisions();
-    let others = Vec::from_iter(revisions.others.iter().map(i64::to_string)).join(",");
-    let revisions = format!("{}-{}", revisions.span.start(), revisions.span.end());
+    let Revisions { span, record } = group.revisions();
+    let revisions = format!("{}-{}", span.start(), span.end());
     let filters = ["match", "only"].map(|name| (name, visit.text(name)));
     let own = [
         ("prefix", prefix),
         ("namespace", namespace),
         ("to", &to),
         ("deleted", &revisions),
-        ("others", &others),
+        ("by", record.as_deref().unwrap_or_default()),
         ("missing", "1"),
     ];
     link("revert", &[&own[..], &filters].concat())

@@ -36,7 +36,7 @@ const OPTIONS: [&str; 14] = [
     "record",
     "missing",
     "deleted",
-    "others",
+    "by",
     "delete",
     "import",
     "file",
@@ -119,13 +119,12 @@ pub(super) async fn make(visit: &Visit, unchecked: &BTreeSet<Bytes>) -> Result<P
     Plan::new(visit.inspector(), selection, &visit.point("to")?, &options).await
 }
 
-/// From `deleted=FIRST-LAST` and `others=A,B`.
+/// From `deleted=FIRST-LAST` and `by=RECORD`.
 fn deleting_revisions(visit: &Visit) -> Option<Revisions> {
     let (first, last) = visit.text("deleted").split_once('-')?;
-    let others = visit.text("others").split_terminator(',').map(|it| it.parse().ok());
     Some(Revisions {
         span: first.parse().ok()?..=last.parse().ok()?,
-        others: others.collect::<Option<_>>()?,
+        record: visit.has("by").then(|| visit.text("by").to_owned()),
     })
 }
 
@@ -137,8 +136,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Html> {
 pub(super) async fn show_again(posted: &Visit, choices: &Choices) -> Result<Html> {
     let mut params = parameters(posted);
     let name = posted.text("show");
-    let is_option = name == "secrets" || INCLUSIONS.iter().any(|(_, option, _)| *option == name);
-    if is_option && params.remove(name).is_none() {
+    if is_switch(name) && params.remove(name).is_none() {
         params.insert(name.to_owned(), "1".to_owned());
     }
     show(&Visit { params, ..posted.clone() }, &choices.unchecked, "posted").await
@@ -149,6 +147,17 @@ pub(super) fn parameters(visit: &Visit) -> Params {
     let names = SELECTION.into_iter().chain(OPTIONS).chain(["cluster"]);
     let given = names.filter(|name| visit.has(name));
     given.map(|name| (name.to_owned(), visit.text(name).to_owned())).collect()
+}
+
+/// Those of [`parameters`] that a plan's own buttons do not change.
+pub(super) fn fixed_parameters(visit: &Visit) -> Params {
+    let mut params = parameters(visit);
+    params.retain(|name, _| !is_switch(name));
+    params
+}
+
+fn is_switch(name: &str) -> bool {
+    name == "secrets" || INCLUSIONS.iter().any(|(_, option, _)| *option == name)
 }
 
 /// The parameters that make this plan again, in this cluster only.
@@ -232,7 +241,7 @@ fn buttons(visit: &Visit, plan: &Plan, list: &List<'_>) -> Html {
     }
 }
 
-/// The rows of deletions are a guess, so one row may be only a part of what the visitor wants back.
+/// A deletion without a record has a row per transaction, which may be only a part of what the visitor wants back.
 pub(super) fn deleted_nearby(plan: &Plan) -> Html {
     html! {
         @if let Some(name) = &plan.deleted_nearby {
@@ -264,7 +273,10 @@ async fn goal(visit: &Visit, plan: &Plan) -> Html {
         @if visit.has("delete") { "All keys" (folder) " will be deleted. You can undo this on the Reverts page" }
         @else if visit.has("import") { "The keys" (folder) " will be set to the values in the file. You can undo this on the Reverts page" }
         @else if visit.has("deleted") {
-            "The deleted keys" (folder) " will be restored to their last values. The deletion began after "
+            "The deleted keys" (folder) " will be restored to their last values. "
+            @if deleting_revisions(visit).is_some_and(|it| it.record.is_none() && it.span.start() < it.span.end()) {
+                strong { "They were deleted one at a time, in separate deletions." } " The first was after "
+            } @else { "The deletion began after " }
             (state(&plan.target, time_ms))
         }
         @else { (subject(visit, plan)) " will be reverted to " (state(&plan.target, time_ms)) }

@@ -1,13 +1,13 @@
 //! Writes a plan that was confirmed, and lists the recorded reverts.
 
 use super::plan::{self, Choices, RECREATED, ROWS_MAX};
-use crate::parts::{age, count, failure, key, keys, notice, shortened, table, time};
+use crate::parts::{age, count, failure, hidden, key, keys, notice, shortened, table, time};
 use crate::sessions::RevertResult;
 use crate::visit::{Params, Reply, Visit, link};
 use axum::http::StatusCode;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::MemberListRequest;
-use drystone_inspect::revert::{Outcome, Plan, Recorded, Records, Report, Step};
+use drystone_inspect::revert::{Header, Outcome, Plan, Recorded, Records, Report, Step};
 use drystone_inspect::text::escape;
 use drystone_inspect::{Error, Identity, Result};
 use drystone_types::KeyRange;
@@ -36,22 +36,16 @@ fn turn_of(plan: Params) -> Arc<AsyncMutex<()>> {
 
 pub(crate) async fn apply(visit: &Visit) -> Result<Reply> {
     let choices = Choices::of(visit)?;
-    let since = visit.number::<i64>("since")?.filter(|_| Choices::are_complete(visit)).ok_or_else(
-        || {
-            Error::Invalid(
-                "this request does not include a plan. Open the plan again and confirm it".into(),
-            )
-        },
-    )?;
     if visit.has("show") {
         return Ok(plan::show_again(visit, &choices).await?.into());
     }
 
     let _turn = turn_of(plan::parameters(visit)).lock_owned().await;
     let plan = plan::make(visit, &choices.unchecked).await?;
-    let earlier = earlier_result(visit, &plan, since).await?;
+    let earlier = earlier_result(visit, &plan, choices.since).await?;
     // That result no longer holds if more keys differ now than it has left.
     if let Some(earlier) = &earlier
+        && earlier.unchecked == choices.unchecked
         && plan.writes() == 0
         && differing_keys(&plan) <= earlier.keys_left
         && !choices.are_skipped_by(&plan)?
@@ -110,7 +104,7 @@ fn why_to_ask_again(
     }))
 }
 
-/// The result that this form already has, if it is sent twice or from a second tab.
+/// The result that this form already has, if it is sent twice or from a second tab. Its checkboxes may differ.
 async fn earlier_result(visit: &Visit, plan: &Plan, since: i64) -> Result<Option<RevertResult>> {
     let header = &plan.header;
     let mut ids = vec![header.id.clone()];
@@ -121,7 +115,10 @@ async fn earlier_result(visit: &Visit, plan: &Plan, since: i64) -> Result<Option
         ids = undos.map(|it| it.id).collect();
     }
 
-    Ok(visit.session.results.lock().iter().find(|it| ids.contains(&it.id)).cloned())
+    let parameters = plan::fixed_parameters(visit);
+    let results = visit.session.results.lock();
+    let same = results.iter().find(|it| ids.contains(&it.id));
+    Ok(same.or_else(|| results.iter().find(|it| it.plan == parameters)).cloned())
 }
 
 fn differing_keys(plan: &Plan) -> u64 {
@@ -189,7 +186,7 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
         (notice(if is_complete { "good" } else { "warn" }, &format!("{past_verb} {} of {}", count(report.reverted), count(all)), &goal))
         (plan::deleted_nearby(plan))
         form.actions method="post" action=(plan::address(visit, plan)) {
-            @if ended.is_err() { (plan::fields(visit, plan)) (plan::exclusions(unchecked)) button.primary name="show" value="rest" { "Continue" } }
+            @if ended.is_err() { (plan::fields(visit, plan)) (hidden("unlisted", "0")) (plan::exclusions(unchecked)) button.primary name="show" value="rest" { "Continue" } }
             @if report.reverted > 0 { a.button href=(link("changes", &changes)) { "Show the changes" } }
             @if has_written { a.button href=(undo_link(&header.id)) { "Undo" } }
         }
@@ -199,7 +196,13 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
         @if !rows.is_empty() { (table("Exceptions", &["Outcome", "Key"], "", html! { @for row in rows { (row) } })) }
         @if unlisted > 0 { p.muted { "And " (count(unlisted)) " more exceptions, which are not listed." } }
     };
-    Ok(RevertResult { id: header.id.clone(), page, keys_left: all - report.reverted })
+    Ok(RevertResult {
+        id: header.id.clone(),
+        plan: plan::fixed_parameters(visit),
+        unchecked: unchecked.clone(),
+        page,
+        keys_left: all - report.reverted,
+    })
 }
 
 fn row(name: &[u8], what: &str) -> Html {
@@ -242,7 +245,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Html> {
     let undone = undone_keys(&reverts);
     let permissions = visit.session.permissions();
     let rows = html! {
-        @for revert in reverts.iter().filter(|revert| is_readable[&revert.header.prefix]) { (entry(revert, undone.get(&*revert.header.id).copied().unwrap_or(0))) }
+        @for revert in reverts.iter().filter(|revert| is_readable[&revert.header.prefix]) { (entry(revert, &reverts, &undone)) }
     };
     Ok(html! {
         (table("Reverts in the last 30 days", &["When", "Who", "What", "#Keys", "#Action"], "No reverts of this cluster are recorded on this machine.", rows))
@@ -270,8 +273,26 @@ fn undone_keys(reverts: &[Recorded]) -> BTreeMap<&str, u64> {
     undone
 }
 
-fn entry(revert: &Recorded, undone: u64) -> Html {
+/// The record whose undo takes back what is left of `revert`. Keys that were undone and redone were last written by
+/// the redo, so an undo of `revert` itself would skip them.
+fn to_undo<'a>(revert: &'a Recorded, all: &'a [Recorded], undone: &BTreeMap<&str, u64>) -> &'a str {
+    let undos_of = |of: &'a Recorded| {
+        let Header { id, revision, .. } = &of.header;
+        all.iter().filter(move |it| it.header.undoes == *id && it.header.revision > *revision)
+    };
+    if undos_of(revert).map(|undo| undo.keys).sum::<u64>() < revert.keys {
+        return &revert.header.id;
+    }
+
+    let mut redos = undos_of(revert).flat_map(undos_of);
+    let lasting = redos.find(|it| undone.get(&*it.header.id).is_none_or(|keys| *keys < it.keys));
+    lasting.map_or(revert.header.id.as_str(), |redo| to_undo(redo, all, undone))
+}
+
+fn entry(revert: &Recorded, all: &[Recorded], undone: &BTreeMap<&str, u64>) -> Html {
     let header = &revert.header;
+    let undo = undo_link(to_undo(revert, all, undone));
+    let undone = undone.get(&*header.id).copied().unwrap_or(0);
     let is_undone = undone > 0 && undone >= revert.keys;
     html! {
         tr {
@@ -284,7 +305,7 @@ fn entry(revert: &Recorded, undone: u64) -> Html {
                 @if undone > 0 && !is_undone { p { span.tag { (count(undone)) " of " (keys(revert.keys)) " undone" } } }
             }
             td.number { (count(revert.keys)) }
-            td.number { @if is_undone { span.tag { "undone" } } @else { a.button href=(undo_link(&header.id)) { "Undo" } } }
+            td.number { @if is_undone { span.tag { "undone" } } @else { a.button href=(undo) { "Undo" } } }
         }
     }
 }

@@ -1,12 +1,13 @@
 //! Sorts deletions into groups, in bounded memory. Nothing here does I/O.
 //!
-//! A group has *all* deletions below its prefix in its [`Revisions`]. So those two name its keys exactly,
-//! however many it has.
+//! A group is one transaction, the transactions in one revert's record, or a routine: one client's run of
+//! single deletions in a folder. Its prefix and its [`Revisions`] name its keys exactly, however many it has.
 
-use super::batches::{Batch, batch_bytes, common_folder};
 use super::namespace::{Object, likely_mark};
+use super::thinning::thin_out;
 use crate::authors::client_of;
 use crate::backup_log::Logged;
+use crate::revert::RecordedDeletions;
 use crate::roots::may_be_namespace;
 use crate::text::folder;
 use bytes::Bytes;
@@ -14,7 +15,6 @@ use drystone_api::activitypb::Authorship;
 use drystone_api::mvccpb::KeyValue;
 use drystone_types::kubernetes::ObjectKey;
 use drystone_values::{is_being_deleted, is_encrypted, stored_as};
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 
@@ -22,35 +22,28 @@ use std::ops::RangeInclusive;
 const SHOWN_MAX: usize = 100;
 /// More are kept, because those that a namespace takes with it are known only at the end.
 const KEPT_MAX: usize = 10_000;
-/// Groups that can still grow.
+/// Routines that can still grow.
 const OPEN_MAX: usize = 100;
 /// Keys that a group names.
 const KEYS_MAX: usize = 3;
-/// A group that has grown by so many revisions ends.
-const REVISIONS_MAX: usize = 10_000;
+/// A routine that has deleted so many keys ends.
+const ROUTINE_KEYS_MAX: usize = 10_000;
 /// Objects whose deletion may have begun and not ended.
 const MARKED_MAX: usize = 100_000;
 /// Versions of an object that are looked at for the beginning of its deletion.
 pub(super) const VERSIONS_MAX: usize = 100;
-/// A group ends after such a pause, or when it is so old.
+/// A routine ends after such a pause, or when it is so old.
 const PAUSE_MS_MAX: u64 = 10_000;
 const SPAN_MS_MAX: u64 = 120_000;
-/// Of [`Revisions::others`]. A link to the restore has to list them.
-const OTHERS_MAX: usize = 200;
 
 /// The revisions of a group's deletions.
 #[derive(Clone, Debug)]
 pub struct Revisions {
     /// From the first to the last.
     pub span: RangeInclusive<i64>,
-    /// Those in between that belong to other groups.
-    pub others: BTreeSet<i64>,
-}
-
-impl Revisions {
-    pub(crate) fn contains(&self, revision: i64) -> bool {
-        self.span.contains(&revision) && !self.others.contains(&revision)
-    }
+    /// The ID of the revert record that lists them. Without one, the group has all deletions below its prefix
+    /// in the span.
+    pub record: Option<String>,
 }
 
 /// Keys that were deleted together.
@@ -64,7 +57,9 @@ pub struct Deleted {
     pub namespace: Option<Bytes>,
     /// How many keys.
     pub keys: u64,
-    /// At least one of them.
+    /// How many separate deletions. Only a routine has more than one.
+    pub deletions: u64,
+    /// At least one of its keys.
     pub first_keys: Vec<Bytes>,
     /// Whether all had a lease, so that a program has deleted them or let them expire.
     pub had_lease: bool,
@@ -75,11 +70,11 @@ pub struct Deleted {
     /// The writes that may have marked the first key for deletion, ascending.
     pub marks: Vec<Authorship>,
     first_revision: i64,
-    last_revision: i64,
-    /// See [`Revisions::others`]. While the group is open, some may be after its last revision.
-    others: BTreeSet<i64>,
+    pub(super) last_revision: i64,
+    /// See [`Revisions::record`].
+    record: Option<String>,
     last_ms: u64,
-    /// Whether it began with a revision that deleted several keys, or is made of batches.
+    /// Whether it was deleted with other keys or by a revert, and so is part of no routine.
     is_bulk: bool,
     /// Whether its first key may have earlier versions with a deletion mark.
     pub(super) may_be_marked: bool,
@@ -91,61 +86,37 @@ pub struct Deleted {
     last_created: i64,
 }
 
-/// A group that can still grow.
+/// A run of single deletions that can still grow.
 #[derive(Debug)]
-struct Open {
+struct Routine {
     group: Deleted,
     /// The hashes of its keys, so that a key that is deleted again counts once.
     seen: BTreeSet<u32>,
-    /// Its last transaction.
-    batch: Batch,
-    /// A shorter prefix would cover a deletion that is neither the group's nor among its `others`.
-    prefix_bytes_min: usize,
-}
-
-impl Open {
-    /// Whether `next` belongs to a deletion that was too large for one transaction.
-    fn is_next_batch(&self, next: &Deleted, batch: &Batch) -> bool {
-        let folder = common_folder(&self.group.prefix, &next.prefix);
-        // Newer keys belong to another deletion, as when a folder is filled and deleted again.
-        next.last_created <= self.group.first_revision
-            && folder.len() >= self.prefix_bytes_min
-            && self.group.had_lease == next.had_lease
-            && self.batch.is_followed_by(batch, &self.group.prefix, &folder)
-    }
-
-    /// Notes a deletion of another group. False if this one must end, because it would cover that.
-    fn pass(&mut self, other: &Deleted) -> bool {
-        let folder = common_folder(&self.group.prefix, &other.prefix);
-        let is_covered = self.group.may_cover(other);
-        // Unrelated folders share at most the root, and would use up the list on a busy cluster.
-        let is_near = is_covered || folder.len() > 1;
-        if is_near && self.batch.may_be_full() && self.group.others.len() < OTHERS_MAX {
-            self.group.others.insert(other.last_revision);
-            return true;
-        }
-
-        self.prefix_bytes_min = self.prefix_bytes_min.max(folder.len() + 1);
-        !is_covered
-    }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Groups {
+    records: RecordedDeletions,
     /// The deletions of the revision that is being read.
-    current: Option<(Deleted, Batch)>,
-    /// The oldest first, like the next three.
-    open: Vec<Open>,
+    current: Option<Deleted>,
+    /// By the IDs of their records. They grow until the input ends.
+    recorded: BTreeMap<String, Deleted>,
+    /// The oldest first, like the next.
+    routines: Vec<Routine>,
     /// Keys that look like namespaces.
     namespaces: VecDeque<Deleted>,
-    leased: VecDeque<Deleted>,
-    others: VecDeque<Deleted>,
+    leased: Vec<Deleted>,
+    others: Vec<Deleted>,
     has_dropped: bool,
     /// What the backup has of [`Deleted::marks`].
     marks: BTreeMap<Bytes, Vec<Authorship>>,
 }
 
 impl Groups {
+    pub(super) fn new(records: RecordedDeletions) -> Self {
+        Self { records, ..Self::default() }
+    }
+
     /// Takes any change from the backup.
     pub(super) fn add_logged(&mut self, change: &Logged, is_recent: bool) {
         let Logged { author, key, before, after } = change;
@@ -175,7 +146,7 @@ impl Groups {
         let mut deleted = Deleted::single(author, key, before);
         deleted.marks = self.marks.remove(key).unwrap_or_default();
 
-        if self.current.as_ref().is_some_and(|(it, _)| it.last_revision != author.revision) {
+        if self.current.as_ref().is_some_and(|it| it.last_revision != author.revision) {
             self.end_revision();
         }
         if before.is_some_and(|it| may_be_namespace(key) && stored_as(&it.value).is_some()) {
@@ -187,89 +158,101 @@ impl Groups {
                 self.namespaces.len() > SHOWN_MAX && self.namespaces.pop_front().is_some();
         }
 
-        let bytes = batch_bytes(key, before.map_or(0, |it| it.value.len()));
         match &mut self.current {
-            Some((current, batch)) => {
+            Some(current) => {
                 current.is_bulk = true;
                 current.extend(deleted);
-                batch.add(bytes);
             }
-            None => self.current = Some((deleted, Batch::new(author, bytes))),
+            None => {
+                let record = before.and_then(|pair| self.records.record_of(author.revision, pair));
+                let record = record.map(str::to_owned);
+                self.current = Some(Deleted { is_bulk: record.is_some(), record, ..deleted });
+            }
         }
     }
 
     fn end_revision(&mut self) {
-        let Some((next, batch)) = self.current.take() else { return };
-        let hash = crc32c::crc32c(&next.first_keys[0]);
-        let is_namespace = !next.is_bulk
-            && self.namespaces.back().is_some_and(|it| it.last_revision == next.last_revision);
-        let batched = self.open.iter().rposition(|it| it.is_next_batch(&next, &batch));
-        let continued = match batched {
-            _ if is_namespace => None,
-            Some(at) => Some(at),
-            None => self.open.iter().position(|it| it.group.is_continued_by(&next)),
-        };
-        let continued = continued.map(|at| self.open.remove(at));
+        let Some(next) = self.current.take() else { return };
+        let mut is_namespace = false;
+        for it in self.namespaces.iter_mut().filter(|it| it.last_revision == next.last_revision) {
+            it.is_bulk = next.is_bulk;
+            is_namespace = true;
+        }
 
-        // No group may span a deletion that is not its own.
-        let ended = Vec::from_iter(self.open.extract_if(.., |it| !it.pass(&next)));
+        let may_be_routine = !next.is_bulk && !is_namespace;
+        let continued =
+            self.routines.iter().position(|it| may_be_routine && it.group.is_continued_by(&next));
+        let continued = continued.map(|at| self.routines.remove(at));
+
+        // No routine may span a deletion that is not its own.
+        let ended = Vec::from_iter(self.routines.extract_if(.., |it| it.group.may_cover(&next)));
         ended.into_iter().for_each(|it| self.close(it.group));
-        if is_namespace {
-            return;
+
+        if may_be_routine {
+            self.add_to_routine(continued, next);
+        } else if let Some(id) = next.record.clone() {
+            self.add_to_record(id, next);
+        } else if next.is_bulk {
+            self.close(next);
+        }
+    }
+
+    fn add_to_routine(&mut self, continued: Option<Routine>, mut next: Deleted) {
+        let hash = crc32c::crc32c(&next.first_keys[0]);
+        let routine = match continued {
+            Some(mut routine) => {
+                if !routine.seen.insert(hash) {
+                    (next.keys, next.first_keys) = (0, Vec::new());
+                }
+                routine.group.deletions += 1;
+                routine.group.extend(next);
+                routine
+            }
+            None => Routine { group: next, seen: BTreeSet::from([hash]) },
+        };
+        if routine.seen.len() == ROUTINE_KEYS_MAX {
+            return self.close(routine.group);
         }
 
-        let open = match continued {
-            Some(mut open) => {
-                // A batch's keys are all different, and their number has no limit.
-                let is_repeated = batched.is_none() && !open.seen.insert(hash) && !next.is_bulk;
-                open.group.is_bulk |= batched.is_some();
-                open.batch = batch;
-                open.group.extend(if is_repeated {
-                    Deleted { keys: 0, first_keys: Vec::new(), ..next }
-                } else {
-                    next
-                });
-                open
-            }
-            None => Open { group: next, seen: BTreeSet::from([hash]), batch, prefix_bytes_min: 0 },
-        };
-        if open.seen.len() == REVISIONS_MAX {
-            return self.close(open.group);
-        }
-        self.open.push(open);
-        if self.open.len() > OPEN_MAX {
-            let oldest = self.open.remove(0);
+        self.routines.push(routine);
+        if self.routines.len() > OPEN_MAX {
+            let oldest = self.routines.remove(0);
             self.close(oldest.group);
         }
     }
 
-    fn close(&mut self, mut group: Deleted) {
-        group.others.retain(|revision| *revision < group.last_revision);
+    fn add_to_record(&mut self, id: String, mut group: Deleted) {
+        if let Some(mut rest) = self.recorded.remove(&id) {
+            // The revisions that the backup lacks are read after those that it has.
+            if rest.first_revision < group.first_revision {
+                std::mem::swap(&mut group, &mut rest);
+            }
+            group.extend(rest);
+        }
+        self.recorded.insert(id, group);
+    }
+
+    fn close(&mut self, group: Deleted) {
         let kept = if group.had_lease { &mut self.leased } else { &mut self.others };
-        kept.push_back(group);
-        self.has_dropped |= kept.len() > KEPT_MAX && kept.pop_front().is_some();
+        kept.push(group);
+        self.has_dropped |= kept.len() == 2 * KEPT_MAX && thin_out(kept, KEPT_MAX);
     }
 
     /// Ends the input, and returns the keys that look like namespaces. The caller says which of them are.
     pub(super) fn namespaces(&mut self) -> &mut [Deleted] {
-        self.close_all();
+        self.interrupt();
+        std::mem::take(&mut self.recorded).into_values().for_each(|group| self.close(group));
+
         let namespaces = self.namespaces.make_contiguous();
         namespaces.sort_by_key(|group| group.last_revision);
         namespaces
     }
 
-    /// Announces deletions from `revision` on, which may be before those that were added.
-    pub(super) fn continue_at(&mut self, revision: i64) {
+    /// Announces deletions that may not directly follow those that were added.
+    pub(super) fn interrupt(&mut self) {
         self.end_revision();
-        if self.open.iter().any(|it| it.group.last_revision >= revision) {
-            self.close_all();
-        }
-    }
-
-    pub(super) fn close_all(&mut self) {
-        self.end_revision();
-        for open in std::mem::take(&mut self.open) {
-            self.close(open.group);
+        for routine in std::mem::take(&mut self.routines) {
+            self.close(routine.group);
         }
     }
 
@@ -278,31 +261,21 @@ impl Groups {
         let Self { namespaces, leased, mut others, mut has_dropped, .. } = self;
         let (mut namespaces, lookalikes): (Vec<_>, Vec<_>) =
             namespaces.into_iter().partition(|it| it.namespace.is_some());
-        for lookalike in lookalikes {
-            // One that was deleted with other keys is in their group.
-            let has_it = |it: &Deleted| {
-                it.revisions().contains(lookalike.last_revision)
-                    && lookalike.prefix.starts_with(&it.prefix)
-            };
-            if !others.iter().chain(&leased).any(has_it) {
-                others.push_back(lookalike);
-            }
-        }
+        // One that was deleted in bulk is in that group.
+        others.extend(lookalikes.into_iter().filter(|it| !it.is_bulk));
         for namespace in &mut namespaces {
             namespace.begin_at(namespace.find_mark(&others));
         }
 
         let mut all = Vec::new();
-        for groups in [others, leased] {
-            let mut groups = Vec::from(groups);
+        for mut groups in [others, leased] {
             groups.retain(|group| {
                 !namespaces
                     .iter()
                     .any(|it| it.has(group) && it.author.revision <= group.first_revision)
             });
-            groups.sort_by_key(|group| Reverse(group.last_revision));
-            has_dropped |= groups.len() > SHOWN_MAX;
-            all.extend(groups.into_iter().take(SHOWN_MAX));
+            has_dropped |= thin_out(&mut groups, SHOWN_MAX);
+            all.extend(groups);
         }
         (namespaces.into_iter().rev().chain(all).collect(), has_dropped)
     }
@@ -316,6 +289,7 @@ impl Deleted {
             author: author.clone(),
             prefix: folder(&key),
             keys: 1,
+            deletions: 1,
             first_keys: vec![key],
             had_lease: before.lease != 0,
             is_encrypted: is_encrypted(&before.value),
@@ -334,7 +308,7 @@ impl Deleted {
     /// The revisions of its deletions.
     #[must_use]
     pub fn revisions(&self) -> Revisions {
-        Revisions { span: self.first_revision..=self.last_revision, others: self.others.clone() }
+        Revisions { span: self.first_revision..=self.last_revision, record: self.record.clone() }
     }
 
     /// Takes one of [`Deleted::marks`] as the beginning of the deletion.
@@ -348,13 +322,9 @@ impl Deleted {
         let is_soon = self.last_ms > 0
             && next.last_ms.abs_diff(self.last_ms) <= PAUSE_MS_MAX
             && next.last_ms.abs_diff(self.author.time_ms) <= SPAN_MS_MAX;
-
-        // Wiping a folder is never part of a routine, or of what an unknown client did.
-        let is_alike = (self.is_bulk, self.had_lease) == (next.is_bulk, next.had_lease)
-            && !(self.is_bulk && self.author.operation.is_empty());
         self.prefix == next.prefix
             && is_soon
-            && is_alike
+            && self.had_lease == next.had_lease
             && client_of(&self.author) == client_of(&next.author)
     }
 
@@ -365,13 +335,14 @@ impl Deleted {
     }
 
     fn extend(&mut self, next: Self) {
-        self.prefix = common_folder(&self.prefix, &next.prefix);
+        let shared = self.prefix.iter().zip(next.prefix.iter()).take_while(|(a, b)| a == b).count();
+        self.prefix = folder(&self.prefix.slice(..shared));
         self.keys += next.keys;
         let room = KEYS_MAX - self.first_keys.len();
         self.first_keys.extend(next.first_keys.into_iter().take(room));
 
         self.had_lease &= next.had_lease;
-        self.last_revision = next.last_revision;
+        self.last_revision = self.last_revision.max(next.last_revision);
         self.last_ms = next.last_ms;
         self.last_created = self.last_created.max(next.last_created);
         if next.oldest.last_written < self.oldest.last_written {
@@ -390,7 +361,7 @@ impl Deleted {
     }
 
     /// The revision that marked this namespace for deletion.
-    fn find_mark(&self, others: &VecDeque<Self>) -> Option<i64> {
+    fn find_mark(&self, others: &[Self]) -> Option<i64> {
         let writes = Vec::from_iter(self.marks.iter().map(|mark| mark.revision));
         if !self.is_encrypted {
             return writes.first().copied();

@@ -6,7 +6,6 @@
 use super::plan::Plan;
 use super::record::{NOT_WRITTEN, RecordWriter, UNCONFIRMED};
 use super::step::{Action, Step};
-use crate::deletions::batches::{BATCH_BYTES_MAX, BATCH_KEYS_MAX, batch_bytes};
 use crate::error::Result;
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, TxnResponse};
@@ -15,6 +14,9 @@ use drystone_client::{Code, Error as CallError, ErrorKind, EtcdError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
+/// Within etcd's default limits for one transaction.
+const BATCH_KEYS_MAX: usize = 128;
+const BATCH_BYTES_MAX: usize = 1 << 20;
 /// How long a transaction is tried while the cluster is unavailable, and the pause between attempts.
 const UNAVAILABLE_MAX: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -101,7 +103,9 @@ impl Plan {
         for step in self.steps_with(Action::writes)? {
             let step = step?;
             let values = [&step.current, &step.wanted].into_iter().flatten();
-            let step_bytes = batch_bytes(&step.key, values.map(|pair| pair.value.len()).sum());
+            // The guard has the key too.
+            let step_bytes =
+                2 * step.key.len() + values.map(|pair| pair.value.len()).sum::<usize>();
             if batch.len() == BATCH_KEYS_MAX || bytes + step_bytes > BATCH_BYTES_MAX {
                 writer.write(std::mem::take(&mut batch)).await?;
                 bytes = 0;

@@ -3,12 +3,13 @@
 use super::listed::Draft;
 use super::newer::KEYS_PER_READ;
 use super::plan::{Options, Plan};
+use super::recorded_deletions::RecordedDeletions;
 use crate::backup_log::{LogStart, Logged};
 use crate::deletions::{Revisions, earlier_version};
 use crate::error::{Error, Result};
 use crate::events::Wanted;
 use crate::inspector::Inspector;
-use crate::temp_table::{Messages, TableWriter};
+use crate::temp_table::{Messages, TableWriter, blocking};
 use crate::time::now_ms;
 use crate::times::Times;
 use crate::view::View;
@@ -31,7 +32,7 @@ impl Plan {
     /// before it deletes it, and `before` is a revision before the first such mark.
     ///
     /// # Errors
-    /// If neither the cluster nor the backup has those revisions.
+    /// If neither the cluster nor the backup has those revisions, or their record cannot be read.
     #[doc(hidden)]
     pub async fn restore_deleted(
         inspector: &Inspector,
@@ -56,9 +57,17 @@ impl Plan {
             ));
         }
 
+        let (records, id) = (options.records.clone(), revisions.record.clone());
+        let recorded =
+            blocking(move || id.map(|id| RecordedDeletions::of(&records, &id)).transpose()).await?;
+        let is_own = |revision: i64, pair: &KeyValue| {
+            span.contains(&revision)
+                && recorded.as_ref().is_none_or(|it| it.record_of(revision, pair).is_some())
+        };
+
         let around = around(span, &inspector.times().await, draft.now.revision);
         let Found { deleted, unmarked, nearby } =
-            read_deletions(inspector, selection, before, revisions, around).await?;
+            read_deletions(inspector, selection, before, span, is_own, around).await?;
         let deleted_nearby = first_missing(&nearby, &deleted, &draft.now).await?;
 
         let mut rows = deleted.all::<KeyValue>()?;
@@ -105,12 +114,14 @@ struct Found {
     nearby: Messages,
 }
 
-/// Of the revisions `around` the deletion, it reads those that are available.
+/// Of the revisions `around` the deletion, it reads those that are available. `is_own` says whether the
+/// deletion of a pair in a revision is to be undone.
 async fn read_deletions(
     inspector: &Inspector,
     selection: &KeySelection,
     before: i64,
-    revisions: &Revisions,
+    span: &RangeInclusive<i64>,
+    is_own: impl Fn(i64, &KeyValue) -> bool,
     around: RangeInclusive<i64>,
 ) -> Result<Found> {
     let cluster = inspector.cluster()?;
@@ -118,14 +129,12 @@ async fn read_deletions(
     let deleted = PairWriter::new()?;
     let unmarked = PairWriter::new()?;
     let nearby = PairWriter::new()?;
-    let last = *revisions.span.end();
+    let last = *span.end();
 
-    let mut read_until = oldest.clamp(around.start() - 1, revisions.span.start() - 1);
+    let mut read_until = oldest.clamp(around.start() - 1, span.start() - 1);
     if before < oldest && inspector.backup().is_some() {
         let add = |change: Logged| match (change.before, change.after) {
-            (Some(pair), None) if revisions.contains(change.author.revision) => {
-                insert(&deleted, [pair])
-            }
+            (Some(pair), None) if is_own(change.author.revision, &pair) => insert(&deleted, [pair]),
             (Some(pair), None) if around.contains(&change.author.revision) => {
                 insert(&nearby, as_nearby(pair))
             }
@@ -138,11 +147,11 @@ async fn read_deletions(
             }
             _ => Ok(()),
         };
-        let span = inspector
+        let logged = inspector
             .read_log(selection, LogStart::Revision(before + 1), *around.end(), add)
             .await?;
-        if span.after_revision <= read_until {
-            read_until = read_until.max(span.last_revision);
+        if logged.after_revision <= read_until {
+            read_until = read_until.max(logged.last_revision);
         }
     }
 
@@ -155,15 +164,24 @@ async fn read_deletions(
     let rest = read_until.max(oldest) + 1..=*around.end();
     let mut events = cluster.read_events(&selection.range(), rest, Wanted::DeletedPairs).await?;
     while let Some(events) = events.next().await? {
-        let (own, others): (Vec<_>, Vec<_>) =
-            events.into_iter().partition(|event| revisions.contains(event.revision()));
-        let others = others.into_iter().filter_map(|event| as_nearby(event.prev_kv?));
-        insert(&nearby, others.filter(|pair| selection.contains(&pair.key)))?;
-
-        let pairs = own.into_iter().map(|event| event.prev_kv).collect::<Option<Vec<_>>>();
-        let pairs = pairs
-            .ok_or_else(|| Error::NotKept("the deleted values have just been compacted".into()))?;
-        insert(&deleted, pairs.into_iter().filter(|pair| selection.contains(&pair.key)))?;
+        let mut own = Vec::new();
+        let mut others = Vec::new();
+        for event in events {
+            let revision = event.revision();
+            match event.prev_kv {
+                Some(pair) if !selection.contains(&pair.key) => {}
+                Some(pair) if is_own(revision, &pair) => own.push(pair),
+                Some(pair) => others.extend(as_nearby(pair)),
+                None if span.contains(&revision) => {
+                    return Err(Error::NotKept(
+                        "the deleted values have just been compacted".into(),
+                    ));
+                }
+                None => {}
+            }
+        }
+        insert(&deleted, own)?;
+        insert(&nearby, others)?;
     }
     Ok(Found { deleted: deleted.finish()?, unmarked: unmarked.finish()?, nearby: nearby.finish()? })
 }

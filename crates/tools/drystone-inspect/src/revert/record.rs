@@ -10,8 +10,9 @@ use bytes::Bytes;
 use crc32c::crc32c;
 use drystone_api::mvccpb::KeyValue;
 use prost::Message;
+use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, BufReader, Read as _, Write as _};
+use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -250,6 +251,17 @@ impl Frames {
         Ok(Some((kind, body.into())))
     }
 
+    /// The keys in the [`Sending`] frame at an earlier offset.
+    fn keys_at(&mut self, offset: u64) -> io::Result<impl Iterator<Item = Bytes> + use<>> {
+        let resumed = self.offset;
+        self.offset = self.input.seek(SeekFrom::Start(offset))?;
+        let (_, body) = self.next(|_| true)?.unwrap_or_default();
+        self.offset = self.input.seek(SeekFrom::Start(resumed))?;
+
+        // Copies, which do not hold on to the values.
+        Ok(Sending::decode(body)?.writes.into_iter().map(|it| Bytes::copy_from_slice(&it.key)))
+    }
+
     /// Damage is what a crash leaves if only zeros follow it, as bytes that were not synced can read.
     fn end_if_torn<T>(&mut self) -> io::Result<Option<T>> {
         for byte in self.input.by_ref().bytes() {
@@ -310,19 +322,36 @@ impl RecordReader {
         }
     }
 
-    /// The number of keys that were reverted, and whether a transaction has no outcome. This reads
-    /// no value.
+    /// The number of keys that were reverted, and whether the last transaction has no outcome. This reads
+    /// values only if the revert was continued after such a transaction.
     pub(super) fn count(&mut self) -> io::Result<(u64, bool)> {
         let mut count = 0;
-        let mut unsettled = 0_i64;
-        while let Some((kind, body)) = self.frames.next(|kind| kind == SETTLED)? {
-            unsettled += i64::from(kind == SENDING) - i64::from(kind == SETTLED);
-            if kind == SETTLED {
-                let revisions = Settled::decode(body)?.revisions;
-                count += revisions.iter().filter(|it| **it != NOT_WRITTEN).count() as u64;
+        // The offset of a frame whose outcome has not followed yet.
+        let mut unsettled = None;
+        // A continued revert sends the keys again that still differ. For the others, only the response was lost.
+        let mut lost = BTreeSet::new();
+        loop {
+            let offset = self.frames.offset;
+            match self.frames.next(|kind| kind == SETTLED)? {
+                Some((SENDING, _)) => {
+                    if let Some(interrupted) = unsettled.replace(offset) {
+                        lost.extend(self.frames.keys_at(interrupted)?);
+                    }
+                    if !lost.is_empty() {
+                        for key in self.frames.keys_at(offset)? {
+                            lost.remove(&key);
+                        }
+                    }
+                }
+                Some((SETTLED, body)) => {
+                    unsettled = None;
+                    let revisions = Settled::decode(body)?.revisions;
+                    count += revisions.iter().filter(|it| **it != NOT_WRITTEN).count();
+                }
+                Some(_) => {}
+                None => return Ok(((count + lost.len()) as u64, unsettled.is_some())),
             }
         }
-        Ok((count, unsettled > 0))
     }
 }
 
@@ -388,8 +417,13 @@ mod tests {
         writer.settled(vec![7, UNCONFIRMED, NOT_WRITTEN]).unwrap();
         assert_eq!(count(), (2, false));
 
-        writer.sending(&[step("d")]).unwrap();
+        writer.sending(&[step("d"), step("e")]).unwrap();
         assert_eq!(count(), (2, true));
+
+        // The revert is continued, and finds that `d` was written.
+        writer.sending(&[step("e"), step("f")]).unwrap();
+        writer.settled(vec![9, 9]).unwrap();
+        assert_eq!(count(), (5, false));
     }
 
     #[test]

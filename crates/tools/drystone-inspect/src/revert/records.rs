@@ -31,7 +31,7 @@ pub struct Recorded {
     pub header: Header,
     /// The keys that it has reverted, also if the response was lost.
     pub keys: u64,
-    /// Whether it sent a transaction whose outcome is unknown. `keys` does not count that one.
+    /// Whether the outcome of its last transaction is unknown. `keys` does not count that one.
     pub may_have_more: bool,
 }
 
@@ -86,15 +86,21 @@ impl Records {
     /// The newest reverts of a cluster since it was founded or restored, the newest first.
     #[must_use]
     pub fn list(&self, cluster: Identity) -> Vec<Recorded> {
-        let mut files = Vec::from_iter(self.dirs.iter().flat_map(|dir| files_in(dir)));
-        files.sort_by_key(|(modified, _)| Reverse(*modified));
-        let summarize = |(_, path): (SystemTime, PathBuf)| {
-            let mut reader =
-                RecordReader::open(&path).ok().filter(|it| it.header.cluster().may_be(cluster))?;
+        let summarize = |mut reader: RecordReader| {
             let (keys, may_have_more) = reader.count().ok()?;
             Some(Recorded { header: reader.header, keys, may_have_more })
         };
-        files.into_iter().filter_map(summarize).take(Self::LISTED_MAX).collect()
+        let own = self.written_since(0).filter(|it| it.header.cluster().may_be(cluster));
+        own.filter_map(summarize).take(Self::LISTED_MAX).collect()
+    }
+
+    /// The readable records whose last write is not before a time, the newest first.
+    pub(super) fn written_since(&self, time_ms: u64) -> impl Iterator<Item = RecordReader> {
+        let since = SystemTime::UNIX_EPOCH + Duration::from_millis(time_ms);
+        let files = self.dirs.iter().flat_map(|dir| files_in(dir));
+        let mut files = Vec::from_iter(files.filter(|(modified, _)| *modified >= since));
+        files.sort_by_key(|(modified, _)| Reverse(*modified));
+        files.into_iter().filter_map(|(_, path)| RecordReader::open(&path).ok())
     }
 
     /// When the reverts of a cluster began that have written within `span`. This reads only their headers.

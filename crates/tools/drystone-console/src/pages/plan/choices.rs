@@ -6,9 +6,9 @@
 use crate::parts::hidden;
 use crate::visit::Visit;
 use bytes::Bytes;
-use drystone_inspect::Result;
 use drystone_inspect::revert::{Action, Plan, Step};
 use drystone_inspect::text::{escape, unescape};
+use drystone_inspect::{Error, Result};
 use maud::{Html, html};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,15 +16,24 @@ use std::collections::{BTreeMap, BTreeSet};
 const ADDED_MAX: usize = 200;
 
 pub(in crate::pages) struct Choices {
+    /// The revision of the plan.
+    pub(in crate::pages) since: i64,
     /// With the names of their actions.
     checked: BTreeMap<Bytes, String>,
     pub(in crate::pages) unchecked: BTreeSet<Bytes>,
-    /// `None` for a request that was not sent by a plan's form.
-    unlisted: Option<u64>,
+    unlisted: u64,
 }
 
 impl Choices {
+    /// Fails unless the form says which plan the visitor saw, and how much of it.
     pub(in crate::pages) fn of(posted: &Visit) -> Result<Self> {
+        let (Some(since), Some(unlisted)) = (posted.number("since")?, posted.number("unlisted")?)
+        else {
+            return Err(Error::Invalid(
+                "this request does not include a plan. Open the plan again and confirm it".into(),
+            ));
+        };
+
         let mut checked = BTreeMap::new();
         let mut unchecked = BTreeSet::new();
         for (name, action) in &posted.params {
@@ -36,14 +45,7 @@ impl Choices {
                 unchecked.insert(key);
             }
         }
-        Ok(Self { checked, unchecked, unlisted: posted.number("unlisted")? })
-    }
-
-    /// False for a form with checkboxes that does not say what else the visitor saw, so that nothing could be compared.
-    pub(in crate::pages) fn are_complete(posted: &Visit) -> bool {
-        let mut fields = posted.params.iter();
-        posted.has("unlisted")
-            || !fields.any(|(name, action)| name.starts_with("listed.") && !action.is_empty())
+        Ok(Self { since, checked, unchecked, unlisted })
     }
 
     /// Whether `plan` skips a key that the visitor wanted to write.
@@ -59,7 +61,6 @@ impl Choices {
     /// The first keys for which `plan` does not do what the visitor saw. Pinning the revision keeps
     /// most new keys out, but a lease can end without a write, and a revert's record can grow.
     pub(in crate::pages) fn differences(&self, plan: &Plan) -> Result<Vec<Bytes>> {
-        let Some(unlisted) = self.unlisted else { return Ok(Vec::new()) };
         let mut missing = self.checked.clone();
         let mut unseen = 0;
         let mut added = Vec::new();
@@ -70,8 +71,8 @@ impl Choices {
                 Some(_) => {}
                 None => {
                     unseen += 1;
-                    added
-                        .extend((unseen > unlisted && added.len() < ADDED_MAX).then_some(step.key));
+                    let is_named = unseen > self.unlisted && added.len() < ADDED_MAX;
+                    added.extend(is_named.then_some(step.key));
                 }
             }
         }

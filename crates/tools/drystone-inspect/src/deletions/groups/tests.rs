@@ -5,10 +5,16 @@ const OBJECT: &str = r#"{"apiVersion":"v1","metadata":{}}"#;
 const MARKED: &str = r#"{"apiVersion":"v1","metadata":{"deletionTimestamp":"now"}}"#;
 
 /// A revision, which is also its second; a user; a key, which has a lease if it ends with `!`; and its new value.
+/// A user that begins with `#` is also the ID of a record that lists the revision.
 type Change<'a> = (i64, &'a str, &'a str, Option<&'static str>);
 
 fn groups_of(changes: &[Change<'_>]) -> Vec<Deleted> {
-    let mut groups = Groups::default();
+    let mut records = RecordedDeletions::default();
+    for (revision, user, ..) in changes.iter().filter(|it| it.1.starts_with('#')) {
+        records.insert(*revision, user);
+    }
+
+    let mut groups = Groups::new(records);
     for &(revision, user, key, after) in changes {
         let lease = i64::from(key.ends_with('!'));
         let pair =
@@ -104,7 +110,7 @@ fn ended_leases_and_the_objects_of_a_namespace_push_no_deletion_out() {
 /// A transaction of `keys` deletions in a folder, as its user, its folder and that number.
 type Transaction<'a> = (&'a str, &'a str, usize);
 
-/// Checks that each group names exactly its own deletions, and returns their folders and sizes.
+/// The folders and sizes of the groups.
 fn batched(transactions: &[Transaction<'_>]) -> Vec<String> {
     let keys = (2..).zip(transactions).flat_map(|(revision, (user, folder, keys))| {
         (0..*keys).map(move |at| (revision, *user, format!("{folder}{revision}-{at}")))
@@ -113,111 +119,54 @@ fn batched(transactions: &[Transaction<'_>]) -> Vec<String> {
     let changes = keys.iter().map(|(revision, user, key)| (*revision, *user, &**key, None));
 
     let groups = groups_of(&Vec::from_iter(changes));
-    for group in &groups {
-        let revisions = group.revisions();
-        let own = Vec::from_iter(keys.iter().filter(|(revision, _, key)| {
-            revisions.contains(*revision) && key.as_bytes().starts_with(&group.prefix)
-        }));
-        assert_eq!(own.len() as u64, group.keys);
-        assert!(own.iter().all(|(_, user, _)| *user == group.author.user));
-    }
-    assert_eq!(groups.iter().map(|it| it.keys).sum::<u64>(), keys.len() as u64);
     groups.iter().map(|it| format!("{} {}", it.prefix.escape_ascii(), it.keys)).collect()
 }
 
 #[test]
 fn a_deletion_that_took_several_transactions_is_one_group() {
+    let transactions = [
+        ("#1", "/p/a/", 128),
+        ("bob", "/p/b/", 1),
+        ("#2", "/p/c/", 128),
+        ("#1", "/p/b/", 3),
+        ("#2", "/p/c/", 1),
+        ("#1", "/p/c/", 1),
+    ];
+    assert_eq!(batched(&transactions), ["/p/ 132", "/p/c/ 129", "/p/b/ 1"]);
+}
+
+#[test]
+fn transactions_without_a_record_are_separate_groups() {
     for user in ["ann", ""] {
-        let full = |folder| (user, folder, 128);
-        assert_eq!(batched(&[full("/p/a/"), full("/p/b/"), (user, "/p/c/", 44)]), ["/p/ 300"]);
-        assert_eq!(batched(&[full("/p/a/"), (user, "/p/b/", 1)]), ["/p/ 129"]);
-        assert_eq!(batched(&[full("/a/"), (user, "/b/", 2)]), ["/ 130"]);
-
-        let among_others = [full("/p/a/"), ("bob", "/p/b/", 1), (user, "/q/", 1), full("/p/b/")];
-        assert_eq!(batched(&among_others), ["/p/ 256", "/q/ 1", "/p/b/ 1"]);
+        let transactions = [(user, "/p/", 128), (user, "/p/", 44), (user, "/p/", 1)];
+        assert_eq!(batched(&transactions), ["/p/ 1", "/p/ 44", "/p/ 128"]);
     }
 }
 
 #[test]
-fn the_next_deletion_after_a_last_batch_or_a_range_is_its_own_group() {
-    for user in ["ann", ""] {
-        let after_batches = [(user, "/p/", 128), (user, "/p/", 44), (user, "/q/", 5)];
-        assert_eq!(batched(&after_batches), ["/q/ 5", "/p/ 172"]);
-        let after_one_key = [(user, "/p/a/", 128), (user, "/p/a/", 1), (user, "/p/b/", 2)];
-        assert_eq!(batched(&after_one_key), ["/p/b/ 2", "/p/a/ 129"]);
-        let in_the_folder = [(user, "/p/", 128), (user, "/p/", 44), (user, "/p/a/", 2)];
-        assert_eq!(batched(&in_the_folder), ["/p/a/ 2", "/p/ 172"]);
-        assert_eq!(batched(&[(user, "/p/a/", 300), (user, "/p/b/", 5)]), ["/p/b/ 5", "/p/a/ 300"]);
-    }
+fn a_recorded_group_begins_with_its_first_revision_whichever_is_read_first() {
+    let changes = [(7, "#1", "/p/b", None), (9, "#1", "/p/c", None), (5, "#1", "/p/a", None)];
+    assert_eq!(grouped(&changes), ["/p/ 3 5 #1"]);
+    assert_eq!(groups_of(&changes)[0].revisions().span, 5..=9);
 }
 
 #[test]
-fn without_authors_only_a_full_batch_waits_through_an_election() {
-    // Each transaction has a folder, a second and a number of keys.
-    let sizes = |transactions: &[(&str, u64, usize)]| {
-        let mut groups = Groups::default();
-        for (revision, &(folder, second, keys)) in (5..).zip(transactions) {
-            let author = Authorship { revision, time_ms: 1_000 * second, ..Authorship::default() };
-            for at in 0..keys {
-                let key = format!("{folder}{revision}-{at}");
-                groups.add(&author, key.as_bytes(), Some(&KeyValue::default()));
-            }
-        }
-        groups.close_all();
-        Vec::from_iter(groups.finish().0.iter().map(|it| it.keys))
-    };
+fn a_busy_folder_pushes_no_other_off_the_page() {
+    let subfolders = Vec::from_iter((0..150).map(|n| format!("/app/builds/{n}/")));
+    let mut transactions = vec![("ann", "/config/", 3), ("ann", "/app/users/", 4)];
+    transactions.extend(vec![("job", "/app/queue/", 2); 2 * KEPT_MAX]);
+    transactions.extend(subfolders.iter().map(|folder| ("job", &**folder, 2)));
 
-    assert_eq!(sizes(&[("/p/", 1, 128), ("/p/", 50, 44)]), [172]);
-    assert_eq!(sizes(&[("/p/", 1, 128), ("/p/", 70, 44)]), [44, 128]);
-    assert_eq!(sizes(&[("/p/a/", 1, 128), ("/p/b/", 50, 44)]), [44, 128]);
-    assert_eq!(sizes(&[("/p/user/", 1, 2), ("/p/", 20, 128), ("/p/", 20, 122)]), [250, 2]);
-    assert_eq!(sizes(&[("/p/", 1, 128), ("/p/", 1, 122), ("/p/", 30, 2)]), [2, 250]);
-}
-
-#[test]
-fn keys_that_are_newer_than_a_deletion_are_no_part_of_it() {
-    let mut groups = Groups::default();
-    for (revision, create_revision) in [(5, 2), (7, 6)] {
-        let author = Authorship { revision, ..Authorship::default() };
-        let pair = KeyValue { create_revision, ..KeyValue::default() };
-        (0..128).for_each(|at| groups.add(&author, format!("/p/{at}").as_bytes(), Some(&pair)));
-    }
-    groups.close_all();
-    assert_eq!(Vec::from_iter(groups.finish().0.iter().map(|it| it.keys)), [128, 128]);
-}
-
-#[test]
-fn large_values_fill_a_batch_too() {
-    let sizes = |operation: &str, keys: usize| {
-        let mut groups = Groups::default();
-        let pair = KeyValue { value: vec![0; 800_000 / keys].into(), ..KeyValue::default() };
-        for (revision, folder) in [(2, "/p/a/"), (3, "/p/b/"), (4, "/p/c/")] {
-            let author =
-                Authorship { revision, operation: operation.into(), ..Authorship::default() };
-            (0..keys).for_each(|at| {
-                groups.add(&author, format!("{folder}{at}").as_bytes(), Some(&pair))
-            });
-        }
-        groups.close_all();
-        Vec::from_iter(groups.finish().0.iter().map(|it| it.keys))
-    };
-
-    assert_eq!(sizes("txn", 1), [3]);
-    assert_eq!(sizes("", 2), [6]);
-    assert_eq!(sizes("", 1), [1, 1, 1]);
+    let groups = batched(&transactions);
+    assert_eq!(groups.len(), SHOWN_MAX);
+    assert_eq!(groups[0], "/app/builds/149/ 2");
+    assert_eq!(groups[SHOWN_MAX - 3..], ["/app/queue/ 2", "/app/users/ 4", "/config/ 3"]);
 }
 
 proptest! {
     #[test]
-    fn a_group_of_batches_covers_no_deletion_of_another_group(
-        transactions in prop::collection::vec(("[xy]?", "(/[ab]){0,2}/", prop::sample::select(&[1, 2, 128][..])), 0..12),
-    ) {
-        batched(&Vec::from_iter(transactions.iter().map(|(user, folder, keys)| (&**user, &**folder, *keys))));
-    }
-
-    #[test]
     fn a_group_has_exactly_the_deletions_below_its_prefix_in_its_revisions(
-        revisions in prop::collection::vec(("[xy]?", prop::collection::btree_set("(/[ab]){0,2}/[0-3]!?", 1..3)), 0..40),
+        revisions in prop::collection::vec(("(x|y|#1|#2)?", prop::collection::btree_set("(/[ab]){0,2}/[0-3]!?", 1..3)), 0..40),
     ) {
         let changes = (2..).zip(&revisions).flat_map(|(revision, (user, keys))| {
             keys.iter().map(move |key| (revision, &**user, &**key, None))
@@ -226,12 +175,16 @@ proptest! {
 
         let mut covered = 0;
         for group in groups_of(&changes) {
-            let own = Vec::from_iter(changes.iter().filter(|(revision, _, key, _)| {
-                group.revisions().contains(*revision) && key.as_bytes().starts_with(&group.prefix)
+            let Revisions { span, record } = group.revisions();
+            let own = Vec::from_iter(changes.iter().filter(|(revision, user, key, _)| {
+                span.contains(revision)
+                    && record.as_deref().is_none_or(|id| id == *user)
+                    && key.as_bytes().starts_with(&group.prefix)
             }));
             let keys = BTreeSet::from_iter(own.iter().map(|change| change.2)).len();
             prop_assert!(own.iter().all(|change| change.1 == group.author.user));
             prop_assert_eq!(group.keys, if group.is_bulk { own.len() } else { keys } as u64);
+            prop_assert_eq!(group.deletions, if group.is_bulk { 1 } else { own.len() as u64 });
             covered += own.len();
         }
         prop_assert_eq!(covered, changes.len());

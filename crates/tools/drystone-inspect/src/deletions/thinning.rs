@@ -1,0 +1,41 @@
+//! Chooses the groups that stay when there are too many, so that a busy folder pushes no other off the page.
+
+use super::groups::Deleted;
+use bytes::Bytes;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// Folders below this depth count as their ancestor.
+const DEPTH_MAX: usize = 8;
+
+/// Keeps `count` groups, the newest first, and says whether there were more. The subfolders of each folder
+/// take turns, and each begins with its newest group.
+pub(super) fn thin_out(groups: &mut Vec<Deleted>, count: usize) -> bool {
+    let age = |group: &Deleted| Reverse(group.last_revision);
+    groups.sort_by_key(age);
+    if groups.len() <= count {
+        return false;
+    }
+
+    for depth in (1..=DEPTH_MAX).rev() {
+        let mut turns = BTreeMap::<Bytes, usize>::new();
+        let mut ranked = Vec::new();
+        for group in groups.drain(..) {
+            let turn = turns.entry(ancestor(&group.prefix, depth)).or_default();
+            *turn += 1;
+            ranked.push((*turn, group));
+        }
+        ranked.sort_by_key(|(turn, group)| (*turn, age(group)));
+        groups.extend(ranked.into_iter().map(|(_, group)| group));
+    }
+
+    groups.truncate(count);
+    groups.sort_by_key(age);
+    true
+}
+
+/// The part of `folder` that has at most `depth` slashes.
+fn ancestor(folder: &Bytes, depth: usize) -> Bytes {
+    let names = folder.split_inclusive(|byte| *byte == b'/').take(depth);
+    folder.slice(..names.map(<[u8]>::len).sum::<usize>())
+}

@@ -1,0 +1,116 @@
+//! Links the transactions of a deletion that was too large for one. The history does not link them, but the
+//! record of the revert that sent them has their revisions.
+
+use super::record::{RecordReader, UNCONFIRMED};
+use super::records::{Records, unreadable};
+use crate::error::Result;
+use crate::identity::Identity;
+use drystone_api::mvccpb::KeyValue;
+use std::collections::BTreeMap;
+use std::io;
+
+/// About 50 MB. The transactions of older records stay unlinked.
+const VERSIONS_MAX: usize = 1_000_000;
+
+/// The confirmed deletions in some records.
+#[derive(Debug, Default)]
+pub(crate) struct RecordedDeletions {
+    ids: Vec<String>,
+    /// Indexes into `ids`, by the revision of a deletion and the mod revision that it deleted.
+    ///
+    /// A wiped etcd keeps its cluster ID and reuses its revisions, so the first alone could match an old record.
+    /// A key would not do as the second, because root sees a tenant's keys under other names.
+    records: BTreeMap<(i64, i64), usize>,
+}
+
+impl RecordedDeletions {
+    /// Those of all users and tenants of a cluster, in the records that were written since a time.
+    pub(crate) fn since(records: &Records, cluster: Identity, since_ms: u64) -> Self {
+        let mut found = Self::default();
+        for reader in records.written_since(since_ms) {
+            if (Identity { tenant: cluster.tenant, ..reader.header.cluster() }).may_be(cluster) {
+                // A corrupted record must not hide the deletions, and an undo reports it.
+                drop(found.add(reader));
+            }
+        }
+        found
+    }
+
+    /// Those in the record with this ID.
+    pub(super) fn of(records: &Records, id: &str) -> Result<Self> {
+        let mut found = Self::default();
+        found.add(records.read(id)?).map_err(|error| unreadable(id, &error))?;
+        Ok(found)
+    }
+
+    fn add(&mut self, mut reader: RecordReader) -> io::Result<()> {
+        let at = self.ids.len();
+        self.ids.push(reader.header.id.clone());
+
+        while self.records.len() < VERSIONS_MAX
+            && let Some(writes) = reader.next_writes()?
+        {
+            for write in writes.into_iter().filter(|it| it.revision != UNCONFIRMED) {
+                if let (Some(old), None) = (write.old, write.new) {
+                    self.records.entry((write.revision, old.mod_revision)).or_insert(at);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The ID of the record whose revert deleted `pair` in `revision`.
+    pub(crate) fn record_of(&self, revision: i64, pair: &KeyValue) -> Option<&str> {
+        self.records.get(&(revision, pair.mod_revision)).map(|at| self.ids[*at].as_str())
+    }
+}
+
+#[cfg(test)]
+impl RecordedDeletions {
+    /// Says that the record `id` deleted a pair with mod revision 0 in `revision`.
+    pub(crate) fn insert(&mut self, revision: i64, id: &str) {
+        self.records.insert((revision, 0), self.ids.len());
+        self.ids.push(id.to_owned());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::revert::record::{Header, NOT_WRITTEN};
+    use crate::revert::{Action, Step};
+
+    const ID: &str = "0123456789ab";
+
+    fn pair(mod_revision: i64) -> KeyValue {
+        KeyValue { mod_revision, ..KeyValue::default() }
+    }
+
+    #[test]
+    fn only_a_confirmed_deletion_of_the_same_version_in_the_same_cluster_is_linked() {
+        let dir = tempfile::tempdir().unwrap();
+        let records = Records::new(vec![dir.path().into()]);
+        let header =
+            Header { id: ID.into(), cluster_id: 1, history_id: 2, tenant: 3, ..Header::default() };
+        // The second run continues the first.
+        for (mod_revision, outcome) in [(2, 10), (3, UNCONFIRMED), (4, NOT_WRITTEN), (5, 20)] {
+            let current = Some(pair(mod_revision));
+            let step = Step { key: "a".into(), action: Action::Delete, current, wanted: None };
+            let mut writer = records.begin(&header, "ann").unwrap();
+            writer.sending(&[step]).unwrap();
+            writer.settled(vec![outcome]).unwrap();
+        }
+
+        let cluster = Identity { id: 1, history: 2, tenant: 0 };
+        let listed = RecordedDeletions::since(&records, cluster, 0);
+        for found in [listed, RecordedDeletions::of(&records, ID).unwrap()] {
+            assert_eq!(Vec::from_iter(found.records.keys().copied()), [(10, 2), (20, 5)]);
+            assert_eq!(found.record_of(10, &pair(2)), Some(ID));
+            assert_eq!(found.record_of(10, &pair(5)), None);
+        }
+
+        for other in [Identity { id: 9, ..cluster }, Identity { history: 9, ..cluster }] {
+            assert!(RecordedDeletions::since(&records, other, 0).records.is_empty());
+        }
+    }
+}
