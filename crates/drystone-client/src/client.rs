@@ -253,7 +253,7 @@ impl Client {
             |transport, mut request| async move {
                 // Some versions of etcd refuse this call if it has an invalid token.
                 request.metadata_mut().remove("token");
-                AuthClient::new(transport).authenticate(request).await
+                AuthClient::new(transport.for_logins()).authenticate(request).await
             },
         ));
         let response = self.with_send_deadline(&sent, login).await?;

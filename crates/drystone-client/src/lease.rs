@@ -188,7 +188,7 @@ impl KeepAlive {
     async fn exchange(&mut self) -> Result<pb::LeaseKeepAliveResponse, Error> {
         let Self { client, id, stream, alone, awaiting, .. } = self;
         let answer = awaiting.get_or_insert_with(|| {
-            stream.take_if(|stream| stream.has_ended());
+            stream.take_if(|stream| !stream.is_usable());
             let open = if *alone { Renewals::new } else { Renewals::shared };
             stream.get_or_insert_with(|| open(client)).renew(*id)
         });

@@ -10,7 +10,8 @@
 //!
 //! Lease renewals share one stream, and the watchers of [`Kv`] share another. Background tasks read
 //! both streams. A [`Watch`] or a [`RangeStream`] is read by its caller, so these streams use
-//! separate connections, with 64 streams per connection.
+//! separate connections, with 64 streams per connection. Once the client has sent 32 KiB to an
+//! endpoint, renewals move to a connection of their own too, so that they do not queue behind uploads.
 //!
 //! # Invariants
 //! * A write is resent only if it is known to have had no effect. As in etcd's client, lease

@@ -1,5 +1,5 @@
 //! Connections: one HTTP/2 connection per endpoint, opened on first use; calls are distributed over
-//! them.
+//! them. Renewals and streams have further connections.
 //!
 //! This replaces tonic's own channel for one reason: it always knows whether a request has been
 //! sent, so that a write is never sent twice.
@@ -7,7 +7,7 @@
 mod node;
 mod observed;
 
-pub(crate) use node::{Node, Slot};
+pub(crate) use node::{Lane, Node, Slot};
 
 use std::future::Future;
 use std::pin::Pin;
@@ -51,6 +51,7 @@ pub struct Transport {
 enum Purpose {
     Calls,
     Renewals,
+    Logins,
     Streams,
 }
 
@@ -163,9 +164,20 @@ impl Transport {
         Transport { purpose: Purpose::Streams, ..self }
     }
 
-    /// For renewals: a connection that leaves them unanswered is replaced.
-    pub(crate) fn for_renewals(self) -> Transport {
+    /// For lease renewals, and small requests that they wait for. Once 32 KiB have been sent to an
+    /// endpoint, they use a second connection to it, so that they do not queue behind other requests.
+    /// If the endpoint accepts no further connection, they use the first. Connections that leave them
+    /// unanswered are replaced.
+    #[must_use]
+    pub fn for_renewals(self) -> Transport {
         Transport { purpose: Purpose::Renewals, ..self }
+    }
+
+    /// For logins. A renewal may be waiting for the new token, so they use the connection for renewals
+    /// if it is open.
+    #[must_use]
+    pub fn for_logins(self) -> Transport {
+        Transport { purpose: Purpose::Logins, ..self }
     }
 
     /// Lets the next call try the endpoints that have failed recently, too.
@@ -193,23 +205,23 @@ impl Transport {
             in_turn.partition(|node| nodes.len() == 1 || node.check_health());
         let mut still_connecting = Vec::new();
         for group in [healthy, suspected] {
-            let any_live = group.iter().any(|node| node.live().is_some());
+            let any_live = group.iter().any(|node| node.live(Lane::Calls).is_some());
             for node in group {
-                if let Some(sender) = node.live() {
+                if let Some(sender) = node.live(Lane::Calls) {
                     return Ok((node.clone(), sender));
                 }
-                if node.is_down() {
+                if node.is_down(Lane::Calls) {
                     continue;
                 }
                 if any_live {
-                    node.connect_in_background();
+                    node.connect_in_background(Lane::Calls);
                     continue;
                 }
                 // Only a slow lookup outlasts this wait. It must not hold up the other endpoints, and must
                 // not start over with every call that gives up.
-                node.connect_in_background();
+                node.connect_in_background(Lane::Calls);
                 let wait = node.timeouts.connect + ATTEMPT_DELAY;
-                match tokio::time::timeout(wait, node.connect()).await {
+                match tokio::time::timeout(wait, node.connect(Lane::Calls)).await {
                     Ok(Ok(sender)) => return Ok((node.clone(), sender)),
                     Ok(Err(())) => {}
                     Err(_) => still_connecting.push(node.clone()),
@@ -217,7 +229,8 @@ impl Transport {
             }
         }
 
-        let finish = |node: Arc<Node>| async move { node.connect().await.map(|it| (node, it)) };
+        let finish =
+            |node: Arc<Node>| async move { node.connect(Lane::Calls).await.map(|it| (node, it)) };
         let attempts = still_connecting.into_iter().map(finish).collect();
         let connected = drystone_net::race(attempts, Duration::ZERO).await.and_then(Result::ok);
         connected.ok_or_else(|| nodes[turn % nodes.len()].last_error().unwrap_or_default())
@@ -235,6 +248,15 @@ impl Transport {
                 let Some(free) = node.stream_slot().await else { continue };
                 (sender, slot) = (free.0, Some(free.1));
             }
+
+            let for_renewals = match self.purpose {
+                Purpose::Renewals => node.connect_for_renewals().await,
+                Purpose::Logins => node.live(Lane::Renewals),
+                Purpose::Calls | Purpose::Streams => None,
+            };
+            let lane = if for_renewals.is_some() { Lane::Renewals } else { Lane::Calls };
+            let mut sender = for_renewals.unwrap_or(sender);
+
             if let Some(sent) = &self.sent {
                 sent.store(true, Ordering::Relaxed);
             }
@@ -246,13 +268,14 @@ impl Transport {
                 Ok(mut response) => {
                     node.answered();
                     response.extensions_mut().insert(node);
+                    response.extensions_mut().insert(lane);
                     if let Some(slot) = slot {
                         response.extensions_mut().insert(slot);
                     }
                     return Ok(response);
                 }
                 Err(mut refused) => {
-                    node.forget_closed();
+                    node.request_failed(lane);
                     match refused.take_message() {
                         Some(unsent) => request = unsent,
                         None => return Err(node.lost(refused.into_error())),

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::Error;
-use crate::transport::Node;
+use crate::transport::{Lane, Node};
 
 type Answer = Result<pb::LeaseKeepAliveResponse, Error>;
 
@@ -26,13 +26,18 @@ pub(crate) struct Renewals {
 pub(super) struct State {
     pub(super) waiting: BTreeMap<i64, VecDeque<oneshot::Sender<Answer>>>,
     pub(super) member: Option<Arc<Node>>,
+    pub(super) lane: Option<Lane>,
     pub(super) last_answer: Option<Instant>,
     ended: Option<Error>,
 }
 
 impl Renewals {
-    pub(super) fn has_ended(&self) -> bool {
-        self.task.is_finished() || self.state.lock().ended.is_some()
+    /// False if the stream has ended, or if its connection now carries uploads.
+    pub(super) fn is_usable(&self) -> bool {
+        let state = self.state.lock();
+        let is_behind_uploads = state.lane == Some(Lane::Calls)
+            && state.member.as_ref().is_some_and(|member| member.has_uploaded());
+        !self.task.is_finished() && state.ended.is_none() && !is_behind_uploads
     }
 
     pub(super) fn renew(&self, id: i64) -> oneshot::Receiver<Answer> {

@@ -17,7 +17,7 @@ impl Renewals {
     /// The stream that the leases of `client` share.
     pub(super) fn shared(client: &Client) -> Arc<Renewals> {
         let mut current = client.renewals().lock();
-        let usable = current.upgrade().filter(|it| !it.has_ended());
+        let usable = current.upgrade().filter(|it| it.is_usable());
         let stream = usable.unwrap_or_else(|| Renewals::new(client));
         *current = Arc::downgrade(&stream);
         stream
@@ -47,6 +47,7 @@ async fn receive(
     let mut service = LeaseClient::new(client.transport().for_renewals());
     let opened = service.lease_keep_alive(request).await.map_err(error)?;
     state.lock().member = opened.extensions().get().cloned();
+    state.lock().lane = opened.extensions().get().copied();
     let mut responses = opened.into_inner();
     while let Some(response) = responses.message().await.map_err(error)? {
         let mut state = state.lock();

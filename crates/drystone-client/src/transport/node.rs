@@ -1,10 +1,11 @@
-//! One endpoint and its connection.
+//! One endpoint and its connections.
 
 mod health;
 
 pub(super) use health::Attempt;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use drystone_net::Progress;
@@ -28,6 +29,10 @@ pub(super) type Sender = http2::SendRequest<Body>;
 
 /// The most streams on a connection for streams. Proxies often allow 100.
 const STREAMS_MAX: usize = 64;
+/// Until so much was uploaded, renewals share the connection for calls. So a client that only holds a
+/// lock costs the server one connection. An upload that is stuck has passed this, because HTTP/2's
+/// first window is larger.
+const SHARED_UPLOAD_BYTES_MAX: u64 = 32 << 10;
 
 /// A stream's place on its connection, which is free again when this is dropped.
 #[derive(Clone, Debug, Default)]
@@ -40,7 +45,15 @@ impl Slot {
     }
 }
 
-/// One endpoint and the connection to it, if there is one.
+/// Which of the two lasting connections to an endpoint is meant. A request waits until the earlier ones
+/// of its connection are sent, and a renewal must not wait for uploads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lane {
+    Calls,
+    Renewals,
+}
+
+/// One endpoint and the connections to it.
 #[derive(Debug)]
 pub(crate) struct Node {
     health: Health,
@@ -50,17 +63,24 @@ pub(crate) struct Node {
     windows: Windows,
     /// Whether requests have the scheme `https`, by which servers recognise secure ones.
     secure: bool,
-    state: Mutex<State>,
+    calls: Connection,
+    renewals: Connection,
+    uploaded_bytes: Arc<AtomicU64>,
     /// Why the endpoint failed since its last response. A new connection does not clear it, because
     /// the server may still refuse that.
     last_error: Arc<Mutex<Option<String>>>,
     /// Lasts until the first connection has received something, or has ended.
     silence: CancellationToken,
-    /// Held while connecting, so that many concurrent calls open only one connection.
-    connecting: tokio::sync::Mutex<()>,
     /// The connections for streams, and the lock for adding one.
     for_streams: Mutex<Vec<(Sender, Slot)>>,
     adding: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct Connection {
+    state: Mutex<State>,
+    /// Held while connecting, so that many concurrent calls open only one connection.
+    connecting: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -82,38 +102,69 @@ impl Node {
             dial,
             timeouts: config.timeouts,
             windows: config.windows,
-            state: Mutex::default(),
+            calls: Connection::default(),
+            renewals: Connection::default(),
+            uploaded_bytes: Arc::default(),
             last_error: Arc::default(),
             silence: CancellationToken::new(),
-            connecting: tokio::sync::Mutex::default(),
             for_streams: Mutex::default(),
             adding: tokio::sync::Mutex::default(),
             health: Health::default(),
         })
     }
 
-    pub(super) fn connect_in_background(self: &Arc<Self>) {
-        if self.connecting.try_lock().is_ok() {
-            let node = self.clone();
-            tokio::spawn(async move { node.connect().await.map(drop) });
+    fn connection(&self, lane: Lane) -> &Connection {
+        match lane {
+            Lane::Calls => &self.calls,
+            Lane::Renewals => &self.renewals,
         }
     }
 
-    pub(super) fn live(&self) -> Option<Sender> {
-        let mut state = self.state.lock();
-        if state.live.as_ref().is_some_and(Sender::is_closed) {
-            state.live = None;
+    pub(super) fn connect_in_background(self: &Arc<Self>, lane: Lane) {
+        if self.connection(lane).connecting.try_lock().is_ok() {
+            let node = self.clone();
+            tokio::spawn(async move { node.connect(lane).await.map(drop) });
         }
+    }
+
+    /// Whether renewals need a connection of their own.
+    pub(crate) fn has_uploaded(&self) -> bool {
+        self.uploaded_bytes.load(Ordering::Relaxed) > SHARED_UPLOAD_BYTES_MAX
+    }
+
+    /// The connection for renewals; `None` if it is not needed, or cannot be opened.
+    pub(super) async fn connect_for_renewals(self: &Arc<Self>) -> Option<Sender> {
+        let live = self.live(Lane::Renewals);
+        if live.is_some() || !self.has_uploaded() {
+            return live;
+        }
+
+        // In a task, so that a slow handshake does not start over with every renewal that gives up.
+        self.connect_in_background(Lane::Renewals);
+        // Only the first attempt is waited for: a server at its limit may leave each one unanswered.
+        let has_failed = self.renewals.state.lock().failures > 0;
+        if has_failed { None } else { self.connect(Lane::Renewals).await.ok() }
+    }
+
+    pub(super) fn live(&self, lane: Lane) -> Option<Sender> {
+        let mut state = self.connection(lane).state.lock();
+        state.live.take_if(|sender| sender.is_closed());
         state.live.clone()
     }
 
-    pub(super) fn forget_closed(&self) {
-        self.live();
+    /// Records that a connection has failed a request, and forgets it if it is closed.
+    pub(super) fn request_failed(&self, lane: Lane) {
+        self.live(lane);
+        // A server at its limit closes new connections. Renewals then use the one that it has accepted.
+        if lane == Lane::Renewals {
+            self.renewals.state.lock().retry_at = Some(Instant::now() + DOWN_MAX);
+        }
     }
 
     /// Makes later calls connect again. Running calls go on.
     pub(crate) fn forget_connections(&self) {
-        self.state.lock().live = None;
+        self.calls.state.lock().live = None;
+        self.renewals.state.lock().live = None;
         self.for_streams.lock().clear();
     }
 
@@ -127,7 +178,7 @@ impl Node {
             // The windows of the streams limit the memory. They must not fill that of the connection.
             let stream_bytes = self.windows.stream_bytes.min(WINDOW_BYTES_MAX >> 9);
             let windows = Windows { stream_bytes, connection_bytes: WINDOW_BYTES_MAX };
-            let new = (self.open(windows).await?, Slot::default());
+            let new = (self.open(windows, &self.silence).await?, Slot::default());
             self.for_streams.lock().push(new.clone());
             Ok::<_, String>(new)
         };
@@ -149,11 +200,11 @@ impl Node {
     }
 
     pub(super) fn allow_reconnect(&self) {
-        self.state.lock().retry_at = None;
+        self.calls.state.lock().retry_at = None;
     }
 
-    pub(super) fn is_down(&self) -> bool {
-        self.state.lock().retry_at.is_some_and(|at| Instant::now() < at)
+    pub(super) fn is_down(&self, lane: Lane) -> bool {
+        self.connection(lane).state.lock().retry_at.is_some_and(|at| Instant::now() < at)
     }
 
     pub(super) fn last_error(&self) -> Option<String> {
@@ -181,16 +232,28 @@ impl Node {
         status
     }
 
-    pub(super) async fn connect(&self) -> Result<Sender, ()> {
-        let _one_at_a_time = self.connecting.lock().await;
-        if let Some(sender) = self.live() {
+    pub(super) async fn connect(&self, lane: Lane) -> Result<Sender, ()> {
+        let connection = self.connection(lane);
+        let _one_at_a_time = connection.connecting.lock().await;
+        if let Some(sender) = self.live(lane) {
             return Ok(sender);
         }
-        if self.is_down() {
+        if self.is_down(lane) {
             return Err(());
         }
-        let opened = drystone_net::timeout(self.timeouts.connect, self.open(self.windows)).await;
-        let mut state = self.state.lock();
+        let opening = async {
+            if lane == Lane::Calls {
+                return self.open(self.windows, &self.silence).await;
+            }
+            // The system accepts connections also for a server that takes no more. Renewals must not
+            // leave a connection that works for such a one.
+            let silence = CancellationToken::new();
+            let sender = self.open(self.windows, &silence).await?;
+            silence.cancelled().await;
+            Ok(sender)
+        };
+        let opened = drystone_net::timeout(self.timeouts.connect, opening).await;
+        let mut state = connection.state.lock();
         match opened.unwrap_or_else(|_| Err("connecting took too long".to_owned())) {
             Ok(sender) => {
                 *state = State { live: Some(sender.clone()), ..State::default() };
@@ -209,14 +272,19 @@ impl Node {
 
     /// Connects, and waits for the server's first bytes.
     pub(super) async fn responds(&self) -> bool {
-        self.connect().await.is_ok()
+        self.connect(Lane::Calls).await.is_ok()
             && tokio::time::timeout(self.timeouts.connect, self.silence.cancelled()).await.is_ok()
     }
 
-    async fn open(&self, windows: Windows) -> Result<Sender, String> {
+    /// Cancels `silence` when the connection has received something, or has ended.
+    async fn open(&self, windows: Windows, silence: &CancellationToken) -> Result<Sender, String> {
         let stream = self.dial.dial(&self.endpoint).await.map_err(|e| e.to_string())?;
-        let silence = Some(self.silence.clone().drop_guard());
-        let stream = ObservedStream { stream, last_error: self.last_error.clone(), silence };
+        let stream = ObservedStream {
+            stream,
+            last_error: self.last_error.clone(),
+            silence: Some(silence.clone().drop_guard()),
+            uploaded_bytes: self.uploaded_bytes.clone(),
+        };
         let (stream, progress) = Progress::track(stream);
 
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())

@@ -4,6 +4,7 @@ use drystone_net::{WriteStep, Written};
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
 use parking_lot::Mutex;
@@ -15,6 +16,8 @@ use crate::Stream;
 /// The first bytes of a TLS alert. No first frame of HTTP/2 is that long.
 const ALERT_RECORD: [u8; 2] = [21, 3];
 const EXPECTS_TLS: &str = "the server expects TLS; use an https endpoint";
+/// Renewals, pings and window updates are shorter. They must not add up to an upload.
+const UPLOAD_WRITE_BYTES_MIN: usize = 128;
 
 pub(super) struct ObservedStream {
     pub(super) stream: Box<dyn Stream>,
@@ -24,12 +27,18 @@ pub(super) struct ObservedStream {
     /// Is cancelled when the first read completes. The system accepts connections also for a server
     /// that hangs.
     pub(super) silence: Option<DropGuard>,
+    /// Counts the bytes of all but the shortest writes.
+    pub(super) uploaded_bytes: Arc<AtomicU64>,
 }
 
 impl ObservedStream {
     /// A write fails if the server has refused the connection, whose alert is then still unread. A
     /// closed connection always becomes readable.
     fn wrote(&mut self, context: &mut Context<'_>, step: WriteStep, outcome: Written) -> Written {
+        if let Poll::Ready(Ok(bytes @ UPLOAD_WRITE_BYTES_MIN..)) = outcome {
+            self.uploaded_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        }
+
         if let Poll::Ready(Err(error)) = &outcome
             && step != WriteStep::Shutdown
             && matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset)

@@ -14,7 +14,7 @@ use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
-use super::Node;
+use super::{Lane, Node};
 use crate::Error;
 
 /// The pause before each check of a suspected member.
@@ -73,7 +73,7 @@ impl Node {
     }
 
     async fn reaches_quorum(self: &Arc<Self>) -> bool {
-        let Ok(mut sender) = self.connect().await else { return false };
+        let Ok(mut sender) = self.connect(Lane::Calls).await else { return false };
         let node = self.clone();
         let connection = tower::service_fn(move |mut request: http::Request<Body>| {
             *request.uri_mut() = node.uri(request.uri());

@@ -151,7 +151,8 @@ impl Kv for KvService {
         self.leases.may_attach(&metadata, put.lease).await?;
         self.namespace.key(&mut put.key);
         let _written = self.written(vec![Span { key: put.key.clone(), end: "".into() }]);
-        let mut answer = message(self.client().put(self.request(metadata, put)?).await)?;
+        let mut client = self.client_over(self.upstream.transport_for(&put));
+        let mut answer = message(client.put(self.request(metadata, put)?).await)?;
         self.namespace.strip_pairs(&mut answer.prev_kv);
         Ok(Response::new(answer))
     }
@@ -182,7 +183,8 @@ impl Kv for KvService {
             self.leases.may_attach(&metadata, lease).await?;
         }
         let _written = self.written(spans);
-        let mut answer = message(self.client().txn(self.request(metadata, txn)?).await)?;
+        let mut client = self.client_over(self.upstream.transport_for(&txn));
+        let mut answer = message(client.txn(self.request(metadata, txn)?).await)?;
         self.namespace.strip_txn(&mut answer);
         Ok(Response::new(answer))
     }

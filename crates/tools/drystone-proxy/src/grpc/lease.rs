@@ -72,7 +72,7 @@ impl LeaseService {
 
         let visible = leases.iter().filter(|(_, is_hidden)| !is_hidden);
         let requests: Vec<_> = visible.map(|&(id, _)| pb::LeaseKeepAliveRequest { id }).collect();
-        let mut client = self.leases();
+        let mut client = LeaseClient::new(self.upstream.transport().for_renewals());
         let call = client.lease_keep_alive(identity.request(tokio_stream::iter(requests)));
         let mut answers = answer_each(leases, in_time(call).await?.into_inner()).boxed();
 

@@ -104,7 +104,8 @@ impl LeaseOwners {
     async fn keys(&self, metadata: &MetadataMap, id: i64) -> Result<Keys, Status> {
         let request = LeaseTimeToLiveRequest { id, keys: true };
         let request = Request::from_parts(passed_on(metadata), Extensions::new(), request);
-        let mut client = LeaseClient::new(self.upstream.transport())
+        // A renewal may be waiting for this.
+        let mut client = LeaseClient::new(self.upstream.transport().for_renewals())
             .max_decoding_message_size(self.upstream.config().response_bytes_max);
         let mut keys = message(client.lease_time_to_live(request).await)?.keys;
         let all = keys.len();

@@ -150,8 +150,13 @@ where
 /// Sends a call to a server without decoding its messages.
 async fn forward(upstream: &Upstream, request: Request<Body>) -> Response<Body> {
     let answer = async {
-        if request.uri().path() != "/etcdserverpb.Maintenance/Snapshot" {
-            return Ok(upstream.transport().oneshot(rebuilt(request)).await?.map(Body::new));
+        let path = request.uri().path();
+        if path != "/etcdserverpb.Maintenance/Snapshot" {
+            let transport = match path {
+                "/etcdserverpb.Auth/Authenticate" => upstream.transport().for_logins(),
+                _ => upstream.transport(),
+            };
+            return Ok(transport.oneshot(rebuilt(request)).await?.map(Body::new));
         }
         let share = request.extensions().get().cloned().unwrap_or_default();
         let (transport, counted) = upstream.own_transport(share).await?;

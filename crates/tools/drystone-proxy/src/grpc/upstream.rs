@@ -14,6 +14,8 @@ use tonic::Status;
 const MEMBERS_MAX: Duration = Duration::from_secs(5);
 /// Connections to each server for watches. A server limits the memory and the resets of each.
 const WATCH_CONNECTIONS: usize = 16;
+/// Larger requests have a connection of their own, because a request waits for all earlier ones to be sent.
+const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
 /// Connections of single calls, for all clients and for one client's connection. Further calls wait.
 const OWN_CONNECTIONS_MAX: usize = 256;
 const OWN_CONNECTIONS_EACH_MAX: usize = 64;
@@ -41,6 +43,7 @@ pub(crate) struct Upstream {
     config: Config,
     connector: Connector,
     calls: Transport,
+    uploads: Transport,
     watches: Vec<Transport>,
     turn: AtomicUsize,
     own: Arc<Semaphore>,
@@ -53,9 +56,10 @@ impl Upstream {
         config.windows.connection_bytes = u32::MAX;
         let transport = || Transport::with_connector(&config, connector.clone());
         let calls = transport()?;
+        let uploads = transport()?;
         let watches = (0..WATCH_CONNECTIONS).map(|_| transport()).collect::<Result<_, _>>()?;
         let own = Arc::new(Semaphore::new(OWN_CONNECTIONS_MAX));
-        Ok(Self { config, connector, calls, watches, turn: AtomicUsize::new(0), own })
+        Ok(Self { config, connector, calls, uploads, watches, turn: AtomicUsize::new(0), own })
     }
 
     /// The service for a new call.
@@ -63,7 +67,13 @@ impl Upstream {
         self.calls.clone()
     }
 
-    /// The service for a new watch. However many there are, they take no room from other calls.
+    /// The service for a new call that may be an upload.
+    pub(crate) fn transport_for(&self, request: &impl prost::Message) -> Transport {
+        let is_small = request.encoded_len() <= SMALL_REQUEST_BYTES_MAX;
+        if is_small { self.calls.clone() } else { self.uploads.clone() }
+    }
+
+    /// The service for a new watch stream. However many there are, they take no room from other calls.
     pub(crate) fn watch_transport(&self) -> Transport {
         self.watches[self.turn.fetch_add(1, Ordering::Relaxed) % self.watches.len()].clone()
     }
@@ -138,7 +148,7 @@ impl Upstream {
             return Ok(());
         }
 
-        for transport in self.watches.iter().chain([&self.calls]) {
+        for transport in self.watches.iter().chain([&self.calls, &self.uploads]) {
             transport.set_endpoints(endpoints.clone()).map_err(|error| error.to_string())?;
         }
         let urls = Vec::from_iter(endpoints.iter().map(Endpoint::as_str));

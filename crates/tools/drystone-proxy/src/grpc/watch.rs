@@ -1,15 +1,18 @@
 //! The watch service. Watchers of the same range and identity share one watch of the cluster.
 //!
-//! A new watcher joins the shared watch at once if it starts now. Otherwise it first reads a watch of
-//! its own, until it has every event that the shared one has delivered. A watcher whose client is
+//! A shared watch is up to date, and on a stream with other shared watches of its identity. A new
+//! watcher joins it at once if it starts now. Otherwise it first reads a watch of its own, on a stream
+//! of its own, until it has every event that the shared one has delivered. A watcher whose client is
 //! slow leaves the shared watch and catches up in the same way.
 
 mod broadcast;
 mod feed;
 mod group;
+mod pool;
 mod progress;
 mod queue;
 mod requests;
+mod routes;
 mod slots;
 mod stream;
 mod subscriber;
@@ -17,6 +20,7 @@ mod watcher;
 
 use super::namespace::Namespace;
 use super::upstream::Upstream;
+use pool::Pool;
 use queue::{Queue, Responses};
 use slots::Slots;
 use std::sync::Arc;
@@ -37,6 +41,7 @@ const UNCONFIRMED_MAX: usize = 256;
 pub(crate) struct Shared {
     upstream: Arc<Upstream>,
     namespace: Namespace,
+    pool: Pool,
     slots: Slots,
     catching_up: Arc<Semaphore>,
     unconfirmed: Semaphore,
@@ -55,10 +60,11 @@ pub(crate) struct WatchService(Arc<Shared>);
 
 impl WatchService {
     pub(crate) fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Self {
+        let pool = Pool::new(upstream.clone());
         let slots = Slots::default();
         let catching_up = Arc::new(Semaphore::new(CATCHING_UP_MAX));
         let unconfirmed = Semaphore::new(UNCONFIRMED_MAX);
-        Self(Arc::new(Shared { upstream, namespace, slots, catching_up, unconfirmed }))
+        Self(Arc::new(Shared { upstream, namespace, pool, slots, catching_up, unconfirmed }))
     }
 
     /// How many different ranges are watched.

@@ -7,5 +7,7 @@ mod namespace;
 mod pipelining;
 mod proxy;
 mod renewals;
+mod sharing;
 mod streams;
+mod uploads;
 mod watches;

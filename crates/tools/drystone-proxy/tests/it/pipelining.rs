@@ -1,6 +1,7 @@
 //! Requests of one watch stream that are sent without waiting for answers.
 
 use crate::proxy::{ANSWER_MAX, Proxy};
+use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::watch_client::WatchClient;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::watch_server::{Watch, WatchServer};
@@ -9,38 +10,65 @@ use drystone_api::etcdserverpb::{
 };
 use futures::stream::{self, BoxStream, StreamExt as _};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
 use tonic::transport::server::{Server, TcpIncoming};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
-/// Answers the watches of keys of one byte, each after that of the next higher key. Refuses key 2.
-struct LastFirst(watch::Sender<u8>);
+/// Answers for keys of one byte, in order. Keys 1 to 5 are answered only once key 6 was requested.
+/// Refuses key 2, and ends the stream for key [`TOO_MUCH`].
+struct Withholding;
+
+const TOO_MUCH: u8 = 9;
 
 #[tonic::async_trait]
-impl Watch for LastFirst {
+impl Watch for Withholding {
     type WatchStream = BoxStream<'static, Result<WatchResponse, Status>>;
 
     async fn watch(
         &self,
         request: Request<Streaming<WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let first = request.into_inner().message().await?.unwrap().request_union;
-        let Some(RequestUnion::CreateRequest(create)) = first else { panic!("{first:?}") };
-        let key = create.key[0];
-        self.0.subscribe().wait_for(|next| *next <= key).await.unwrap();
-        self.0.send_modify(|next| *next = (*next).min(key - 1));
-        let answer = WatchResponse { created: true, canceled: key == 2, ..Default::default() };
-        Ok(Response::new(stream::iter([Ok(answer)]).chain(stream::pending()).boxed()))
+        let (mut withheld, mut is_released) = (Vec::new(), false);
+        let answers = request.into_inner().flat_map(move |request| {
+            let Ok(Some(RequestUnion::CreateRequest(create))) = request.map(|it| it.request_union)
+            else {
+                return stream::iter(Vec::new());
+            };
+
+            let (key, canceled) = (create.key[0], create.key[0] == 2);
+            let watch_id = if canceled { -1 } else { create.watch_id };
+            let answer = WatchResponse { watch_id, created: true, canceled, ..Default::default() };
+            withheld.push(if key == TOO_MUCH {
+                Err(Status::from(EtcdError::Busy))
+            } else {
+                Ok(answer)
+            });
+            is_released |= key == 6;
+            stream::iter(if key < 6 && !is_released {
+                Vec::new()
+            } else {
+                std::mem::take(&mut withheld)
+            })
+        });
+        Ok(Response::new(answers.boxed()))
     }
 }
 
-/// A proxy in front of [`LastFirst`], which answers the key 6 first.
-async fn start() -> (Proxy, drystone_client::Client) {
+/// A proxy in front of [`Withholding`], and a watch that keeps a stream between them open.
+async fn start() -> (Proxy, drystone_client::Client, Streaming<WatchResponse>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let server = Server::builder().add_service(WatchServer::new(LastFirst(watch::Sender::new(6))));
+    let server = Server::builder().add_service(WatchServer::new(Withholding));
     tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
-    Proxy::start(&[address], &[]).await
+    let (proxy, client) = Proxy::start(&[address], &[]).await;
+
+    let mut first = watch(&client, 7).await;
+    assert!(first.message().await.unwrap().unwrap().created);
+    (proxy, client, first)
+}
+
+async fn watch(client: &drystone_client::Client, key: u8) -> Streaming<WatchResponse> {
+    let requests = stream::iter([WatchRequest { request_union: Some(create(key, 0)) }]);
+    WatchClient::new(client.transport()).watch(requests).await.unwrap().into_inner()
 }
 
 fn create(key: u8, watch_id: i64) -> RequestUnion {
@@ -50,7 +78,7 @@ fn create(key: u8, watch_id: i64) -> RequestUnion {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn watches_are_created_at_the_same_time_and_answered_in_order() {
-    let (_proxy, client) = start().await;
+    let (_proxy, client, _first) = start().await;
 
     let cancel = RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 7 });
     // Each request, and the id, `created` and `canceled` of its answer.
@@ -78,7 +106,7 @@ async fn watches_are_created_at_the_same_time_and_answered_in_order() {
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_of_short_requests_may_wait_while_the_member_is_slow() {
     const CANCELS: usize = 20_000;
-    let (_proxy, client) = start().await;
+    let (_proxy, client, _first) = start().await;
 
     let cancel = RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 7 });
     // Key 5 is answered only after key 6, which another stream asks for when all these are sent.
@@ -94,8 +122,16 @@ async fn thousands_of_short_requests_may_wait_while_the_member_is_slow() {
     let mut watches = WatchClient::new(client.transport());
     let mut answers = watches.watch(requests).await.unwrap().into_inner();
     tokio::time::timeout(ANSWER_MAX, all_sent).await.unwrap().unwrap();
-    let other = stream::iter([WatchRequest { request_union: Some(create(6, 0)) }]);
-    let _other = watches.watch(other.chain(stream::pending())).await.unwrap();
+    let _other = watch(&client, 6).await;
     let answer = tokio::time::timeout(ANSWER_MAX, answers.message()).await.unwrap();
     assert!(answer.unwrap().unwrap().created);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_error_of_a_member_that_keeps_refusing_a_watch_is_passed_on() {
+    let (_proxy, client, _first) = start().await;
+
+    let mut refused = watch(&client, TOO_MUCH).await;
+    let status = tokio::time::timeout(ANSWER_MAX, refused.message()).await.unwrap().unwrap_err();
+    assert_eq!((status.code(), status.message()), (Code::Unavailable, EtcdError::Busy.message()));
 }

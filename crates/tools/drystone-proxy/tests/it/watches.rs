@@ -1,6 +1,6 @@
 //! Watches through the proxy.
 
-use crate::proxy::{ANSWER_MAX, Proxy};
+use crate::proxy::{ANSWER_MAX, Proxy, await_metric, ctl};
 use drystone_api::etcdserverpb::watch_client::WatchClient;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::{
@@ -9,24 +9,9 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_client::{Client, Credentials, WatchOptions};
 use drystone_cluster::{Cluster, Launch, Program};
-use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio_stream::wrappers::ReceiverStream;
 
 const WATCHERS: usize = 10_000;
-
-/// The number of watchers that the server counts.
-async fn watchers(cluster: &Cluster) -> String {
-    let address = cluster.members()[0].client_address();
-    let mut stream = TcpStream::connect(address).await.unwrap();
-    let request = format!("GET /metrics HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut page = String::new();
-    stream.read_to_string(&mut page).await.unwrap();
-    let line = page.lines().find_map(|l| l.strip_prefix("etcd_debugging_mvcc_watcher_total "));
-    line.unwrap().to_owned()
-}
 
 fn request(union: RequestUnion) -> WatchRequest {
     WatchRequest { request_union: Some(union) }
@@ -83,13 +68,8 @@ async fn equal_watches_cost_the_server_one_and_miss_nothing() {
         let expected = if n % 10 == 0 { vec![first, second, third] } else { vec![second, third] };
         assert_eq!(revisions, &expected, "watcher {n}");
     }
-    let one = async {
-        // A watch that was cancelled is still counted for a moment.
-        while watchers(&cluster).await != "1" {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(ANSWER_MAX, one).await.unwrap();
+    // A watch that was cancelled is still counted for a moment.
+    await_metric(&cluster, "etcd_debugging_mvcc_watcher_total", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -154,16 +134,10 @@ async fn a_restore_and_a_rollback_end_watch_streams_with_and_without_the_proxy()
     let program = Program::drystone().unwrap();
     let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
     let (_proxy, proxied) = Proxy::start(&cluster.endpoints(), &[]).await;
-    let ctl = |arguments: &[&str]| {
-        let mut command = std::process::Command::new(program.path());
-        command.args(["ctl", "--endpoints", &cluster.endpoints()[0]]).args(arguments);
-        let output = tokio::task::block_in_place(|| command.output()).unwrap();
-        assert!(output.status.success(), "{output:?}");
-    };
     let file = std::env::temp_dir().join(format!("drystone-proxy-{}.db", std::process::id()));
     let file = file.to_str().unwrap();
     put(&proxied, "saved".to_owned()).await;
-    ctl(&["snapshot", "save", file]);
+    ctl(&cluster, &["snapshot", "save", file]);
 
     for command in [&["cluster", "restore", file, "-y"][..], &["cluster", "rollback", "-y"]] {
         let mut streams = Vec::new();
@@ -176,7 +150,7 @@ async fn a_restore_and_a_rollback_end_watch_streams_with_and_without_the_proxy()
             streams.push(responses);
         }
 
-        ctl(command);
+        ctl(&cluster, command);
         for mut responses in streams {
             let mut next = async || tokio::time::timeout(ANSWER_MAX, responses.message()).await;
             assert!(next().await.unwrap().unwrap().unwrap().compact_revision > 0);

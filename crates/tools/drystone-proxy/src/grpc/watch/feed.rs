@@ -1,26 +1,19 @@
-//! One watch of the cluster, on a stream of its own.
+//! One watch of the cluster.
 
 use super::broadcast::Dated;
+use super::pool::{Pool, Seat, Sharing};
 use crate::grpc::identity::Identity;
 use crate::grpc::namespace::Namespace;
-use crate::grpc::upstream::Upstream;
 use bytes::Bytes;
-use drystone_api::etcdserverpb::watch_client::WatchClient;
-use drystone_api::etcdserverpb::watch_request::RequestUnion;
-use drystone_api::etcdserverpb::{
-    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
-};
+use drystone_api::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use drystone_api::{mvccpb, raw};
 use prost::Message as _;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
-/// Timeout for a server to confirm a watch.
+/// Timeout for a server to confirm a watch, or its cancellation.
 const OPEN_MAX: Duration = Duration::from_secs(10);
-/// Requests on the stream that wait for the server: the first one, and one for progress.
-const REQUESTS_MAX: usize = 2;
 
 /// What is watched, and for whom.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -62,17 +55,19 @@ impl Dated for Encoded {
 /// An open watch.
 #[derive(Debug)]
 pub(crate) struct Feed {
-    requests: mpsc::Sender<WatchRequest>,
-    responses: Streaming<WatchResponse>,
+    seat: Seat,
+    pub(crate) sharing: Sharing,
+    responses: mpsc::Receiver<Box<WatchResponse>>,
 }
 
 impl Feed {
     /// Starts a watch at a revision, or now if that is 0. Returns the server's answer too, which may
     /// be a refusal.
     pub(crate) async fn open(
-        upstream: &Upstream,
+        pool: &Pool,
         subject: &Subject,
         start_revision: i64,
+        sharing: Sharing,
     ) -> Result<(WatchResponse, Self), Status> {
         let create = WatchCreateRequest {
             key: subject.key.clone(),
@@ -82,31 +77,41 @@ impl Feed {
             prev_kv: true,
             ..WatchCreateRequest::default()
         };
-        let (requests, sent) = mpsc::channel(REQUESTS_MAX);
-        let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        let _ = requests.try_send(create);
-        let opening = async {
-            let request = subject.identity.request(ReceiverStream::new(sent));
-            let mut client = WatchClient::new(upstream.watch_transport())
-                .max_decoding_message_size(upstream.config().response_bytes_max);
-            let responses = client.watch(request).await?.into_inner();
-            let mut feed = Self { requests, responses };
-            Ok((feed.next().await?, feed))
+        let (outlet, responses) = mpsc::channel(1);
+        let mut feed =
+            Self { seat: pool.add(&subject.identity, create, sharing, outlet), sharing, responses };
+
+        let Ok(answer) = tokio::time::timeout(OPEN_MAX, feed.next()).await else {
+            // The next attempt may find a better server.
+            feed.seat.routes().retire();
+            return Err(Status::unavailable("the server did not confirm a watch in time"));
         };
-        let late = |_| Status::unavailable("the server did not confirm a watch in time");
-        tokio::time::timeout(OPEN_MAX, opening).await.map_err(late)?
+        match answer {
+            // That was the response of another watch on the stream.
+            Err(status) if is_too_large(&status) => Err(Status::unavailable(status.message())),
+            answer => Ok((answer?, feed)),
+        }
     }
 
+    /// The next response, or why the stream has ended.
     pub(crate) async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let ended = || Status::unavailable("the server closed the watch stream");
-        self.responses.message().await?.ok_or_else(ended)
+        match self.responses.recv().await {
+            Some(response) => Ok(*response),
+            None => Err(self.seat.routes().ended().expect("only the end closes an outlet")),
+        }
+    }
+
+    /// Cancels the watch and waits for the server, so that a watch that replaces it does not count twice
+    /// toward a limit.
+    pub(crate) async fn close(mut self) {
+        self.seat.routes().cancel(self.seat.id);
+        let canceled = async { while self.next().await.is_ok_and(|it| !it.canceled) {} };
+        let _ = tokio::time::timeout(OPEN_MAX, canceled).await;
     }
 
     /// Asks the server to say how far it is. It does so once it has sent all events.
     pub(crate) fn ask_progress(&self) {
-        let ask = RequestUnion::ProgressRequest(WatchProgressRequest {});
-        // If the channel is full, a request is waiting already.
-        let _ = self.requests.try_send(WatchRequest { request_union: Some(ask) });
+        self.seat.routes().ask_progress(self.seat.id, Instant::now());
     }
 }
 
@@ -121,6 +126,11 @@ pub(crate) fn is_transient(status: &Status) -> bool {
     let no_leader = drystone_api::errors::EtcdError::NoLeader.message();
     matches!(status.code(), Cancelled | Internal | Unavailable | Unknown)
         && status.message() != no_leader
+}
+
+/// Whether a stream was ended by a response above `--max-recv-bytes`.
+pub(crate) fn is_too_large(status: &Status) -> bool {
+    status.code() == tonic::Code::OutOfRange
 }
 
 /// A response without events for one watcher.

@@ -1,11 +1,11 @@
 //! A watch of the cluster that several watchers share.
 
 use super::broadcast::Broadcast;
-use super::feed::{Encoded, Feed, Subject, is_progress, is_transient};
+use super::feed::{Encoded, Feed, Subject, is_progress, is_too_large, is_transient};
+use super::pool::{Pool, Sharing};
 use super::queue::{Queue, Room};
 use super::subscriber::{Options, Subscriber};
 use crate::grpc::namespace::Namespace;
-use crate::grpc::upstream::Upstream;
 use drystone_api::etcdserverpb::{ResponseHeader, WatchResponse};
 use drystone_api::raw;
 use parking_lot::Mutex;
@@ -57,13 +57,13 @@ impl Group {
         feed: Feed,
         last: i64,
         subject: Subject,
-        upstream: Arc<Upstream>,
+        pool: Pool,
         namespace: Namespace,
     ) -> Arc<Self> {
         let state = Mutex::new(State { broadcast: Broadcast::new(last), ended: None });
         let progress = watch::Sender::new((0, None));
         let shared = Arc::new(Shared { state, progress, ask: Notify::new() });
-        let run = Run { shared: shared.clone(), subject, upstream, namespace };
+        let run = Run { shared: shared.clone(), subject, pool, namespace };
         let task = AbortOnDropHandle::new(tokio::spawn(run.run(feed)));
         Arc::new(Self { shared, _task: task })
     }
@@ -169,7 +169,7 @@ impl Drop for Membership {
 struct Run {
     shared: Arc<Shared>,
     subject: Subject,
-    upstream: Arc<Upstream>,
+    pool: Pool,
     namespace: Namespace,
 }
 
@@ -177,6 +177,12 @@ impl Run {
     async fn run(self, feed: Feed) {
         let mut feed = Some(feed);
         let mut pause = REOPEN_PAUSE;
+        // The watch of a watcher that has caught up moves to a shared stream.
+        if let Some(alone) = feed.take_if(|feed| feed.sharing == Sharing::Alone) {
+            alone.close().await;
+            pause = Duration::ZERO;
+        }
+
         // A watch that the server cancelled would be cancelled again. Each watcher gets the reason
         // from a watch of its own.
         let canceled = || Status::unavailable("canceled");
@@ -184,19 +190,22 @@ impl Run {
             if let Some(feed) = feed.take() {
                 match self.deliver(feed).await {
                     None => break canceled(),
+                    // The response may have been for another group.
+                    Some(lost) if is_too_large(&lost) => break canceled(),
                     Some(lost) if !is_transient(&lost) => break lost,
                     Some(lost) => tracing::debug!(%lost, "lost a watch; reopening it"),
                 }
             }
             tokio::time::sleep(pause).await;
-            let next = self.shared.state.lock().broadcast.last() + 1;
-            match Feed::open(&self.upstream, &self.subject, next).await {
+            match self.resume().await {
                 Ok((answer, _)) if answer.canceled => break canceled(),
                 Ok((_, opened)) => {
                     feed = Some(opened);
                     pause = REOPEN_PAUSE;
                 }
-                Err(status) if is_transient(&status) => pause = (pause * 2).min(REOPEN_PAUSE_MAX),
+                Err(status) if is_transient(&status) => {
+                    pause = (pause * 2).clamp(REOPEN_PAUSE, REOPEN_PAUSE_MAX)
+                }
                 Err(status) => break status,
             }
         };
@@ -205,6 +214,21 @@ impl Run {
         state.broadcast.detach_all();
         drop(state);
         self.shared.progress.send_modify(|(count, _)| *count += 1);
+    }
+
+    /// Opens the watch again, after the last event that was delivered.
+    async fn resume(&self) -> Result<(WatchResponse, Feed), Status> {
+        let open = |start| Feed::open(&self.pool, &self.subject, start, Sharing::Shared);
+        let last = self.shared.state.lock().broadcast.last();
+        let (answer, feed) = open(last + 1).await?;
+        if answer.canceled || answer.revision() > last {
+            return Ok((answer, feed));
+        }
+
+        // A watch in the future would keep its whole stream from getting progress responses until the
+        // next write. The broadcast skips the events that are repeated.
+        feed.close().await;
+        open(last).await
     }
 
     /// Delivers events until the stream is lost. `None` if the server cancelled the watch.

@@ -45,6 +45,13 @@ impl SlotUse {
         group.clone().filter(|group| group.is_live())
     }
 
+    /// The shared watch. Starts one if there is none that can be joined.
+    pub(crate) fn group_or(&self, start: impl FnOnce() -> Arc<Group>) -> Arc<Group> {
+        let mut group = self.slot.group.lock();
+        group.take_if(|group| !group.is_live());
+        group.get_or_insert_with(start).clone()
+    }
+
     /// Locks the place of the shared watch, if there is none. So only one watcher starts it.
     pub(crate) fn vacancy(&self) -> Option<MutexGuard<'_, Option<Arc<Group>>>> {
         let group = self.slot.group.lock();

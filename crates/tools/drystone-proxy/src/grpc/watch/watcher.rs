@@ -2,6 +2,7 @@
 
 use super::feed::{Encoded, Feed, is_progress, is_transient, plain};
 use super::group::{Group, Membership};
+use super::pool::Sharing;
 use super::queue::{Queue, Room};
 use super::slots::SlotUse;
 use super::subscriber::Options;
@@ -20,6 +21,9 @@ const ASK_PAUSE: Duration = Duration::from_millis(20);
 const ASK_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// Pause before a lost watch is opened again.
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
+/// How often reachable servers may fail to confirm a new watch before its client gets their error.
+/// The first failures may come from a server that is stopping.
+const OPEN_ATTEMPTS_MAX: usize = 3;
 
 /// Where a watcher gets its events from.
 #[derive(Clone, Debug, Default)]
@@ -76,21 +80,33 @@ impl Watcher {
         start: i64,
         permit: Option<OwnedSemaphorePermit>,
     ) -> Result<Prepared, Status> {
-        let group = match self.slot.group() {
-            Some(group) => group,
-            None => {
-                let _opening = self.slot.opening().lock().await;
-                match self.slot.group() {
-                    Some(group) => group,
-                    None => return self.prepare_alone(start, permit).await,
-                }
-            }
-        };
-        match self.may_join(start).await {
-            Some(now) => Ok(Prepared::Join(group, now)),
-            // The servers' own answer is what the client gets.
-            None => self.prepare_alone(start, permit).await,
+        if start < 0 {
+            return self.prepare_alone(start, permit).await;
         }
+
+        let opening = self.slot.opening().lock().await;
+        if let Some(group) = self.slot.group() {
+            drop(opening);
+            return match self.may_join(start).await {
+                Some(now) => Ok(Prepared::Join(group, now)),
+                // The servers' own answer is what the client gets.
+                None => self.prepare_alone(start, permit).await,
+            };
+        }
+
+        // Most watchers start at the next revision, and never need a stream of their own.
+        let (answer, feed) = self.open(0, Sharing::Shared).await?;
+        if answer.canceled {
+            return Ok(Prepared::Refused(answer));
+        }
+        let now = answer.header.unwrap_or_default();
+        if start == 0 || start - 1 == now.revision {
+            return Ok(Prepared::Join(self.slot.group_or(|| self.share(feed, now.revision)), now));
+        }
+
+        drop(opening);
+        feed.close().await;
+        self.prepare_alone(start, permit).await
     }
 
     /// Answers the client. Returns the answer's header and what to do next; `None` after a refusal.
@@ -129,14 +145,12 @@ impl Watcher {
 
     /// The servers' header, if the client may read the range from `start` on.
     async fn may_join(&self, start: i64) -> Option<ResponseHeader> {
-        if start < 0 {
-            return None;
-        }
         match self.check(start).await {
             Ok(header) => Some(header),
-            // It may start in the future.
+            // It may start at the next revision. A later one may be that of another cluster, which
+            // only the servers can tell.
             Err(_) if start > 0 => {
-                self.check(0).await.ok().filter(|header| header.revision < start)
+                self.check(0).await.ok().filter(|header| header.revision == start - 1)
             }
             Err(_) => None,
         }
@@ -165,36 +179,43 @@ impl Watcher {
         start: i64,
         permit: Option<OwnedSemaphorePermit>,
     ) -> Result<Prepared, Status> {
-        // The semaphore is never closed.
-        let _unconfirmed = self.shared.unconfirmed.acquire().await;
-        let (answer, feed) = loop {
-            match Feed::open(&self.shared.upstream, &self.slot.subject, start).await {
-                Err(status) if is_transient(&status) => tokio::time::sleep(REOPEN_PAUSE).await,
-                opened => break opened?,
-            }
-        };
+        let (answer, feed) = self.open(start, Sharing::Alone).await?;
         if answer.canceled {
             return Ok(Prepared::Refused(answer));
         }
         let header = answer.header.unwrap_or_default();
         let now = header.revision;
         let at = if start == 0 { now } else { start - 1 };
-        // A watch of what comes next can be shared at once.
-        if start >= 0
-            && at == now
-            && let Some(mut place) = self.slot.vacancy()
-        {
-            return Ok(Prepared::Join(place.insert(self.share(feed, at)).clone(), header));
-        }
         let permit = if at < now { permit } else { None };
         Ok(Prepared::Own(header, Box::new(feed), at, permit))
     }
 
-    /// Makes its own watch a shared one.
+    /// Opens a watch for a new watcher. Waits while no server can be reached, but passes on the error
+    /// of servers that keep refusing the stream.
+    async fn open(&self, start: i64, sharing: Sharing) -> Result<(WatchResponse, Feed), Status> {
+        // The semaphore is never closed.
+        let _unconfirmed = self.shared.unconfirmed.acquire().await;
+        let mut attempts = 0;
+        loop {
+            let status =
+                match Feed::open(&self.shared.pool, &self.slot.subject, start, sharing).await {
+                    Err(status) if is_transient(&status) => status,
+                    opened => return opened,
+                };
+
+            attempts += usize::from(self.shared.upstream.transport().connect().await.is_ok());
+            if attempts == OPEN_ATTEMPTS_MAX {
+                return Err(Status::unavailable(status.message()));
+            }
+            tokio::time::sleep(REOPEN_PAUSE).await;
+        }
+    }
+
+    /// Shares a watch that delivers every event after revision `at`.
     fn share(&self, feed: Feed, at: i64) -> Arc<Group> {
-        let upstream = self.shared.upstream.clone();
+        let pool = self.shared.pool.clone();
         let namespace = self.shared.namespace.clone();
-        Group::start(feed, at, self.slot.subject.clone(), upstream, namespace)
+        Group::start(feed, at, self.slot.subject.clone(), pool, namespace)
     }
 
     /// Delivers events until the watcher ends. An error ends the client's stream. The servers were at revision
@@ -231,21 +252,23 @@ impl Watcher {
     }
 
     async fn reopen(&self, at: i64) -> Result<EventSource, Status> {
-        // There may be nothing to catch up with.
-        if let Some(membership) = self.try_join(at) {
-            return Ok(EventSource::Share(membership));
-        }
         loop {
             // A slow client opens no watch before it has read.
             drop(self.queue.reserve().await);
             let permit = self.shared.catch_up_permit().await;
-            match Feed::open(&self.shared.upstream, &self.slot.subject, at + 1).await {
+            match Feed::open(&self.shared.pool, &self.slot.subject, at + 1, Sharing::Alone).await {
                 // Its rights may have changed, which only ends watches that have to start again.
                 // The client does so with a new stream, for which it gets a new token.
                 Ok((answer, _)) if answer.canceled => {
                     return Err(Status::unavailable(answer.cancel_reason));
                 }
                 Ok((answer, feed)) => {
+                    // There is nothing to catch up with, and no progress response would say so.
+                    if answer.revision() == at
+                        && let Some(membership) = self.try_join(at)
+                    {
+                        return Ok(EventSource::Share(membership));
+                    }
                     return Ok(EventSource::Own(
                         Box::new(feed),
                         at,
