@@ -64,9 +64,11 @@ impl Memory {
         self.ledger.lock().usage_of(user)
     }
 
-    /// The user or connection that holds the most, and its bytes.
-    pub fn largest_holder(&self) -> Option<(Arc<str>, usize)> {
-        self.ledger.lock().largest_holder()
+    /// The user, address or connection that holds the most, and its bytes. `None` while everyone has room.
+    pub fn largest_holder_at_limit(&self) -> Option<(Arc<str>, usize)> {
+        let ledger = self.ledger.lock();
+        let is_at_limit = ledger.is_short || ledger.is_lasting_room_scarce();
+        is_at_limit.then(|| ledger.largest_holder()).flatten()
     }
 
     /// Whether the limit was reached in about the last second.

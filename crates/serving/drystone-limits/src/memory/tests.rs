@@ -115,7 +115,7 @@ async fn connections_that_are_not_read_hold_what_is_counted_and_little_at_the_li
 #[test]
 fn calls_on_which_nothing_is_sent_count_with_their_heads() {
     let memory = member();
-    let connection = memory.connect("client").unwrap();
+    let connection = memory.connect(None).unwrap();
     let headers =
         HeaderMap::from_iter([(http::header::COOKIE, "x".repeat(14_000).parse().unwrap())]);
     let calls =
@@ -159,7 +159,7 @@ fn a_watcher_beyond_the_anonymous_cap_is_refused_without_a_wait() {
     let memory = member();
     let demand = Demand::of("/etcdserverpb.Watch/Watch", &HeaderMap::new());
     let stream = memory.open("client").call(&Payer::Anonymous(EtcdError::UserEmpty), demand);
-    let refusal = stream.charge(Kind::State).resize_when_free(10 * MIB).now_or_never();
+    let refusal = stream.charge(Kind::State).grow_when_free(10 * MIB).now_or_never();
     assert_eq!(refusal, Some(Err(EtcdError::Busy)));
 }
 
@@ -223,13 +223,13 @@ async fn a_watcher_waits_for_calls_to_end_and_is_refused_only_for_other_watchers
     let calls = fill(&memory, "a");
     let stream = call(&memory, "b");
     let mut watchers = stream.charge(Kind::State);
-    let mut growing = watchers.resize_when_free(100 * MIB).boxed();
+    let mut growing = watchers.grow_when_free(90 * MIB).boxed();
     assert!(tokio::time::timeout(Duration::from_secs(100), &mut growing).await.is_err());
 
     drop(calls);
     assert_eq!(growing.await, Ok(()));
     let mut more = stream.charge(Kind::State);
-    assert_eq!(more.resize_when_free(20 * MIB).await, Err(EtcdError::Busy));
+    assert_eq!(more.grow_when_free(20 * MIB).await, Err(EtcdError::Busy));
 }
 
 #[test]

@@ -26,7 +26,8 @@ impl Reserve {
         match self {
             Self::Requests => 6,
             Self::Responses => 4,
-            Self::Events | Self::State | Self::Connections => 2,
+            Self::State => 3,
+            Self::Events => 2,
             Self::Renewals => 1,
             Self::Oversized => 0,
         }
@@ -98,19 +99,13 @@ impl Balance {
     }
 
     fn room_for_small(&self, claim: &Claim) -> Option<Room> {
-        // Lasting memory counts against a holder only if that alone has reached the limit.
-        let is_open_ended = matches!(claim.kind, Kind::State | Kind::Renewal);
-        let is_cause = is_open_ended && self.total.lasting > self.limit;
-        let lasting = if is_cause { self.holder.lasting } else { 0 };
-        let goes_first = is_open_ended || matches!(claim.kind, Kind::Connection | Kind::Applied);
-        if goes_first && self.fits(claim, lasting + self.used_headroom(), HEADROOM_PARTS) {
+        let goes_first = matches!(claim.kind, Kind::State | Kind::Renewal | Kind::Applied);
+        if goes_first && self.fits(claim, self.used_headroom(), HEADROOM_PARTS) {
             return Some(Room::Headroom);
         }
 
         let reserve = claim.kind.reserve()?;
-        // Too many watchers and locks must not cost a holder its leases.
-        let lasting = if claim.kind == Kind::State { lasting } else { 0 };
-        let held = self.holder.loans[reserve].min(self.lent[reserve]).max(lasting);
+        let held = self.holder.loans[reserve].min(self.lent[reserve]);
         // Slow receivers collect responses and events. They leave half of those reserves to holders that have hardly any.
         let is_busy = matches!(claim.kind, Kind::Response | Kind::Pinned)
             && self.holder.busy.small > SMALL_BYTES_MAX / 2;

@@ -122,7 +122,7 @@ impl Ledger {
                 continue;
             }
 
-            let largest_holder = self.holders[holder].name.clone();
+            let largest_holder = self.holders[holder].name.text();
             let ended = ended.get_or_insert(Ended { transfers: 0, bytes: 0, largest_holder });
             // Pinned events are freed only with the last stream that pins them.
             ended.bytes += usage.bytes();

@@ -1,5 +1,6 @@
 //! Drives the ledger with arbitrary callers, and checks its rules after every step.
 
+use super::lasting::LASTING_PARTS;
 use super::rooms::{HEADROOM_PARTS, LARGE_CALL_PARTS, PREPAID_PIN_BYTES};
 use super::stalls::{STALL, TURN_MAX};
 use super::*;
@@ -12,7 +13,8 @@ use tokio::time::Instant;
 
 const MIB: usize = 1 << 20;
 const LIMIT: usize = 40 * MIB;
-const RESERVES: usize = LIMIT / PARTS * (HEADROOM_PARTS + 17);
+const RESERVES: usize = LIMIT / PARTS * (HEADROOM_PARTS + 16);
+const LASTING_ROOM: usize = LIMIT / PARTS * LASTING_PARTS;
 const STEP: Duration = Duration::from_millis(250);
 
 /// What a call does next.
@@ -64,7 +66,7 @@ impl World {
     fn arrive(&mut self) {
         if self.connections.is_empty() || self.random.random_bool(0.05) {
             let id = self.ledger.open_connection("connection".into());
-            match self.try_add(id, Kind::Connection, 24 << 10) {
+            match self.try_add(id, Kind::State, 24 << 10) {
                 true => self.connections.push(id),
                 false => return self.ledger.close(id),
             }
@@ -184,7 +186,8 @@ impl World {
     fn pass(&mut self, has_churn: bool) {
         self.now += STEP;
         for mut call in std::mem::take(&mut self.calls) {
-            let is_user = self.ledger.holders[self.ledger.entries[call.id].holder].is_user;
+            let holder = &self.ledger.holders[self.ledger.entries[call.id].holder];
+            let is_user = matches!(holder.name, Name::User(_));
             if has_churn && !is_user && self.random.random_bool(0.002) {
                 self.ledger.identify(call.id, &"1".into());
             }
@@ -274,7 +277,7 @@ fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
         if seed % 4 == 0 {
             world.sizes = &[60_000];
             world.connections.push(world.ledger.open_connection("idle watchers".into()));
-            world.ledger.add(world.connections[0], Kind::Connection, LIMIT);
+            world.ledger.add(world.connections[0], Kind::State, LIMIT);
             burst_max *= 5;
         }
         for _ in 0..80 {
@@ -299,8 +302,8 @@ fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
 
         std::mem::take(&mut world.calls).iter().for_each(|call| world.close(call));
         world.connections.iter().for_each(|id| world.ledger.close(*id));
-        let Ledger { usage, holders, users, lent, .. } = &world.ledger;
-        assert_eq!((*usage, holders.len(), users.len(), *lent), Default::default());
+        let Ledger { usage, holders, named, lent, .. } = &world.ledger;
+        assert_eq!((*usage, holders.len(), named.len(), *lent), Default::default());
         seen = world.seen;
     }
     assert!(seen.iter().all(|count| *count as u64 > seeds), "{seen:?}");
@@ -323,9 +326,10 @@ fn a_flood_of_any_kind_leaves_room_for_everything_that_a_small_holder_does() {
         [(Kind::Call, MIB), (Kind::Call, 9_000), (Kind::State, 1_000), (Kind::Renewal, 20_000)];
     for (flooded, size) in kinds {
         let ledger = &mut Ledger::new(LIMIT);
-        assert!(flood(ledger, "greedy", flooded, size) >= LIMIT / size, "nothing is refused early");
+        let room = if flooded == Kind::Call { LIMIT } else { LASTING_ROOM / 16 * 15 };
+        assert!(flood(ledger, "greedy", flooded, size) >= room / size, "nothing is refused early");
 
-        for (kind, bytes) in kinds.into_iter().chain([(Kind::Connection, 24 << 10)]) {
+        for (kind, bytes) in kinds.into_iter().chain([(Kind::State, 24 << 10)]) {
             assert!(is_granted(ledger, "modest", kind, bytes), "{kind:?} after {flooded:?}");
         }
         assert_eq!(is_granted(ledger, "greedy", Kind::Renewal, 20_000), flooded != Kind::Renewal);
@@ -333,15 +337,79 @@ fn a_flood_of_any_kind_leaves_room_for_everything_that_a_small_holder_does() {
     }
 }
 
+/// Opens a connection from an address.
+fn connect(ledger: &mut Ledger, address: &str) -> Option<Id> {
+    let id = ledger.open_connection("connection".into());
+    ledger.assign_to_address(id, address.into());
+    ledger.try_add(id, Kind::State, 16 << 10).inspect_err(|_| ledger.close(id)).ok().map(|()| id)
+}
+
+/// Adds watchers on a connection without a user until one is refused.
+fn leak_watchers(ledger: &mut Ledger, connection: Id) {
+    let stream = ledger.open_call(connection, &Payer::Connection);
+    while ledger.try_add(stream, Kind::State, 1_000).is_ok() {}
+}
+
 #[test]
-fn renewals_have_as_much_room_above_the_limit_as_the_locks_that_depend_on_them() {
-    let [locks, renewals] = [Kind::State, Kind::Renewal].map(|kind| {
+fn ten_users_that_leak_in_turn_leave_room_for_connections_watchers_and_calls() {
+    let ledger = &mut Ledger::new(LIMIT);
+    (0..10).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::State, 1_000));
+
+    let connection = connect(ledger, "operator").unwrap();
+    assert!(ledger.assign_to_user(connection, &"root".into()));
+    assert!(is_granted(ledger, "root", Kind::State, 9_000));
+    assert!(is_granted(ledger, "0", Kind::Call, 2 * MIB) && !ledger.is_short);
+}
+
+#[test]
+fn a_connection_that_leaks_watchers_leaves_room_for_the_others_of_its_address() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let others = Vec::from_iter((0..500).map(|_| connect(ledger, "balancer").unwrap()));
+    leak_watchers(ledger, others[0]);
+
+    assert_eq!(ledger.try_add(others[1], Kind::State, 100_000), Ok(()));
+    assert!(connect(ledger, "balancer").is_some());
+}
+
+#[test]
+fn an_address_that_leaks_on_any_number_of_connections_leaves_room_for_other_addresses() {
+    for watching in [0, 1, 100] {
         let ledger = &mut Ledger::new(LIMIT);
-        (0..).take_while(|user| is_granted(ledger, &user.to_string(), kind, 20_000)).count()
-    });
-    let [lock_reserve, renewal_reserve] =
-        [Reserve::State, Reserve::Renewals].map(|it| LIMIT / PARTS * it.parts() / 20_000);
-    assert!((locks - lock_reserve).abs_diff(renewals - renewal_reserve) <= 1, "{locks} {renewals}");
+        let first = Vec::from_iter((0..watching).map(|_| connect(ledger, "leaky").unwrap()));
+        first.into_iter().for_each(|connection| leak_watchers(ledger, connection));
+        while connect(ledger, "leaky").is_some() {}
+
+        assert!(ledger.usage.lasting > LASTING_ROOM / 16 * 15);
+        assert!((0..10).all(|_| connect(ledger, "other").is_some()), "{watching}");
+        assert!(ledger.is_lasting_room_scarce() && !ledger.is_short);
+    }
+}
+
+#[test]
+fn a_user_that_leaks_connections_leaves_room_for_the_other_users_of_its_address() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let mut keeps = |user: &str| {
+        let connection = connect(ledger, "balancer").unwrap();
+        let is_kept = ledger.assign_to_user(connection, &user.into());
+        if !is_kept {
+            ledger.close(connection);
+        }
+        is_kept
+    };
+
+    let kept = (0..5_000).filter(|_| keeps("leaky")).count();
+    assert_eq!(kept, LASTING_ROOM / 16 * 15 / (16 << 10));
+    assert!((0..10).all(|_| keeps("other")));
+}
+
+#[test]
+fn a_room_that_many_small_holders_have_filled_still_takes_their_renewals() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let locks = (0..).take_while(|user| is_granted(ledger, &user.to_string(), Kind::State, 20_000));
+    assert!(locks.count() > LASTING_ROOM / 20_000 - 5);
+
+    assert!((0..40).all(|user| is_granted(ledger, &user.to_string(), Kind::Renewal, 20_000)));
+    assert!(ledger.usage.bytes() < LIMIT);
 }
 
 #[test]
@@ -349,7 +417,7 @@ fn connections_are_refused_after_large_requests_and_before_small_ones() {
     let ledger = &mut Ledger::new(LIMIT);
     (0..100).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::Call, 100_000));
     assert!(!is_granted(ledger, "new", Kind::Call, 100_000));
-    assert!(flood(ledger, "new", Kind::Connection, 24 << 10) > 100);
+    assert!(flood(ledger, "new", Kind::State, 24 << 10) > 100);
     assert!(is_granted(ledger, "0", Kind::Call, 9_000));
     assert!(is_granted(ledger, "0", Kind::Renewal, 20_000));
     for bytes in [30_000, 300_000] {
@@ -595,7 +663,7 @@ fn a_stream_can_always_pin_one_short_event_but_no_second_one() {
     let stream = ledger.open_call(connection, &Payer::User("many".into()));
     assert_eq!(
         [(); 2].map(|()| ledger.try_add(stream, Kind::Pinned, 1_500)),
-        [Ok(()), Err(Refused)]
+        [Ok(()), Err(Refused::Busy)]
     );
 }
 
@@ -617,7 +685,7 @@ fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
         let events = ledger.open_connection("events".into());
         for bytes in revisions {
             ledger.add(events, Kind::Call, *bytes);
-            assert!(is_granted(ledger, "early", Kind::Connection, 16 << 10), "while it is encoded");
+            assert!(is_granted(ledger, "early", Kind::State, 16 << 10), "while it is encoded");
             let stream = ledger.open_connection("watcher".into());
             pin(ledger, stream, *bytes).unwrap();
         }
@@ -626,7 +694,7 @@ fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
         assert_eq!(ask(ledger, "reader", MIB).1, None);
         assert!(is_granted(ledger, "watcher", Kind::Pinned, MIB));
         (0..100).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::Call, 100_000));
-        assert!(flood(ledger, "new", Kind::Connection, 16 << 10) > 200);
+        assert!(flood(ledger, "new", Kind::State, 16 << 10) > 200);
         assert!(ledger.usage.bytes() - before <= LIMIT / PARTS * (HEADROOM_PARTS + 2));
         assert!(ask(ledger, "lister", LIMIT / 4).1.is_some(), "one overdraft serves both");
     }

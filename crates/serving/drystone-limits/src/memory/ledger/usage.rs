@@ -21,11 +21,10 @@ pub enum Kind {
     Pinned,
     /// The part of a stream's pins that had no room, usually one huge revision. It takes the large overdraft.
     Oversized,
-    /// Watchers and waiting locks, which last for as long as the client wants.
+    /// Connections, watchers and waiting locks, which last for as long as the client wants.
     State,
     /// A stream of lease renewals.
     Renewal,
-    Connection,
     /// What a connection could not write or decode yet, and a stream's references to its events.
     Buffer,
 }
@@ -39,7 +38,6 @@ impl Kind {
             Self::Pinned => Some(Reserve::Events),
             Self::State => Some(Reserve::State),
             Self::Renewal => Some(Reserve::Renewals),
-            Self::Connection => Some(Reserve::Connections),
             Self::Buffer | Self::Oversized => None,
         }
     }
@@ -94,19 +92,17 @@ pub(super) enum Reserve {
     Events,
     State,
     Renewals,
-    Connections,
     /// It has no room of its own. It notes what oversized revisions take, so that others lose no room to them.
     Oversized,
 }
 
 impl Reserve {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 6] = [
         Self::Requests,
         Self::Responses,
         Self::Events,
         Self::State,
         Self::Renewals,
-        Self::Connections,
         Self::Oversized,
     ];
 }
@@ -181,7 +177,7 @@ impl Usage {
             Kind::Buffer => &mut self.buffers,
             Kind::Pinned => &mut self.pinned,
             Kind::Oversized => &mut self.oversized,
-            Kind::State | Kind::Renewal | Kind::Connection => &mut self.lasting,
+            Kind::State | Kind::Renewal => &mut self.lasting,
         }
     }
 
