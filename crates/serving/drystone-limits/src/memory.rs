@@ -26,6 +26,7 @@ use tokio::time::Instant;
 const BYTES_MAX: usize = 2 << 30;
 /// The sixteenths of the member's memory that clients may use. The rest is for the reserves, caches and the index.
 const MEMORY_SIXTEENTHS: usize = 7;
+/// A sweep visits every entry, so it is rare, but several fit into the time after which a stream has stalled.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The ledger that all listeners of a member share.
@@ -81,7 +82,7 @@ impl Memory {
         self.write_bytes_max.load(Ordering::Relaxed)
     }
 
-    /// Ends stalled transfers while memory is short, and sleeps otherwise.
+    /// Ends stalled transfers whose memory others need, and sleeps while memory is not short.
     pub async fn sweep_when_short(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
         let sweeping = async {
             loop {

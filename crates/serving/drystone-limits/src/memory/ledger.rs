@@ -11,6 +11,7 @@
 //! * A request for memory that fits below the limit is granted at once. Only three things come before that rule:
 //!   the cap for anonymous callers, the shares of lasting memory, and the order of one holder's requests that are already waiting.
 //! * Above the limit, the holders that have the most are stopped first. Nobody waits forever.
+//! * A stream is ended only if it has stalled, and another call is waiting for its memory or was just refused.
 //! * Granted memory exceeds the limit by no more than the headroom, the reserves and the two calls that have the
 //!   overdrafts.
 //! * Connections fill their buffers without asking, and count them at once. At the limit, they fill them only as far
@@ -30,7 +31,7 @@ pub use usage::{Kind, Usage};
 
 use drystone_api::errors::EtcdError;
 use lines::{Line, Place, Ticket, Waiter};
-use rooms::PARTS;
+use rooms::{Claim, PARTS};
 use slab::Slab;
 use stalls::Progress;
 use std::collections::BTreeMap;
@@ -138,8 +139,8 @@ pub(super) struct Ledger {
     arrivals: usize,
     /// One small and one large call that may grow whatever the total is, usually until they end.
     overdrafts: BySize<Option<Id>>,
-    /// The largest refusal since the last sweep, and whether the anonymous callers' cap caused one.
-    refused_bytes: usize,
+    /// Since the last sweep: each holder's latest claim that had no room, and whether the anonymous cap refused any.
+    refusals: BTreeMap<HolderId, Claim>,
     has_refused_anonymous: bool,
     /// Set at the limit. Only a sweep clears it, so that it does not flap.
     pub(super) is_short: bool,
@@ -246,7 +247,7 @@ impl Ledger {
 
     /// Grants memory to a caller that cannot wait.
     pub(super) fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
-        self.check_anonymous(id, bytes)?;
+        self.check_anonymous(id, kind, bytes)?;
         let claim = self.claim(id, kind, bytes);
         if !self.is_within_share(claim.holder, kind, bytes) {
             return Err(Refused::Share);
@@ -255,7 +256,10 @@ impl Ledger {
             return Ok(());
         }
 
-        self.refused_bytes = self.refused_bytes.max(bytes);
+        // Oversized events were refused as pins just before.
+        if kind != Kind::Oversized && !self.is_held_up_by_client(id, kind) {
+            self.refusals.insert(claim.holder, claim);
+        }
         self.is_short = true;
         Err(Refused::Busy)
     }
@@ -318,12 +322,12 @@ impl Ledger {
         }
     }
 
-    fn check_anonymous(&mut self, id: Id, bytes: usize) -> Result<(), Refused> {
+    fn check_anonymous(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
         let entry = &self.entries[id];
         let is_refused = entry.is_anonymous
             && self.usage.anonymous + bytes > ANONYMOUS_BYTES_MAX.min(self.limit / 16)
             && self.holders[entry.holder].usage.anonymous + bytes > LOGIN_BYTES;
-        self.has_refused_anonymous |= is_refused;
+        self.has_refused_anonymous |= is_refused && !self.is_held_up_by_client(id, kind);
         if is_refused { Err(Refused::Anonymous) } else { Ok(()) }
     }
 

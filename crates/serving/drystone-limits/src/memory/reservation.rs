@@ -141,6 +141,11 @@ impl Reservation {
         self.try_add(self.demand.kind, self.demand.head_bytes + body_bytes)
     }
 
+    /// For a download that has its own rule for slow clients, and cannot be resumed. It counts as stalled much later.
+    pub fn allow_pauses(&self) {
+        self.memory.with(|ledger| ledger.allow_pauses(self.id));
+    }
+
     pub fn upload(&self) -> Upload {
         *self.upload.lock()
     }

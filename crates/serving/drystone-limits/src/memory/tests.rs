@@ -200,8 +200,8 @@ async fn an_upload_is_admitted_for_its_whole_length_or_not_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_upload_is_canceled_only_while_memory_is_short() {
-    for (is_short, bytes_per_second, is_canceled) in
+async fn a_slow_upload_is_canceled_only_while_another_call_waits_for_its_memory() {
+    for (is_awaited, bytes_per_second, is_canceled) in
         [(false, 1, false), (true, 5_000, false), (true, 1, true)]
     {
         let memory = member();
@@ -209,10 +209,13 @@ async fn a_slow_upload_is_canceled_only_while_memory_is_short() {
         tokio::spawn(memory.clone().sweep_when_short(stop));
         let mut body = upload(call(&memory, "a"), bytes_per_second);
         read_header(&mut body).await;
-        let _others = is_short.then(|| fill(&memory, "b"));
+        let _others = fill(&memory, "b");
+        let read = call(&memory, "b");
+        let mut waiting = read.expect(MIB).boxed();
+        assert!(!is_awaited || waiting.as_mut().now_or_never().is_none());
 
         let error = body.collect().await.err();
-        assert_eq!(error.is_some(), is_canceled, "{is_short} {bytes_per_second}");
+        assert_eq!(error.is_some(), is_canceled, "{is_awaited} {bytes_per_second}");
         assert!(error.is_none_or(|error| error.message() == EtcdError::Busy.message()));
     }
 }

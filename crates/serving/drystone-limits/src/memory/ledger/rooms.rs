@@ -10,6 +10,7 @@
 
 use super::usage::{Kind, Loans, Reserve, SMALL_BYTES_MAX, Size, Usage};
 use super::{HolderId, Id, Ledger};
+use std::collections::BTreeMap;
 
 /// The rooms above the limit are measured in these parts of it.
 pub(super) const PARTS: usize = 40;
@@ -58,6 +59,14 @@ impl Claim {
 enum Room {
     Headroom,
     Loan(Reserve),
+}
+
+/// What some entries hold together.
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    total: Usage,
+    by_holder: BTreeMap<HolderId, Usage>,
+    has_large_overdraft: bool,
 }
 
 /// The sums that decide a claim above the limit.
@@ -172,11 +181,37 @@ impl Ledger {
         room.is_some()
     }
 
+    /// Whether a claim would have room once these entries have ended. Their events are taken to be freed too, although
+    /// another stream may pin them.
+    pub(super) fn has_room_without(&self, claim: &Claim, ended: &Group) -> bool {
+        let none = Usage::default();
+        let mut after = self.balance(claim);
+        after.holder.replace(ended.by_holder.get(&claim.holder).unwrap_or(&none), &none);
+        after.total.replace(&ended.total, &none);
+        after.total.calls = after.total.calls.saturating_sub(ended.total.pinned);
+        after.lent = Loans::from_fn(|it| self.lent[it].saturating_sub(ended.total.loans[it]));
+        after.overdrawn = if ended.has_large_overdraft { 0 } else { after.overdrawn };
+
+        after.total.bytes() + claim.added_bytes() <= self.limit || after.room_for(claim).is_some()
+    }
+
+    pub(super) fn group(&self, entries: impl Iterator<Item = Id>) -> Group {
+        let mut group = Group::default();
+        for id in entries {
+            let entry = &self.entries[id];
+            group.total.add(&entry.usage);
+            group.by_holder.entry(entry.holder).or_default().add(&entry.usage);
+            group.has_large_overdraft |= self.overdrafts.large == Some(id);
+        }
+        group
+    }
+
     fn balance(&self, claim: &Claim) -> Balance {
         Balance {
             limit: self.limit,
             total: self.usage,
-            holder: self.holders[claim.holder].usage,
+            // The holder of a refused claim may have left.
+            holder: self.holders.get(claim.holder).map(|it| it.usage).unwrap_or_default(),
             lent: self.lent,
             overdrawn: self.overdrafts.large.map_or(0, |id| self.entries[id].usage.calls),
         }
