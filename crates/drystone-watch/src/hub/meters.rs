@@ -5,6 +5,8 @@ use crate::{EventMeter, QueueMeter, StreamId};
 use std::time::Duration;
 
 const RETRY: Duration = Duration::from_millis(50);
+/// The events that the streams of one retry read again.
+const RESUMED_BYTES_MAX: usize = 8 << 20;
 
 #[doc(hidden)]
 impl Hub {
@@ -47,7 +49,7 @@ impl Hub {
             } else {
                 self.starved.push_back(stream);
             }
-            if resumed_bytes >= self.config.queue_bytes_max {
+            if resumed_bytes >= RESUMED_BYTES_MAX {
                 break;
             }
         }
