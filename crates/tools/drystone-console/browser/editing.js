@@ -365,6 +365,7 @@ suite("editing", () => {
 
     await tab.open(await store.ui("--write"));
     await tab.open("deleted?prefix=/p/b/", "5 keys in /p/b/");
+    await tab.follow("Restore", "only part of a larger deletion", "Revert 5 keys");
     await tab.open("deleted", "/p/a/theirs");
     assert.deepEqual(await tab.list("td.wide strong"), ["133 keys"]);
     await tab.follow(restoreLink(page, "133 keys"), "for example /p/a/theirs");
@@ -387,7 +388,12 @@ suite("editing", () => {
 
     await tab.open("deleted", "3 separate deletions");
     assert.deepEqual(await tab.list("td.wide strong"), ["3 keys", "6 keys", "7 keys", "5 keys", "128 keys"]);
-    await tab.follow(restoreLink(page, "separate deletions"), "deleted one at a time", "Revert 3 keys");
+    await tab.follow(restoreLink(page, "separate deletions"), "They come from separate deletions", "Revert 3 keys");
+
+    await tab.open("deleted");
+    await tab.follow(restoreLink(page, "6 keys"), "Revert 6 keys", "for example /refilled/1006");
+    await tab.follow("plan to restore all of them", "They come from separate deletions");
+    await tab.follow("Revert 7 keys", "Reverted 7 of 7");
   }, { hasAudit: true });
 
   for (const [where, options] of [["in Drystone", {}], ["in etcd", ETCD]]) {

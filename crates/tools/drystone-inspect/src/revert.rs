@@ -15,10 +15,12 @@ mod step;
 mod undo;
 
 pub use apply::{Outcome, Report};
+#[doc(hidden)]
+pub use deleted::DeletedNearby;
 pub use plan::{Options, Plan, Recreated};
 #[doc(hidden)]
 pub use record::{Header, RecordWriter};
-pub(crate) use recorded_deletions::RecordedDeletions;
+pub(crate) use recorded_deletions::{Fingerprint, RecordedDeletions};
 #[doc(hidden)]
 pub use records::{Recorded, Records};
 pub use step::{Action, Step};

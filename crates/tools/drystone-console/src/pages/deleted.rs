@@ -148,7 +148,8 @@ fn restore_link(visit: &Visit, group: &Deleted, began: i64) -> String {
         (visit.text("prefix"), visit.text("namespace"))
     };
 
-    let Revisions { span, record } = group.revisions();
+    let Revisions { span, record, unconfirmed } = group.revisions();
+    let unconfirmed = Vec::from_iter(unconfirmed.iter().map(i64::to_string)).join(",");
     let revisions = format!("{}-{}", span.start(), span.end());
     let filters = ["match", "only"].map(|name| (name, visit.text(name)));
     let own = [
@@ -157,6 +158,7 @@ fn restore_link(visit: &Visit, group: &Deleted, began: i64) -> String {
         ("to", &to),
         ("deleted", &revisions),
         ("by", record.as_deref().unwrap_or_default()),
+        ("unconfirmed", &unconfirmed),
         ("missing", "1"),
     ];
     link("revert", &[&own[..], &filters].concat())

@@ -13,7 +13,7 @@ use crate::parts::{
 };
 use crate::visit::{Params, SELECTION, Visit, link};
 use bytes::Bytes;
-use drystone_inspect::revert::{Action, Options, Plan, Recreated, Step};
+use drystone_inspect::revert::{Action, DeletedNearby, Options, Plan, Recreated, Step};
 use drystone_inspect::text::{self, escape};
 use drystone_inspect::{Error, Result, Revisions};
 use maud::{Html, html};
@@ -29,7 +29,7 @@ const OPEN_MAX: u64 = 3;
 pub(super) const RECREATED: &str = "skip (re-created)";
 
 /// With [`SELECTION`], the parameters that describe a plan.
-const OPTIONS: [&str; 14] = [
+const OPTIONS: [&str; 15] = [
     "to",
     "since",
     "zone",
@@ -37,6 +37,7 @@ const OPTIONS: [&str; 14] = [
     "missing",
     "deleted",
     "by",
+    "unconfirmed",
     "delete",
     "import",
     "file",
@@ -119,12 +120,14 @@ pub(super) async fn make(visit: &Visit, unchecked: &BTreeSet<Bytes>) -> Result<P
     Plan::new(visit.inspector(), selection, &visit.point("to")?, &options).await
 }
 
-/// From `deleted=FIRST-LAST` and `by=RECORD`.
+/// From `deleted=FIRST-LAST`, `by=RECORD` and `unconfirmed=A,B`.
 fn deleting_revisions(visit: &Visit) -> Option<Revisions> {
     let (first, last) = visit.text("deleted").split_once('-')?;
+    let unconfirmed = visit.text("unconfirmed").split_terminator(',').map(|it| it.parse().ok());
     Some(Revisions {
         span: first.parse().ok()?..=last.parse().ok()?,
         record: visit.has("by").then(|| visit.text("by").to_owned()),
+        unconfirmed: unconfirmed.collect::<Option<_>>()?,
     })
 }
 
@@ -197,7 +200,7 @@ async fn show(visit: &Visit, unchecked: &BTreeSet<Bytes>, draft: &str) -> Result
         p { (goal(visit, plan).await) "." }
         (notice("info", &plan.summary(), &spared))
         @for warning in plan.warnings.iter().copied().chain(plan.notes.iter().map(String::as_str)) { (notice("warn", &format!("Before you {verb}"), warning)) }
-        (deleted_nearby(plan))
+        (deleted_nearby(visit, plan))
         @if list.unlisted > 0 { (notice("warn", &format!("Not listed, but also affected: {}", keys(list.unlisted)), "To exclude a folder that is not listed, make a separate plan for each folder that you want to include.")) }
         form.stack.plan method="post" action=(address(visit, plan)) data-draft=(draft) {
             (fields(visit, plan))
@@ -242,12 +245,21 @@ fn buttons(visit: &Visit, plan: &Plan, list: &List<'_>) -> Html {
 }
 
 /// A deletion without a record has a row per transaction, which may be only a part of what the visitor wants back.
-pub(super) fn deleted_nearby(plan: &Plan) -> Html {
+pub(super) fn deleted_nearby(visit: &Visit, plan: &Plan) -> Html {
+    let Some(DeletedNearby { key: name, span }) = &plan.deleted_nearby else {
+        return Html::default();
+    };
+
+    let to = plan.target.revision.min(span.start() - 1).to_string();
+    let deleted = format!("{}-{}", span.start(), span.end());
+    let all = [("to", &*to), ("deleted", &*deleted), ("missing", "1")];
     html! {
-        @if let Some(name) = &plan.deleted_nearby {
-            .notice.warn {
-                strong { "More keys in this folder were deleted just before or after" }
-                p { "This restore does not include them, for example " (key("history", name, 0)) ". Look for their rows on the Recently deleted page." }
+        .notice.warn {
+            strong { "More keys in this folder were deleted just before or after" }
+            p {
+                "This restore does not include them, for example " (key("history", name, 0)) ". "
+                "Look for their rows on the Recently deleted page, or "
+                a href=(visit.with_selection("revert", &all)) { "plan to restore all of them" } "."
             }
         }
     }
@@ -275,7 +287,7 @@ async fn goal(visit: &Visit, plan: &Plan) -> Html {
         @else if visit.has("deleted") {
             "The deleted keys" (folder) " will be restored to their last values. "
             @if deleting_revisions(visit).is_some_and(|it| it.record.is_none() && it.span.start() < it.span.end()) {
-                strong { "They were deleted one at a time, in separate deletions." } " The first was after "
+                strong { "They come from separate deletions." } " The first was after "
             } @else { "The deletion began after " }
             (state(&plan.target, time_ms))
         }

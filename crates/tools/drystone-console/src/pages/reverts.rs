@@ -184,7 +184,7 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
     let page = html! {
         @if let Err(error) = &ended { (failure(error)) }
         (notice(if is_complete { "good" } else { "warn" }, &format!("{past_verb} {} of {}", count(report.reverted), count(all)), &goal))
-        (plan::deleted_nearby(plan))
+        (plan::deleted_nearby(visit, plan))
         form.actions method="post" action=(plan::address(visit, plan)) {
             @if ended.is_err() { (plan::fields(visit, plan)) (hidden("unlisted", "0")) (plan::exclusions(unchecked)) button.primary name="show" value="rest" { "Continue" } }
             @if report.reverted > 0 { a.button href=(link("changes", &changes)) { "Show the changes" } }

@@ -1,13 +1,13 @@
 //! Sorts deletions into groups, in bounded memory. Nothing here does I/O.
 //!
-//! A group is one transaction, the transactions in one revert's record, or a routine: one client's run of
-//! single deletions in a folder. Its prefix and its [`Revisions`] name its keys exactly, however many it has.
+//! A group is one transaction, the transactions in one revert's record, or a routine: a run of single
+//! deletions in a folder. Its prefix and its [`Revisions`] name its keys exactly, however many it has.
 
 use super::namespace::{Object, likely_mark};
 use super::thinning::thin_out;
 use crate::authors::client_of;
 use crate::backup_log::Logged;
-use crate::revert::RecordedDeletions;
+use crate::revert::{Fingerprint, RecordedDeletions};
 use crate::roots::may_be_namespace;
 use crate::text::folder;
 use bytes::Bytes;
@@ -44,6 +44,8 @@ pub struct Revisions {
     /// The ID of the revert record that lists them. Without one, the group has all deletions below its prefix
     /// in the span.
     pub record: Option<String>,
+    /// Those that the record does not list, because their response was lost.
+    pub unconfirmed: BTreeSet<i64>,
 }
 
 /// Keys that were deleted together.
@@ -71,8 +73,10 @@ pub struct Deleted {
     pub marks: Vec<Authorship>,
     first_revision: i64,
     pub(super) last_revision: i64,
-    /// See [`Revisions::record`].
+    /// See [`Revisions`] for both.
     record: Option<String>,
+    unconfirmed: BTreeSet<i64>,
+    versions: Fingerprint,
     last_ms: u64,
     /// Whether it was deleted with other keys or by a revert, and so is part of no routine.
     is_bulk: bool,
@@ -166,13 +170,21 @@ impl Groups {
             None => {
                 let record = before.and_then(|pair| self.records.record_of(author.revision, pair));
                 let record = record.map(str::to_owned);
-                self.current = Some(Deleted { is_bulk: record.is_some(), record, ..deleted });
+                self.current = Some(Deleted { record, ..deleted });
             }
         }
     }
 
     fn end_revision(&mut self) {
-        let Some(next) = self.current.take() else { return };
+        let Some(mut next) = self.current.take() else { return };
+        if next.record.is_none()
+            && let Some(id) = self.records.record_of_unconfirmed(next.versions)
+        {
+            next.record = Some(id.to_owned());
+            next.unconfirmed.insert(next.last_revision);
+        }
+        next.is_bulk |= next.record.is_some();
+
         let mut is_namespace = false;
         for it in self.namespaces.iter_mut().filter(|it| it.last_revision == next.last_revision) {
             it.is_bulk = next.is_bulk;
@@ -290,6 +302,7 @@ impl Deleted {
             prefix: folder(&key),
             keys: 1,
             deletions: 1,
+            versions: Fingerprint::of(&key, before.mod_revision),
             first_keys: vec![key],
             had_lease: before.lease != 0,
             is_encrypted: is_encrypted(&before.value),
@@ -308,7 +321,11 @@ impl Deleted {
     /// The revisions of its deletions.
     #[must_use]
     pub fn revisions(&self) -> Revisions {
-        Revisions { span: self.first_revision..=self.last_revision, record: self.record.clone() }
+        Revisions {
+            span: self.first_revision..=self.last_revision,
+            record: self.record.clone(),
+            unconfirmed: self.unconfirmed.clone(),
+        }
     }
 
     /// Takes one of [`Deleted::marks`] as the beginning of the deletion.
@@ -342,6 +359,8 @@ impl Deleted {
         self.first_keys.extend(next.first_keys.into_iter().take(room));
 
         self.had_lease &= next.had_lease;
+        self.unconfirmed.extend(next.unconfirmed);
+        self.versions = self.versions.union(next.versions);
         self.last_revision = self.last_revision.max(next.last_revision);
         self.last_ms = next.last_ms;
         self.last_created = self.last_created.max(next.last_created);

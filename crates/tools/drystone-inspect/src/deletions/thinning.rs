@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 const DEPTH_MAX: usize = 8;
 
 /// Keeps `count` groups, the newest first, and says whether there were more. The subfolders of each folder
-/// take turns, and each begins with its newest group.
+/// take turns, and each begins with its newest and its largest group.
 pub(super) fn thin_out(groups: &mut Vec<Deleted>, count: usize) -> bool {
     let age = |group: &Deleted| Reverse(group.last_revision);
     groups.sort_by_key(age);
@@ -19,12 +19,21 @@ pub(super) fn thin_out(groups: &mut Vec<Deleted>, count: usize) -> bool {
 
     for depth in (1..=DEPTH_MAX).rev() {
         let mut turns = BTreeMap::<Bytes, usize>::new();
-        let mut ranked = Vec::new();
+        // The number of keys, and the place in `ranked`.
+        let mut largest = BTreeMap::<Bytes, (u64, usize)>::new();
+        let mut ranked = Vec::<(usize, Deleted)>::new();
         for group in groups.drain(..) {
-            let turn = turns.entry(ancestor(&group.prefix, depth)).or_default();
+            let folder = ancestor(&group.prefix, depth);
+            if largest.get(&folder).is_none_or(|(keys, _)| *keys < group.keys) {
+                largest.insert(folder.clone(), (group.keys, ranked.len()));
+            }
+
+            let turn = turns.entry(folder).or_default();
             *turn += 1;
             ranked.push((*turn, group));
         }
+
+        largest.into_values().for_each(|(_, at)| ranked[at].0 = 1);
         ranked.sort_by_key(|(turn, group)| (*turn, age(group)));
         groups.extend(ranked.into_iter().map(|(_, group)| group));
     }

@@ -25,6 +25,19 @@ const NEARBY_MS_MAX: u64 = 300_000;
 /// The same if the times are unknown.
 const NEARBY_REVISIONS_MAX: i64 = 1_000;
 
+const ONLY_A_PART: &str = "These keys are only part of a larger deletion. The other keys are outside the period or the \
+     prefix that you chose, or their history has been compacted. If the Reverts page lists the \
+     deletion, its Undo restores all of them.";
+
+/// Other deletions of the selected keys, just before or after the one to restore.
+#[derive(Debug)]
+pub struct DeletedNearby {
+    /// One of their keys that is still missing.
+    pub key: Bytes,
+    /// Covers them, and the deletion to restore.
+    pub span: RangeInclusive<i64>,
+}
+
 type PairWriter = TableWriter<&'static [u8], &'static [u8]>;
 
 impl Plan {
@@ -61,21 +74,23 @@ impl Plan {
         let recorded =
             blocking(move || id.map(|id| RecordedDeletions::of(&records, &id)).transpose()).await?;
         let is_own = |revision: i64, pair: &KeyValue| {
-            span.contains(&revision)
-                && recorded.as_ref().is_none_or(|it| it.record_of(revision, pair).is_some())
+            let is_listed =
+                recorded.as_ref().is_none_or(|it| it.record_of(revision, pair).is_some());
+            span.contains(&revision) && (is_listed || revisions.unconfirmed.contains(&revision))
         };
 
         let around = around(span, &inspector.times().await, draft.now.revision);
-        let Found { deleted, unmarked, nearby } =
+        let Found { deleted, unmarked, nearby, nearby_span } =
             read_deletions(inspector, selection, before, span, is_own, around).await?;
-        let deleted_nearby = first_missing(&nearby, &deleted, &draft.now).await?;
+        let missing = first_missing(&nearby, &deleted, &draft.now).await?;
+        let deleted_nearby = missing.map(|key| DeletedNearby { key, span: nearby_span });
 
         let mut rows = deleted.all::<KeyValue>()?;
         let mut count = 0;
         loop {
             let mut pairs = rows.by_ref().take(KEYS_PER_READ).collect::<Result<Vec<_>>>()?;
             if pairs.is_empty() {
-                return Ok(Self { deleted_nearby, ..draft.finish(Some(before))? });
+                break;
             }
 
             for pair in &mut pairs {
@@ -85,6 +100,10 @@ impl Plan {
             inspector.progress().set("keys compared", count);
             draft.put(pairs).await?;
         }
+
+        let mut plan = Self { deleted_nearby, ..draft.finish(Some(before))? };
+        plan.warnings.extend(recorded.filter(|it| it.has_any_outside(span)).map(|_| ONLY_A_PART));
+        Ok(plan)
     }
 }
 
@@ -112,6 +131,8 @@ struct Found {
     unmarked: Messages,
     /// Those that other revisions have deleted, without their values.
     nearby: Messages,
+    /// See [`DeletedNearby::span`].
+    nearby_span: RangeInclusive<i64>,
 }
 
 /// Of the revisions `around` the deletion, it reads those that are available. `is_own` says whether the
@@ -131,12 +152,22 @@ async fn read_deletions(
     let nearby = PairWriter::new()?;
     let last = *span.end();
 
+    let mut nearby_span = span.clone();
+    let mut as_nearby = |revision: i64, pair: KeyValue| {
+        // Nobody misses a key with a lease.
+        if pair.lease != 0 {
+            return None;
+        }
+        nearby_span = revision.min(*nearby_span.start())..=revision.max(*nearby_span.end());
+        Some(KeyValue { key: pair.key, ..KeyValue::default() })
+    };
+
     let mut read_until = oldest.clamp(around.start() - 1, span.start() - 1);
     if before < oldest && inspector.backup().is_some() {
         let add = |change: Logged| match (change.before, change.after) {
             (Some(pair), None) if is_own(change.author.revision, &pair) => insert(&deleted, [pair]),
             (Some(pair), None) if around.contains(&change.author.revision) => {
-                insert(&nearby, as_nearby(pair))
+                insert(&nearby, as_nearby(change.author.revision, pair))
             }
             (Some(pair), Some(after))
                 if change.author.revision <= last
@@ -171,7 +202,7 @@ async fn read_deletions(
             match event.prev_kv {
                 Some(pair) if !selection.contains(&pair.key) => {}
                 Some(pair) if is_own(revision, &pair) => own.push(pair),
-                Some(pair) => others.extend(as_nearby(pair)),
+                Some(pair) => others.extend(as_nearby(revision, pair)),
                 None if span.contains(&revision) => {
                     return Err(Error::NotKept(
                         "the deleted values have just been compacted".into(),
@@ -183,12 +214,12 @@ async fn read_deletions(
         insert(&deleted, own)?;
         insert(&nearby, others)?;
     }
-    Ok(Found { deleted: deleted.finish()?, unmarked: unmarked.finish()?, nearby: nearby.finish()? })
-}
-
-/// Nobody misses a key with a lease.
-fn as_nearby(pair: KeyValue) -> Option<KeyValue> {
-    (pair.lease == 0).then(|| KeyValue { key: pair.key, ..KeyValue::default() })
+    Ok(Found {
+        deleted: deleted.finish()?,
+        unmarked: unmarked.finish()?,
+        nearby: nearby.finish()?,
+        nearby_span,
+    })
 }
 
 /// The first of the `nearby` keys that neither exists nor is `restored`.

@@ -1,5 +1,6 @@
 //! The steps of a revert. They are kept with their values, so that a compaction cannot stop it.
 
+use super::deleted::DeletedNearby;
 use super::record::Header;
 use super::records::{ID_DIGITS, Records};
 use super::step::{Action, Step};
@@ -118,9 +119,9 @@ pub struct Plan {
     pub counts: BTreeMap<Action, u64>,
     /// These keys have no step.
     pub recreated: Recreated,
-    /// A selected key that was deleted just before or after the deletion to restore, and stays missing.
+    /// Whether selected keys were deleted just before or after the deletion to restore, and stay missing.
     #[doc(hidden)]
-    pub deleted_nearby: Option<Bytes>,
+    pub deleted_nearby: Option<DeletedNearby>,
     /// What else the writes may cause.
     pub warnings: BTreeSet<&'static str>,
     /// More warnings, which name resources.

@@ -136,6 +136,27 @@ fn a_deletion_that_took_several_transactions_is_one_group() {
 }
 
 #[test]
+fn a_transaction_whose_response_was_lost_is_linked_only_if_it_has_the_same_keys() {
+    let groups_with = |keys: &[&str]| {
+        let mut records = RecordedDeletions::default();
+        records.insert(2, "#1");
+        records.insert_unconfirmed(["/p/b", "/p/c"], "#1");
+
+        let mut groups = Groups::new(records);
+        for (revision, key) in [(2, "/p/a")].into_iter().chain(keys.iter().map(|key| (3, *key))) {
+            let author = Authorship { revision, ..Authorship::default() };
+            groups.add(&author, key.as_bytes(), Some(&KeyValue::default()));
+        }
+        assert!(groups.namespaces().is_empty());
+        Vec::from_iter(groups.finish().0.into_iter().map(|it| (it.keys, it.unconfirmed.len())))
+    };
+
+    assert_eq!(groups_with(&["/p/b", "/p/c"]), [(3, 1)]);
+    assert_eq!(groups_with(&["/p/b"]), [(1, 0), (1, 0)]);
+    assert_eq!(groups_with(&["/p/b", "/p/c", "/p/d"]), [(3, 0), (1, 0)]);
+}
+
+#[test]
 fn transactions_without_a_record_are_separate_groups() {
     for user in ["ann", ""] {
         let transactions = [(user, "/p/", 128), (user, "/p/", 44), (user, "/p/", 1)];
@@ -153,14 +174,18 @@ fn a_recorded_group_begins_with_its_first_revision_whichever_is_read_first() {
 #[test]
 fn a_busy_folder_pushes_no_other_off_the_page() {
     let subfolders = Vec::from_iter((0..150).map(|n| format!("/app/builds/{n}/")));
-    let mut transactions = vec![("ann", "/config/", 3), ("ann", "/app/users/", 4)];
+    let mut transactions =
+        vec![("ann", "/config/", 3), ("ann", "/app/users/", 4), ("ann", "/app/queue/", 9)];
     transactions.extend(vec![("job", "/app/queue/", 2); 2 * KEPT_MAX]);
     transactions.extend(subfolders.iter().map(|folder| ("job", &**folder, 2)));
 
     let groups = batched(&transactions);
     assert_eq!(groups.len(), SHOWN_MAX);
     assert_eq!(groups[0], "/app/builds/149/ 2");
-    assert_eq!(groups[SHOWN_MAX - 3..], ["/app/queue/ 2", "/app/users/ 4", "/config/ 3"]);
+    assert_eq!(
+        groups[SHOWN_MAX - 4..],
+        ["/app/queue/ 2", "/app/queue/ 9", "/app/users/ 4", "/config/ 3"]
+    );
 }
 
 proptest! {
@@ -175,7 +200,7 @@ proptest! {
 
         let mut covered = 0;
         for group in groups_of(&changes) {
-            let Revisions { span, record } = group.revisions();
+            let Revisions { span, record, .. } = group.revisions();
             let own = Vec::from_iter(changes.iter().filter(|(revision, user, key, _)| {
                 span.contains(revision)
                     && record.as_deref().is_none_or(|id| id == *user)
