@@ -22,10 +22,8 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// The limit is no higher than this, because members share machines. It is enough for two million watchers.
+/// The limit is no higher than this, because members share machines. It is enough for three million watchers.
 const BYTES_MAX: usize = 2 << 30;
-/// The sixteenths of the member's memory that clients may use. The rest is for the reserves, caches and the index.
-const MEMORY_SIXTEENTHS: usize = 7;
 /// A sweep visits every entry, so it is rare, but several fit into the time after which a stream has stalled.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -40,9 +38,9 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// For a member with this much memory.
+    /// For a member with this much memory. The limit is half of it. The rest is for the reserves, caches and the index.
     pub fn of_member(memory_bytes: Option<usize>) -> Arc<Self> {
-        let share = memory_bytes.map_or(BYTES_MAX, |bytes| bytes / 16 * MEMORY_SIXTEENTHS);
+        let share = memory_bytes.map_or(BYTES_MAX, |bytes| bytes / 2);
         let limit = share.min(BYTES_MAX);
         let ledger = Mutex::new(Ledger::new(limit));
         Arc::new(Self {

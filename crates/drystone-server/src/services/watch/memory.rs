@@ -7,8 +7,8 @@ use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_limits::memory::{Kind, Reservation};
 use drystone_watch::Response;
 
-/// What the hub keeps for a watcher beside its keys.
-const WATCHER_BYTES: usize = 480;
+/// What the hub was measured to keep for a watcher beside its keys.
+const WATCHER_BYTES: usize = 560;
 
 /// Short responses are copied together, about so many bytes at a time.
 const COPIED_BYTES_MAX: usize = 32 << 10;

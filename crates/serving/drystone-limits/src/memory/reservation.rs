@@ -15,10 +15,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::Duration;
 
-/// An idle connection: its task and its tables.
+/// What an idle connection was measured to take: its task and its tables.
 const CONNECTION_BYTES: usize = 9 << 10;
 /// Its TLS session.
-const TLS_BYTES: usize = 6 << 10;
+const TLS_BYTES: usize = 7 << 10;
 /// The two buffers that hyper keeps for each HTTP/1 connection.
 const HTTP1_BYTES: usize = 16 << 10;
 /// How often a watcher that is waiting for memory tries again.

@@ -51,7 +51,7 @@ async fn read_header(body: &mut Body) {
 #[test]
 fn the_limit_follows_the_memory_up_to_2_gib() {
     let limits = [Some(256 * MIB), Some(64 << 30), None].map(|it| Memory::of_member(it).limit());
-    assert_eq!(limits, [112 * MIB, 2 << 30, 2 << 30]);
+    assert_eq!(limits, [128 * MIB, 2 << 30, 2 << 30]);
 }
 
 #[tokio::test]
@@ -121,7 +121,7 @@ fn calls_on_which_nothing_is_sent_count_with_their_heads() {
     let calls =
         std::iter::repeat_with(|| connection.call(&Payer::Connection, Demand::of(PUT, &headers)));
     let calls = Vec::from_iter(calls.take_while(|call| call.begin(0).is_ok()));
-    assert!((7_000..8_000).contains(&calls.len()), "{}", calls.len());
+    assert!((8_000..9_000).contains(&calls.len()), "{}", calls.len());
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn anonymous_callers_share_a_cap_that_stops_neither_users_nor_logins() {
     let anonymous = || call_of(&memory, Payer::Anonymous(EtcdError::InvalidAuthToken));
     let held =
         Vec::from_iter(std::iter::repeat_with(anonymous).take_while(|it| it.begin(MIB).is_ok()));
-    assert_eq!(held.len(), 6);
+    assert_eq!(held.len(), 7);
     let late = anonymous();
     assert_eq!(late.begin(MIB), Err(EtcdError::InvalidAuthToken));
     assert!(!memory.is_short());
@@ -211,7 +211,7 @@ async fn a_slow_upload_is_canceled_only_while_another_call_waits_for_its_memory(
         read_header(&mut body).await;
         let _others = fill(&memory, "b");
         let read = call(&memory, "b");
-        let mut waiting = read.expect(MIB).boxed();
+        let mut waiting = read.expect(100_000).boxed();
         assert!(!is_awaited || waiting.as_mut().now_or_never().is_none());
 
         let error = body.collect().await.err();
@@ -226,7 +226,7 @@ async fn a_watcher_waits_for_calls_to_end_and_is_refused_only_for_other_watchers
     let calls = fill(&memory, "a");
     let stream = call(&memory, "b");
     let mut watchers = stream.charge(Kind::State);
-    let mut growing = watchers.grow_when_free(90 * MIB).boxed();
+    let mut growing = watchers.grow_when_free(100 * MIB).boxed();
     assert!(tokio::time::timeout(Duration::from_secs(100), &mut growing).await.is_err());
 
     drop(calls);

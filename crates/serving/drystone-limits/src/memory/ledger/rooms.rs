@@ -13,7 +13,7 @@ use super::{HolderId, Id, Ledger};
 use std::collections::BTreeMap;
 
 /// The rooms above the limit are measured in these parts of it.
-pub(super) const PARTS: usize = 40;
+pub(super) const PARTS: usize = 50;
 /// The headroom, which lets a small holder's large call pass slow clients that fill the limit.
 pub(super) const HEADROOM_PARTS: usize = 6;
 /// Large calls stop here, so whatever they release goes to events, watchers and connections before the next call.

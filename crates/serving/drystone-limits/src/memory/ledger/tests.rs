@@ -9,7 +9,7 @@ use super::*;
 use std::collections::VecDeque;
 
 const MIB: usize = 1 << 20;
-const LIMIT: usize = 40 * MIB;
+const LIMIT: usize = 50 * MIB;
 const LASTING_ROOM: usize = LIMIT / PARTS * LASTING_PARTS;
 
 /// Opens calls of one kind and size for a user until one is refused.
@@ -487,8 +487,9 @@ fn events_behind_an_oversized_revision_have_a_room_of_their_own() {
     };
     assert!(publish(2 * LIMIT));
 
+    let room = LIMIT / PARTS * LARGE_CALL_PARTS;
     let queued = (0..1_000).take_while(|_| publish(50_000)).count() * 50_000;
-    assert!((LIMIT / 11..=LIMIT / 10).contains(&queued), "{queued}");
+    assert!((room / 10 * 9..=room).contains(&queued), "{queued}");
     assert!(is_granted(ledger, "writer", Kind::Call, MIB));
 }
 
