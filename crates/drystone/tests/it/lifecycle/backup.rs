@@ -167,7 +167,8 @@ fn a_restore_never_issues_a_revision_again_and_gives_all_members_the_same_one() 
     // The first restore has other members, and so archives as another cluster.
     for (members, revision) in [(&[0, 1][..], 2_000_000_000_i64), (&[0], 4_000_000_000)] {
         for n in members {
-            site.restore(*n, members, &flags).unwrap();
+            let said = site.restore(*n, members, &flags).unwrap();
+            assert!(!said.contains("to join such members"), "{said}");
         }
         for n in members {
             site.start_archiving(*n, members, &[]);
@@ -186,6 +187,9 @@ fn a_restore_never_issues_a_revision_again_and_gives_all_members_the_same_one() 
             site.kill(*n);
         }
     }
+
+    // This may be a new restore, or a member that is late for the last one.
+    has(&site.restore(1, &[0, 1], &flags).unwrap(), "to join such members");
 }
 
 #[test]
