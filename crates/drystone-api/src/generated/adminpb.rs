@@ -436,6 +436,9 @@ pub struct Kept {
     /// Unset if it was kept below feature level 11.
     #[prost(message, optional, tag = "8")]
     pub contents: ::core::option::Option<Contents>,
+    /// The switch replaced its users, roles, tenants and quotas too, and it had had a key. Unset below feature level 11.
+    #[prost(bool, tag = "9")]
+    pub accounts_were_replaced: bool,
 }
 /// What the plan of a rollback needs to know about the keys of a kept state, whose index is not in memory.
 #[derive(Clone, PartialEq, ::prost::Message)]

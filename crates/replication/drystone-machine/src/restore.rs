@@ -85,6 +85,12 @@ pub enum Refusal {
     )]
     OnlyCopy(String),
     #[error(
+        "the accounts of that state were replaced with --restore-users, and {0} now differs from it. \
+         To bring back its users, roles, tenants and quotas too, pass --restore-users. To keep the \
+         current ones and discard those, pass --keep-users"
+    )]
+    ReplacedAccounts(String),
+    #[error(
         "tenant {0} is exported or in an unfinished transfer, so the rollback would not restore its \
          keys, and that state may have their only copy. Run `drystone ctl tenant resume {0}` or \
          finish the transfer first. To discard that copy, pass --keep-users or --restore-users"

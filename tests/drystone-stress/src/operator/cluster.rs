@@ -154,6 +154,7 @@ pub(super) struct Operator {
     /// Whether a command may have compacted the history, or kept other states.
     pub(super) has_skipped_revisions: bool,
     pub(super) has_purged_tenant: bool,
+    pub(super) has_restored_users: bool,
     /// The accounts of each previous state, by its revision.
     pub(super) kept_accounts: BTreeMap<i64, Census>,
     /// The current task. The next three fields are from it, and the last two are for its main command.
@@ -192,6 +193,7 @@ impl Operator {
             just_damaged: None,
             has_skipped_revisions: false,
             has_purged_tenant: false,
+            has_restored_users: false,
             kept_accounts: BTreeMap::new(),
             order: None,
             dice: SmallRng::seed_from_u64(number as u64),

@@ -56,6 +56,9 @@ fn revoked_access_returns_only_on_request_and_the_plan_names_it() {
     );
     assert_eq!(readers(), "former:old:app/k former:old:extra app:old:app/k app:old:extra\n");
 
+    // It would keep the revoked passwords, and use up the state that has the newer ones.
+    site.fails("ctl cluster rollback -y --force", "were replaced with --restore-users");
+
     let undo = plan.split('`').find(|it| it.contains("cluster rollback")).unwrap();
     site.ok(&format!("{undo} -y"));
     assert_eq!(readers(), "app:new:app/k\n");
@@ -63,7 +66,8 @@ fn revoked_access_returns_only_on_request_and_the_plan_names_it() {
     // That state has the revoked passwords.
     let kept = site
         .ok("ctl cluster rollback -y -w json | grep -o 'previous_state\":[0-9]*' | cut -d: -f2");
-    site.ok(&format!("ctl cluster rollback -y {kept}"));
+    site.fails(&format!("ctl cluster rollback -y {kept}"), "were replaced with --restore-users");
+    site.ok(&format!("ctl cluster rollback -y --keep-users {kept}"));
     assert_eq!(readers(), "app:new:app/k\n");
 }
 
@@ -131,6 +135,19 @@ fn a_purged_tenant_returns_only_on_request_and_only_to_a_free_place() {
     site.ok("ctl role add all; ctl role grant-permission all read '' --prefix; ctl user add all:pw; ctl user grant-role all all
         ctl cluster rollback -y --restore-users");
     assert_eq!(site.contents(), "/tenants/shop/k 1 k 1");
+}
+
+#[test]
+fn the_printed_undo_removes_a_purged_tenant_that_has_returned() {
+    let site = Site::started(1, "");
+    site.ok(&format!("ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k 1; ctl snapshot save s.db; {PURGE_SHOP}"));
+
+    let said = site.ok("ctl cluster restore s.db -y --restore-users");
+    let undo = said.lines().find(|line| line.starts_with("To undo this")).unwrap();
+    for step in undo.split('`').skip(1).step_by(2) {
+        site.ok(&format!("{step} -y"));
+    }
+    assert_eq!(site.ok("ctl tenant list | awk '$1 == \"shop\" {print $2}'"), "removed\n");
 }
 
 #[test]

@@ -202,7 +202,7 @@ fn a_rollback_does_not_lock_its_caller_out() {
         ("carol:pw", "it has no user named carol"),
     ] {
         site.fails(&format!("ctl cluster rollback -y --restore-users --user {login}"), reason);
-        site.ok(&format!("ctl cluster rollback --dry-run --user {login}"));
+        site.ok(&format!("ctl cluster rollback --dry-run --keep-users --user {login}"));
     }
     assert_eq!(site.contents(), "k old");
 
@@ -323,14 +323,26 @@ fn the_printed_steps_read_a_purged_tenant_from_the_backup_as_it_was_at_that_time
     let site = Site::started(1, BACKUP);
     site.wait_for_backup();
     site.ok("ctl put k 1; ctl tenant add shop --quota 1MiB; ctl put /tenants/shop/k 1; sleep 2");
+    let revision = site.revision();
+    let index = site.ok("ctl endpoint status -w fields | awk '/RaftAppliedIndex/ {print $3}'");
     let time = site.ok("date -u +%FT%TZ; sleep 2");
     site.ok("ctl tenant remove shop -y; ctl tenant purge shop -y");
     site.wait_for_backup();
+    let plan_for = |point: &str| {
+        site.ok(&format!("ctl cluster restore backup --dry-run {} 2>&1", point.trim()))
+    };
 
-    let plan = site.ok(&format!("ctl cluster restore backup --dry-run --to {} 2>&1", time.trim()));
-    assert!(plan.contains("--backup-cluster"), "{plan}");
-    for step in plan.lines().filter(|line| line.starts_with("  drystone ctl tenant")) {
-        site.ok(&format!("echo y | {step}"));
+    // The purge began at that revision.
+    let plan = plan_for(&format!("--to {revision}"));
+    assert!(plan.contains("an earlier time of the backup: shop."), "{plan}");
+
+    for point in [format!("--to {time}"), format!("--to-index {index}")] {
+        let plan = plan_for(&point);
+        assert!(plan.contains(" --cluster "), "{plan}");
+        for step in plan.lines().filter(|line| line.starts_with("  drystone ")) {
+            site.ok(&format!("echo y | {step}"));
+        }
+        assert!(site.contents().contains("/k 1 k 1"), "{plan}");
+        site.ok("ctl tenant remove shop -y; ctl tenant purge shop -y; rm *.db");
     }
-    assert!(site.contents().contains("/k 1 k 1"), "{plan}");
 }

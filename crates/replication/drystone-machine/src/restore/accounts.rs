@@ -18,7 +18,9 @@ pub enum Origin {
     /// Or this cluster before a recovery. Its clients may have seen revisions that this cluster has not reached.
     AnotherCluster,
     /// A restore or a rollback has replaced it. Making it live uses it up.
-    Kept,
+    Kept {
+        accounts_were_replaced: bool,
+    },
 }
 
 /// Whether the accounts stay if the operator has not said so.
@@ -35,9 +37,15 @@ pub(super) fn are_kept_by_default(
     let doubt = match origin {
         Origin::ThisCluster => None,
         Origin::AnotherCluster => differing_account(present, source).map(Refusal::OtherAccounts),
-        Origin::Kept => lost_tenant(&present.auth, &source.auth)
+        Origin::Kept { accounts_were_replaced } => lost_tenant(&present.auth, &source.auth)
             .map(|it| Refusal::OnlyCopy(it.name.clone()))
-            .or_else(|| offline_tenant(&present.auth, &source.auth).map(Refusal::OfflineNow)),
+            .or_else(|| offline_tenant(&present.auth, &source.auth).map(Refusal::OfflineNow))
+            .or_else(|| {
+                // The operator may mean to undo that too, and cannot once the state is used up.
+                let changed = differing_account(present, source)
+                    .or_else(|| differing_account(source, present));
+                changed.filter(|_| accounts_were_replaced).map(Refusal::ReplacedAccounts)
+            }),
     };
     doubt.map_or(Ok(true), Err)
 }

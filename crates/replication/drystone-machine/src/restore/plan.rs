@@ -55,7 +55,7 @@ impl<'a> Earlier<'a> {
         let outline = cluster.outline.as_ref();
         let has_leases = outline.is_some_and(|it| it.has_leases);
         Self {
-            origin: Origin::Kept,
+            origin: Origin::Kept { accounts_were_replaced: kept.accounts_were_replaced },
             has_begun: outline.is_some_and(|it| it.has_begun),
             records: outline.map_or(&[][..], |it| &it.standby_records),
             keys: kept.contents.as_ref().map_or(Keys::Unknown, Keys::Recorded),

@@ -93,7 +93,7 @@ impl Operator {
         let may_need_choice = match line.args()[..] {
             // After a recovery, earlier backups count as another cluster's.
             ["ctl", "cluster", "restore", ..] => self.history > 0 && self.tenant.is_some(),
-            ["ctl", "cluster", "rollback", ..] => self.has_purged_tenant,
+            ["ctl", "cluster", "rollback", ..] => self.has_purged_tenant || self.has_restored_users,
             _ => false,
         };
 

@@ -255,6 +255,7 @@ impl Operator {
         let after = self.census().await?;
         let accounts =
             if attempt.line.has(RESTORE_USERS) { Accounts::Restored } else { Accounts::Kept };
+        self.has_restored_users |= accounts == Accounts::Restored;
 
         // The run's verdict will have the violations.
         let _ = self.clients.judge("tenant censuses", |_| before.check_tenants(&after));

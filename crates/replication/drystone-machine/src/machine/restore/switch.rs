@@ -15,7 +15,7 @@ use crate::restore::incoming::{Incoming, tables};
 use crate::restore::rules::{LostLocks, OwnedKeys, Tenants};
 use crate::restore::tenants::{Fate, Untouched};
 use crate::restore::{
-    TABLES, is_copied, owned, reserved, reserved_for_copy, standby_id, standby_records,
+    TABLES, is_copied, is_unused, owned, reserved, reserved_for_copy, standby_id, standby_records,
 };
 use crate::tenancy::{Tenancy as _, Tenant, replacement_id};
 use crate::{AuthReader, Output, TokenChange};
@@ -94,7 +94,7 @@ impl Machine {
             }
         }
 
-        self.keep_live_state(switch.time_ms)?;
+        self.keep_live_state(switch)?;
         self.delete_standby_records(standby_id)?;
         self.forget_prefix_compactions()?;
         if switch.keeps_users {
@@ -144,7 +144,7 @@ impl Machine {
         Ok((self.store.open_standby(Revisions::decode(&kept.revisions)?)?, 0))
     }
 
-    fn keep_live_state(&mut self, replaced_at_ms: u64) -> Result<(), MachineError> {
+    fn keep_live_state(&mut self, switch: &Switch) -> Result<(), MachineError> {
         let revision = self.store.revision();
         for (table, prefix) in TABLES {
             let kept_prefix = standby_prefix(revision, table);
@@ -163,9 +163,12 @@ impl Machine {
             keys,
             bytes,
             leased_bytes: rules.measures_leased_keys.then_some(leased_bytes),
-            replaced_at_ms,
+            replaced_at_ms: switch.time_ms,
             is_auth_enabled: self.auth.is_enabled(),
             contents,
+            accounts_were_replaced: rules.reports_accounts
+                && !switch.keeps_users
+                && !is_unused(revision),
         });
         Ok(())
     }

@@ -142,7 +142,8 @@ impl Machine {
                         self.forget_whereabouts(tenant.id, output);
                     }
 
-                    // A tenant that only this switch brings back must not outlast its rollback.
+                    // Below level 11, a tenant outlasts a rollback only if it has arrived, and one that this switch
+                    // brings back must not. From level 11, every tenant stays.
                     let has_arrived = tenant.has_arrived && fate == Fate::Restored;
                     if restored.has_arrived != has_arrived {
                         let restored = Tenant { has_arrived, ..Tenant::clone(restored) };

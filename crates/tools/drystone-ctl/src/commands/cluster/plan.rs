@@ -14,8 +14,7 @@ pub(super) struct Plan<'a> {
     pub(super) cluster: &'a RestoresDescription,
     pub(super) survey: &'a ClusterSurvey,
     pub(super) effects: &'a Effects,
-    /// They make `tenant export` read the source.
-    pub(super) export_flags: String,
+    pub(super) snapshot: tenants::SnapshotOfSource,
     pub(super) includes_owned: bool,
     /// Keys of the source whose leases are active, but no longer have them.
     pub(super) released_keys: u64,
@@ -51,7 +50,7 @@ impl Plan<'_> {
         let Effects { present, keeps_users, .. } = self.effects;
         lines.extend(access::lines(self.effects, |range| source.has_keys(range)));
         lines.extend(tenants::lines(self.effects));
-        lines.extend(tenants::how_to_bring_back(self.effects, source, &self.export_flags));
+        lines.extend(tenants::how_to_bring_back(self.effects, source, &self.snapshot));
         if self.is_foreign() {
             lines.extend(tenants::missed_moves(present, &self.effects.source, *keeps_users));
         }

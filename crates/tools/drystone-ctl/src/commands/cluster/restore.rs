@@ -4,6 +4,7 @@ use super::Task;
 use super::objections::{Caller, exposure};
 use super::plan::Plan;
 use super::states::{conclude, require_same_plan};
+use super::tenants::SnapshotOfSource;
 use crate::commands::{exact_args, inspect};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -51,27 +52,29 @@ impl Location {
         Some(objection.to_owned())
     }
 
-    /// The flags that make `tenant export` read `source` from here.
-    fn export_flags(&self, source: &Source) -> String {
+    /// Where `tenant export` finds `source`.
+    fn as_snapshot(&self, source: &Source) -> SnapshotOfSource {
         let (backup, point) = match self {
             Self::Snapshot(path) => {
-                return format!("--snapshot {}", shell_word(path.as_os_str().as_encoded_bytes()));
+                let file = shell_word(path.as_os_str().as_encoded_bytes());
+                return SnapshotOfSource { file, command: None };
             }
             Self::Backup(backup, point) => (backup, point),
         };
 
-        // A revision stands for the last state that had it, in which a purge may already have begun.
-        let time = point.as_deref().and_then(|it| it.strip_prefix("--to-time="));
-        let point = time.map_or_else(|| source.description.revision.to_string(), str::to_owned);
+        // `tenant export` can read a backup too, but not at an index.
+        let revision = source.description.revision;
+        let point = point.clone().unwrap_or_else(|| format!("--to-revision={revision}"));
+        let flags = (backup.key_files.iter().map(|it| ("key-file", it)))
+            .chain(backup.cluster.iter().map(|it| ("cluster", it)))
+            .chain(backup.timeline.iter().map(|it| ("timeline", it)));
+        let flags = String::from_iter(
+            flags.map(|(name, value)| format!(" --{name} {}", shell_word(value))),
+        );
 
-        let flags = [("backup", &backup.url)]
-            .into_iter()
-            .chain(backup.key_files.iter().map(|it| ("backup-key-file", it)))
-            .chain(backup.cluster.iter().map(|it| ("backup-cluster", it)))
-            .chain(backup.timeline.iter().map(|it| ("backup-timeline", it)));
-        let flags =
-            Vec::from_iter(flags.map(|(name, value)| format!("--{name} {}", shell_word(value))));
-        format!("--snapshot {} {}", shell_word(format!("backup:{point}")), flags.join(" "))
+        let (url, file) = (shell_word(&backup.url), format!("backup-{revision}.db"));
+        let command = format!("drystone utl backup export {url} {file} {point}{flags}");
+        SnapshotOfSource { file, command: Some(command) }
     }
 }
 
@@ -91,7 +94,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let unreported = restore.already_switched();
     if let Some(done) = unreported.filter(|done| cluster.revision == done.revision) {
         let verb = "Already restored by an interrupted run";
-        return conclude(&mut task, &admin, verb, done, Some(restore.state)).await;
+        return conclude(&mut task, &admin, verb, done, Some(restore.state), &[]).await;
     }
 
     // Only the operator knows whether this run is a retry, or is meant to undo the later writes.
@@ -113,7 +116,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         cluster: &cluster,
         survey: &survey,
         effects: &effects,
-        export_flags: location.export_flags(&source),
+        snapshot: location.as_snapshot(&source),
         includes_owned: task.context.flags.bool("include-owned"),
         released_keys: task.wait(admin.count_released_keys(&source)).await?,
     };
@@ -180,7 +183,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         after: format!("The cluster may already have switched to the restored data. {advice}.\n"),
         ..failure
     })?;
-    conclude(&mut task, &admin, "Restored", &done, None).await
+    conclude(&mut task, &admin, "Restored", &done, None, &effects.tenants).await
 }
 
 /// Returns what the switch would do, and the size of the chunks.

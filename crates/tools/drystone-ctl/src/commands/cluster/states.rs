@@ -22,7 +22,7 @@ use drystone_api::adminpb::{
 };
 use drystone_go::format_bytes;
 use drystone_inspect::{format_time, now_ms};
-use drystone_machine::tenancy::Tenancy as _;
+use drystone_machine::tenancy::{Tenancy as _, Tenant};
 use serde_json::json;
 
 /// A switch copies this much in about two seconds.
@@ -129,13 +129,14 @@ fn was_dropped(state: &Restores, name: &str) -> bool {
 }
 
 /// Prints the result of a restore or a rollback. From then on, the same restore counts as a new one.
-/// For the result of an earlier run, `since` shows whether its previous state has been dropped.
+/// For the result of an earlier run, `since` shows whether its previous state has been dropped, and `fates` is empty.
 pub(super) async fn conclude(
     task: &mut Task<'_, '_>,
     admin: &Admin,
     verb: &str,
     done: &Switched,
     since: Option<&Restores>,
+    fates: &[(Tenant, Fate)],
 ) -> Result<Exit, Failure> {
     let Switched { revision, kept_revision: kept, leased_keys, .. } = done;
     let mut text = format!(
@@ -156,9 +157,16 @@ pub(super) async fn conclude(
             (true, false) => " --keep-users",
             (false, _) => "",
         };
+        text += &format!("\nTo undo this, run `drystone ctl cluster rollback {kept}{flag}`");
+
+        // No rollback removes a tenant.
+        for (tenant, fate) in fates.iter().filter(|_| flag == " --restore-users") {
+            if *fate == Fate::Returns && !tenant.state.is_removed() {
+                text += &format!(" and `drystone ctl tenant remove {}`", tenant.name);
+            }
+        }
         text += &format!(
-            "\nTo undo this, run `drystone ctl cluster rollback {kept}{flag}`.\n\
-             To free the disk space used by the previous state, run `drystone ctl cluster drop \
+            ".\nTo free the disk space used by the previous state, run `drystone ctl cluster drop \
              {kept}`."
         );
     }
@@ -213,7 +221,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
                 earlier.revision
             ));
         }
-        return conclude(&mut task, &admin, "Already rolled back", &last, Some(&state)).await;
+        return conclude(&mut task, &admin, "Already rolled back", &last, Some(&state), &[]).await;
     }
 
     let [name] = given.unwrap_or_else(|| [last.kept_revision.to_string()]);
@@ -260,7 +268,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
         is_acknowledged,
     };
     let done = task.wait(switch(&admin, id, request)).await?;
-    conclude(&mut task, &admin, "Rolled back", &done, None).await
+    conclude(&mut task, &admin, "Rolled back", &done, None, &approved.tenants).await
 }
 
 fn describe_rollback(

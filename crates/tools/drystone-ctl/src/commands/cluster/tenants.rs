@@ -41,14 +41,39 @@ pub(super) fn lines(plan: &Plan) -> Vec<String> {
     groups.into_iter().filter_map(|(title, names)| list(title, names)).collect()
 }
 
-/// The commands that bring back each purged tenant. `flags` make `tenant export` read the source.
-pub(super) fn how_to_bring_back(plan: &Plan, source: &Source, flags: &str) -> Vec<String> {
-    let is_purged = |(tenant, fate): &&(Tenant, Fate)| {
-        *fate == Fate::LeftOut { has_left: false } && tenant.state.import().is_none()
-    };
+/// The source of a restore as a file.
+pub(super) struct SnapshotOfSource {
+    /// As a word for the shell.
+    pub(super) file: String,
+    /// Creates the file, if the source is a backup.
+    pub(super) command: Option<String>,
+}
 
-    let mut lines = Vec::new();
-    for (Tenant { name, prefix, .. }, _) in plan.tenants.iter().filter(is_purged) {
+/// The commands that bring back each purged tenant.
+pub(super) fn how_to_bring_back(
+    plan: &Plan,
+    source: &Source,
+    snapshot: &SnapshotOfSource,
+) -> Vec<String> {
+    let purged = plan.tenants.iter().filter(|it| it.1 == Fate::LeftOut { has_left: false });
+    let (whole, incomplete): (Vec<_>, Vec<_>) =
+        purged.map(|(tenant, _)| tenant).partition(|it| it.state.import().is_none());
+
+    // A revision stands for the last state that had it, in which a purge may already have begun.
+    let mut lines = Vec::from_iter(list(
+        "Tenants that were being purged, imported or restored in the source, and so can be brought \
+         back only from an earlier snapshot or an earlier time of the backup",
+        incomplete.into_iter().map(|it| &it.name),
+    ));
+    if let Some(command) = snapshot.command.as_ref().filter(|_| !whole.is_empty()) {
+        lines.push(
+            "To bring back a purged tenant, first save the source to a temporary file:".to_owned(),
+        );
+        lines.push(format!("  {command}"));
+    }
+
+    let file = &snapshot.file;
+    for Tenant { name, prefix, .. } in whole {
         let quota = source.quotas.iter().find(|it| it.prefix == *prefix);
         let quota = quota.map_or_else(|| "SIZE".to_owned(), |it| it.bytes.to_string());
 
@@ -62,7 +87,7 @@ pub(super) fn how_to_bring_back(plan: &Plan, source: &Source, flags: &str) -> Ve
         };
         lines.extend([
             format!("To bring back tenant {name}, run:"),
-            format!("  drystone ctl tenant export {name} {new_name}.db {flags}"),
+            format!("  drystone ctl tenant export {name} {new_name}.db --snapshot {file}"),
             format!("  drystone ctl tenant add {new_name} --quota {quota}{place}"),
             format!("  drystone ctl tenant import {new_name} {new_name}.db"),
         ]);
