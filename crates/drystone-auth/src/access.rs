@@ -1,6 +1,7 @@
 //! Permission checks: the caller, the needed permissions, and the decision.
 
 use crate::auth::{Auth, ROOT};
+use crate::merged::UNMERGED_ROLES_MAX;
 use crate::policy::Policy;
 use crate::record::{Role, User};
 use crate::spans::{self, Spans};
@@ -135,8 +136,15 @@ impl Auth {
         if self.rules().is_some_and(|rules| !is_allowed(rules, &caller.user)) {
             return Err(Denied::PermissionDenied);
         }
-        let roles = || user.roles().iter().filter_map(|role| self.role(role)).map(kind);
-        if spans::cover(roles, range) { Ok(()) } else { Err(Denied::PermissionDenied) }
+
+        let roles = || user.roles().iter().filter_map(|role| self.role(role));
+        let has_many = user.roles().len() > UNMERGED_ROLES_MAX;
+        let merged = if has_many { self.merged.of(&caller.user, roles()) } else { None };
+        let is_covered = match merged.as_deref() {
+            Some(merged) => spans::cover(|| std::iter::once(kind(merged)), range),
+            None => spans::cover(|| roles().map(kind), range),
+        };
+        if is_covered { Ok(()) } else { Err(Denied::PermissionDenied) }
     }
 }
 

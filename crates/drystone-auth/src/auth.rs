@@ -7,6 +7,7 @@ mod tests;
 
 use crate::Error;
 use crate::corrupt::corrupt;
+use crate::merged::MergedRoles;
 use crate::policy::{AnyPolicy, Policy};
 use crate::record::{Permission, Role, User};
 use crate::{name, order};
@@ -43,6 +44,8 @@ pub struct Auth {
     /// The revisions at which users got their passwords. The store has no place for them, so members
     /// differ in what they know: see [`Auth::password_revision`].
     password_revisions: RedBlackTreeMapSync<String, u64>,
+    /// Replaced whenever a user or a role is written.
+    pub(crate) merged: MergedRoles,
 }
 
 /// Compares the replicated state.
@@ -81,6 +84,7 @@ impl Default for Auth {
             roles: RedBlackTreeMapSync::new_sync(),
             policy: None,
             password_revisions: RedBlackTreeMapSync::new_sync(),
+            merged: MergedRoles::default(),
         }
     }
 }
@@ -498,11 +502,13 @@ impl Auth {
         );
         out.put(Table::AuthUsers, name::to_bytes(name).into_owned(), user.encode(name));
         self.users.insert_mut(name.to_owned(), Arc::new(user));
+        self.merged = MergedRoles::default();
     }
 
     fn put_role(&mut self, out: &mut Batch, name: &str, role: Role) {
         out.put(Table::AuthRoles, name::to_bytes(name).into_owned(), role.encode(name));
         self.roles.insert_mut(name.to_owned(), Arc::new(role));
+        self.merged = MergedRoles::default();
     }
 
     /// Writes the auth revision, which is otherwise stored only after the first change. If etcd

@@ -11,7 +11,7 @@
 //!
 //! # What it is not
 //! This crate does not define which permissions a request needs; `drystone-machine` does. It has no
-//! clock, locks or source of randomness.
+//! clock or source of randomness.
 //!
 //! # The model
 //! A user has roles, and a role has permissions on keys or key ranges. A role's ranges are stored
@@ -58,13 +58,15 @@
 //! * While auth is enabled, the user `root` has the role `root`.
 //! * Access to a range is granted only if every possible key in the range is allowed, whether or
 //!   not the key exists.
-//! * Memory is proportional to the number of users, their roles, and permissions.
+//! * Memory is proportional to the number of users, their roles, and permissions, plus at most 8 MiB
+//!   for the merged ranges of users with many roles.
 
 mod access;
 mod auth;
 mod corrupt;
 mod error;
 mod jwt;
+mod merged;
 pub mod name;
 mod order;
 mod password;

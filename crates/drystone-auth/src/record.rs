@@ -234,6 +234,15 @@ impl Role {
         Self { permissions, readable, writable }
     }
 
+    /// Allows what `roles` allow together. It is only for checks, and lists no permissions.
+    pub(crate) fn merged(roles: &[&Self]) -> Self {
+        Self {
+            permissions: Vec::new(),
+            readable: Spans::union_of_sets(roles.iter().map(|role| &role.readable)),
+            writable: Spans::union_of_sets(roles.iter().map(|role| &role.writable)),
+        }
+    }
+
     /// The permissions, by ascending key. Those of the role `root` have no effect.
     #[must_use]
     pub fn permissions(&self) -> &[Permission] {

@@ -37,7 +37,20 @@ pub(crate) struct Spans(Vec<Span>);
 
 impl Spans {
     pub(crate) fn union(ranges: impl Iterator<Item = KeyRange>) -> Self {
-        let mut parts: Vec<Span> = ranges.filter_map(|range| Span::of(&range)).collect();
+        Self::merge(ranges.filter_map(|range| Span::of(&range)).collect())
+    }
+
+    pub(crate) fn union_of_sets<'a>(sets: impl Iterator<Item = &'a Self>) -> Self {
+        let mut union = Self::merge(sets.flat_map(|set| &set.0).cloned().collect());
+        union.0.shrink_to_fit();
+        union
+    }
+
+    pub(crate) fn intervals(&self) -> usize {
+        self.0.len()
+    }
+
+    fn merge(mut parts: Vec<Span>) -> Self {
         parts.sort_by(|one, other| one.start.cmp(&other.start));
         let mut merged: Vec<Span> = Vec::with_capacity(parts.len());
         for part in parts {

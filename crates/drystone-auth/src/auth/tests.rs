@@ -299,3 +299,35 @@ fn a_policy_restricts_users_beyond_their_roles_and_is_compared() {
     other.set_policy(None::<ReadOnly>);
     assert_eq!(other, unrestricted);
 }
+
+#[test]
+fn a_user_with_many_roles_has_their_ranges_together_and_follows_each_change() {
+    let mut bench = Bench::new();
+    bench.auth.enable(&mut bench.out).unwrap();
+    // The role "a" reads from "a" to "b", and so on up to "q".
+    let name = |letter: u8| char::from(letter).to_string();
+    let read = |letter: u8| Permission::new(PermissionKind::Read, name(letter), name(letter + 1));
+    for letter in b'a'..b'q' {
+        let Bench { auth, out, .. } = &mut bench;
+        auth.add_role(out, &name(letter)).unwrap();
+        auth.grant_permission(out, &name(letter), read(letter)).unwrap();
+        auth.grant_role(out, "ada", &name(letter)).unwrap();
+    }
+    let denied = Err(Denied::PermissionDenied);
+    assert_eq!((bench.reads("a", "q"), bench.reads("a", "q\0")), (Ok(()), denied));
+    assert_eq!(bench.auth.decide(Some(&bench.ada()), &[Need::Write(KeyRange::key("a"))]), denied);
+
+    let before = bench.auth.clone();
+    let ada_before = bench.ada();
+    bench.auth.revoke_role(&mut bench.out, "ada", "c").unwrap();
+    assert_eq!((bench.reads("a", "q"), bench.reads("d", "q")), (denied, Ok(())));
+    bench.auth.revoke_permission(&mut bench.out, "e", b"e", b"f").unwrap();
+    assert_eq!((bench.reads("d", "q"), bench.reads("f", "q")), (denied, Ok(())));
+    bench.auth.delete_role(&mut bench.out, "g").unwrap();
+    assert_eq!((bench.reads("f", "q"), bench.reads("h", "q")), (denied, Ok(())));
+    bench.grant(PermissionKind::Read, "a", "z");
+    assert_eq!(bench.reads("a", "z"), Ok(()));
+
+    let needs = [Need::Read(KeyRange::from_fields("a", "z"))];
+    assert_eq!(before.decide(Some(&ada_before), &needs), denied, "a clone does not change");
+}
