@@ -50,10 +50,14 @@ impl Deletions {
         let cluster = inspector.cluster()?;
         let members = MemberAuthors::of(inspector).await;
         let since = members.times.revision_at(since_ms).map_or(0, |(revision, _)| revision);
+
+        // Without times, as with etcd, the whole history is listed.
+        let listed_ms = if since == 0 { 0 } else { since_ms };
         let identity = cluster.identity(selection.prefix()).await?;
         let (records, selected) = (records.clone(), selection.clone());
-        let recorded =
-            blocking(move || Ok(RecordedDeletions::since(&records, identity, &selected, since_ms)));
+        let recorded = blocking(move || {
+            Ok(RecordedDeletions::since(&records, identity, &selected, listed_ms))
+        });
         let mut groups = Groups::new(recorded.await?);
 
         let mut unread = Vec::from_iter(std::iter::once(since + 1..=i64::MAX));

@@ -69,7 +69,7 @@ async fn content(visit: &Visit, since_ms: u64) -> Result<Html> {
         }
         (table("Deleted", &TITLES, empty, html! { @for group in others { (row(visit, group)) } }))
         @if !leased.is_empty() { (table("Keys that had a lease", &TITLES, "", html! { @for group in leased { (row(visit, group)) } })) }
-        @if found.has_more { p.muted { "Some older deletions are not shown. Filter by prefix or namespace to see them." } }
+        @if found.has_more { p.muted { "Some deletions are not shown. Filter by prefix or namespace to see them." } }
     };
     Ok(if may_know_more { until_backup_is_read(visit, &content) } else { content })
 }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 /// Folders below this depth count as their ancestor.
 const DEPTH_MAX: usize = 8;
 
-/// Keeps `count` groups, the newest first, and says whether there were more. The subfolders of each folder
-/// take turns, and each begins with its newest and its largest group.
+/// Keeps `count` groups, the newest first, and says whether there were more. Half of them are simply the newest.
+/// For the rest, the subfolders of each folder take turns, and each begins with its newest and its largest group.
 pub(super) fn thin_out(groups: &mut Vec<Deleted>, count: usize) -> bool {
     let age = |group: &Deleted| Reverse(group.last_revision);
     groups.sort_by_key(age);
@@ -17,12 +17,13 @@ pub(super) fn thin_out(groups: &mut Vec<Deleted>, count: usize) -> bool {
         return false;
     }
 
+    let mut older = groups.split_off(count / 2);
     for depth in (1..=DEPTH_MAX).rev() {
         let mut turns = BTreeMap::<Bytes, usize>::new();
         // The number of keys, and the place in `ranked`.
         let mut largest = BTreeMap::<Bytes, (u64, usize)>::new();
         let mut ranked = Vec::<(usize, Deleted)>::new();
-        for group in groups.drain(..) {
+        for group in older {
             let folder = ancestor(&group.prefix, depth);
             if largest.get(&folder).is_none_or(|(keys, _)| *keys < group.keys) {
                 largest.insert(folder.clone(), (group.keys, ranked.len()));
@@ -35,9 +36,10 @@ pub(super) fn thin_out(groups: &mut Vec<Deleted>, count: usize) -> bool {
 
         largest.into_values().for_each(|(_, at)| ranked[at].0 = 1);
         ranked.sort_by_key(|(turn, group)| (*turn, age(group)));
-        groups.extend(ranked.into_iter().map(|(_, group)| group));
+        older = ranked.into_iter().map(|(_, group)| group).collect();
     }
 
+    groups.extend(older);
     groups.truncate(count);
     groups.sort_by_key(age);
     true

@@ -188,6 +188,14 @@ fn a_busy_folder_pushes_no_other_off_the_page() {
     );
 }
 
+#[test]
+fn many_quiet_folders_push_none_of_the_newest_groups_off_the_page() {
+    let folders = Vec::from_iter((0..150).map(|n| format!("/apps/{n}/")));
+    let mut transactions = Vec::from_iter(folders.iter().map(|folder| ("ann", &**folder, 2)));
+    transactions.extend([4, 3, 2].map(|keys| ("ann", "/apps/prod/", keys)));
+    assert_eq!(batched(&transactions)[..3], ["/apps/prod/ 2", "/apps/prod/ 3", "/apps/prod/ 4"]);
+}
+
 proptest! {
     #[test]
     fn a_group_has_exactly_the_deletions_below_its_prefix_in_its_revisions(
