@@ -10,7 +10,7 @@ mod s3;
 mod tests;
 
 use crate::{Archive, Error, Key};
-use directory::Directory;
+use directory::{Directory, Opener};
 use drystone_types::url::without_passwords;
 use env::Env;
 use object_store::ObjectStore;
@@ -34,7 +34,7 @@ impl Archive {
         key: Option<Key>,
         env: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, Error> {
-        archive(url, key, Env::new(env), directory::check)
+        archive(url, key, Env::new(env), directory::check, Opener::Command)
     }
 
     /// [`Archive::open`], but a directory that does not exist is created.
@@ -46,14 +46,14 @@ impl Archive {
         key: Option<Key>,
         env: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, Error> {
-        archive(url, key, Env::new(env), directory::create)
+        archive(url, key, Env::new(env), directory::create, Opener::Command)
     }
 
-    /// [`Archive::open`] with the variables of this process, but a directory is not accessed until it is used, like a
+    /// [`Archive::open`] for a member, with the variables of this process. But a directory is not accessed until it is used, like a
     /// bucket. The first write creates it.
     #[doc(hidden)]
     pub fn open_lazily(url: &str, key: Option<Key>) -> Result<Self, Error> {
-        archive(url, key, Env::new(Self::environment()), |_| Ok(()))
+        archive(url, key, Env::new(Self::environment()), |_| Ok(()), Opener::Member)
     }
 
     /// The variables of this process. Unlike [`std::env::vars`], it does not panic if one is not UTF-8.
@@ -66,7 +66,13 @@ impl Archive {
 /// What is done with a directory before it is used.
 type Prepare = fn(&std::path::Path) -> std::io::Result<()>;
 
-fn archive(url: &str, key: Option<Key>, env: Env, prepare: Prepare) -> Result<Archive, Error> {
+fn archive(
+    url: &str,
+    key: Option<Key>,
+    env: Env,
+    prepare: Prepare,
+    opener: Opener,
+) -> Result<Archive, Error> {
     let refuse = |reason: String| Error::Url { url: without_passwords(url), reason };
     let parsed = Url::parse(url).map_err(|error| refuse(error.to_string()))?;
     if parsed.query().is_some() || parsed.fragment().is_some() {
@@ -74,7 +80,7 @@ fn archive(url: &str, key: Option<Key>, env: Env, prepare: Prepare) -> Result<Ar
     }
     if parsed.scheme() == "file" {
         let dir = parsed.to_file_path().map_err(|()| refuse("the path must be absolute".into()))?;
-        let store = prepare(&dir).and_then(|()| Directory::new(&dir));
+        let store = prepare(&dir).and_then(|()| Directory::new(&dir, opener));
         let store = store.map_err(|error| refuse(error.to_string()))?;
         return Ok(Archive::in_store(Arc::new(store), key));
     }

@@ -6,6 +6,8 @@
 mod files;
 mod mount;
 
+pub(super) use mount::Opener;
+
 use async_trait::async_trait;
 use files::Staged;
 use futures::stream::BoxStream;
@@ -33,6 +35,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(3600);
 pub(super) struct Directory {
     reader: PrefixStore<LocalFileSystem>,
     root: Arc<std::path::Path>,
+    opener: Opener,
     /// When each folder in the root was swept.
     swept: Mutex<BTreeMap<String, Instant>>,
 }
@@ -50,15 +53,15 @@ pub(super) fn create(root: &std::path::Path) -> io::Result<()> {
 impl Directory {
     /// Does no I/O, unlike [`LocalFileSystem::new_with_prefix`], because `root` may be on a share that is down.
     /// A missing `root` looks empty unless its share is not mounted, and the first write creates it.
-    pub(super) fn new(root: &std::path::Path) -> io::Result<Self> {
+    pub(super) fn new(root: &std::path::Path, opener: Opener) -> io::Result<Self> {
         let prefix = Path::from_absolute_path(root).map_err(io::Error::other)?;
         let reader = PrefixStore::new(LocalFileSystem::new(), prefix);
-        Ok(Self { reader, root: root.into(), swept: Mutex::default() })
+        Ok(Self { reader, root: root.into(), opener, swept: Mutex::default() })
     }
 
     /// Begins a file, after a sweep unless there was one within `sweep_interval`.
     async fn stage(&self, location: &Path, sweep_interval: Duration) -> Result<Staged> {
-        let root = self.root.clone();
+        let (root, opener) = (self.root.clone(), self.opener);
         let path = root.join(location.as_ref());
         // Only the folder that is written to: the root may have those of other programs.
         let folder = location.as_ref().split_once('/').map(|(folder, _)| folder).filter(|folder| {
@@ -71,7 +74,7 @@ impl Directory {
         });
         let folder = folder.map(|folder| root.join(folder));
         blocking(path.clone(), move || {
-            mount::check(&root)?;
+            mount::check(&root, opener)?;
             if let Some(folder) = folder {
                 files::sweep(&folder);
             }
@@ -159,8 +162,8 @@ impl ObjectStore for Directory {
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
         // Every reader starts here, to find the clusters or the timelines. The check comes first, because a mount
         // between the two steps must not confirm a listing of the bare mount point.
-        let root = self.root.clone();
-        blocking(root.to_path_buf(), move || mount::check(&root)).await?;
+        let (root, opener) = (self.root.clone(), self.opener);
+        blocking(root.to_path_buf(), move || mount::check(&root, opener)).await?;
 
         let mut found = self.reader.list_with_delimiter(prefix).await?;
         let root = self.root.clone();

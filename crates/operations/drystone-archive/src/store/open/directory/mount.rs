@@ -1,21 +1,30 @@
-//! Tells an empty archive from a share that is not mounted. Both are directories without folders.
+//! Tells an archive from the bare mount point of its share.
 //!
-//! Taking the second for the first would let members without data bootstrap an empty cluster, and would put new
-//! backups where the mount later hides them.
+//! Mistaking the two would let members without data bootstrap an empty cluster, and would put new backups where the
+//! mount later hides them.
 
-use rustix::fs::{Access, AtFlags, CWD, accessat};
+use rustix::fs::{Access, access};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// Fails if `root` holds no backup, and there is a sign that its share is not mounted. Blocks.
-pub(super) fn check(root: &Path) -> io::Result<()> {
-    check_with_settings(root, Path::new("/etc"))
+/// Who has opened an archive.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(in crate::store::open) enum Opener {
+    /// It never uses what is below a bare mount point, because that may be stale.
+    Member,
+    /// During an outage, an operator may copy a backup into the mount point. A command must be able to read it.
+    Command,
 }
 
-fn check_with_settings(root: &Path, etc: &Path) -> io::Result<()> {
-    // During an outage, an operator may copy a backup into the mount point. It must be readable there.
-    if entries(root).any(|it| it.is_dir()) {
+/// Fails if there is a sign that the share of `root` is not mounted. Blocks.
+pub(super) fn check(root: &Path, opener: Opener) -> io::Result<()> {
+    check_with_settings(root, opener, Path::new("/etc"))
+}
+
+fn check_with_settings(root: &Path, opener: Opener, etc: &Path) -> io::Result<()> {
+    let has_folders = entries(root).any(|it| it.is_dir());
+    if has_folders && opener == Opener::Command {
         return Ok(());
     }
 
@@ -31,11 +40,14 @@ fn check_with_settings(root: &Path, etc: &Path) -> io::Result<()> {
     }
 
     // A share that is mounted by hand leaves no entry. But its bare mount point usually belongs to root.
-    if root.is_dir() && accessat(CWD, root, Access::WRITE_OK, AtFlags::EACCESS).is_err() {
-        return Err(io::Error::other(
-            "the directory has no backups and is not writable. If it is a mount point, mount the \
-             share. Otherwise, give the member's user write access",
-        ));
+    // The listing itself reports a directory that is missing or cannot be read.
+    if !has_folders && fs::read_dir(root).is_ok() {
+        access(root, Access::WRITE_OK).map_err(|error| {
+            io::Error::other(format!(
+                "the directory has no backups, and is not writable: {error}. If it is a mount \
+                 point, mount the share"
+            ))
+        })?;
     }
     Ok(())
 }
@@ -134,16 +146,20 @@ mod tests {
             fs::write(share.join("NOT-MOUNTED"), "").unwrap();
 
             for root in [share.clone(), share.join("missing/too"), link.join("missing")] {
-                let error = check_with_settings(&root, etc.path()).unwrap_err().to_string();
+                let error = check_with_settings(&root, Opener::Command, etc.path())
+                    .unwrap_err()
+                    .to_string();
                 assert!(error.contains("is not mounted") && error.contains(file), "{error}");
             }
 
-            check_with_settings(&etc.path().join("my share 2"), etc.path()).unwrap();
+            check_with_settings(&etc.path().join("my share 2"), Opener::Member, etc.path())
+                .unwrap();
             fs::create_dir(share.join("000000000000000c")).unwrap();
-            check_with_settings(&share, etc.path()).unwrap();
+            check_with_settings(&share, Opener::Command, etc.path()).unwrap();
+            check_with_settings(&share, Opener::Member, etc.path()).unwrap_err();
 
             fs::remove_dir_all(&share).unwrap();
-            check_with_settings(&share, etc.path()).unwrap_err();
+            check_with_settings(&share, Opener::Member, etc.path()).unwrap_err();
         }
     }
 
@@ -155,7 +171,7 @@ mod tests {
             "/srv ETC/my\\040share none rw,bind 0 0\n",
         ] {
             let (etc, share) = machine("fstab", text);
-            check_with_settings(&share, etc.path()).unwrap();
+            check_with_settings(&share, Opener::Member, etc.path()).unwrap();
         }
     }
 
