@@ -223,24 +223,21 @@ fn a_tenant_that_leaks_watchers_and_connections_costs_others_nothing() {
             let mut watching = Client::connect(target, &leaky, false).await;
             watching.open_windows().await;
             let stream = watching.call(WATCH, &watch("first".into())).await;
-            // Long keys fill the room quickly. At its end, a long request would be refused with its whole stream.
-            let [long, short] = [10_000, 400].map(|bytes| watch("k".repeat(bytes)));
-            let mut requests = std::iter::repeat_n(&long, 11_000).chain(std::iter::repeat(&short));
+            // Long keys fill the room quickly.
+            let more = flood::frame(flood::DATA, 0, stream, &watch("k".repeat(10_000)));
             while !watching.next_watch_response(stream).await.canceled {
-                watching
-                    .write(&flood::frame(flood::DATA, 0, stream, requests.next().unwrap()))
-                    .await;
+                watching.write(&more).await;
             }
 
             let (range, read) = Asks::Range.grpc();
             let mut leaked = Vec::new();
-            for _ in 0..100 {
+            for _ in 0..300 {
                 let mut client = Client::connect(target, &leaky, false).await;
                 let stream = client.call(range, &read).await;
                 client.next_message(stream).await;
-                // The first may take what the ordinary client has just released. The member closes the others.
-                while leaked.len() >= 20 && client.read_frame().await.is_ok() {}
-                leaked.extend((leaked.len() < 20).then_some(client));
+                // The first take a fifth of what is left. The member closes the others.
+                while leaked.len() >= 250 && client.read_frame().await.is_ok() {}
+                leaked.extend((leaked.len() < 250).then_some(client));
             }
 
             let mut paused = Client::connect(target, &reader, false).await;

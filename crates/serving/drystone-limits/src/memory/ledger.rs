@@ -37,7 +37,7 @@ use stalls::Progress;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
-use usage::{BySize, Loans, Reserve, Size};
+use usage::{BySize, Lasting, Loans, Reserve, Size};
 
 /// What the buffers of all connections share at the limit. Each write may take a sixteenth of what is left of it.
 const BUFFER_PARTS: usize = 2;
@@ -88,15 +88,15 @@ struct Holder {
     /// For a connection: the address or user for whom its lasting memory also counts.
     owner: Option<HolderId>,
     /// The lasting memory of the connections that it owns.
-    owned_bytes: usize,
+    owned: Lasting,
     /// Where it stands in each line.
     places: BySize<Option<Place>>,
 }
 
 impl Holder {
     fn new(name: Name) -> Self {
-        let (usage, places) = Default::default();
-        Self { name, references: 0, usage, owner: None, owned_bytes: 0, places }
+        let (usage, owned, places) = Default::default();
+        Self { name, references: 0, usage, owner: None, owned, places }
     }
 }
 
@@ -160,7 +160,7 @@ impl Ledger {
 
     /// An address counts only if it holds twice as much as any of its connections, which would tell more.
     pub(super) fn largest_holder(&self) -> Option<(Arc<str>, usize)> {
-        let held = |it: &Holder| it.usage.bytes_with_pins() + it.owned_bytes;
+        let held = |it: &Holder| it.usage.bytes_with_pins() + it.owned.sum();
         let rank = |it: &Holder| match it.name {
             Name::Address(_) => held(it) / 2,
             Name::Connection(_) | Name::User(_) => held(it),
@@ -240,8 +240,8 @@ impl Ledger {
         }
 
         self.set_owner(holder, None);
-        let Holder { name, usage, owned_bytes, .. } = self.holders.remove(holder);
-        debug_assert_eq!((usage, owned_bytes), Default::default(), "it has only what refers to it");
+        let Holder { name, usage, owned, .. } = self.holders.remove(holder);
+        debug_assert_eq!((usage, owned), Default::default(), "it has only what refers to it");
         self.named.remove(&name);
     }
 
@@ -289,7 +289,7 @@ impl Ledger {
 
         // A stream keeps its overdraft until it has sent the revision or the response that it got with it.
         let is_sent = matches!(kind, Kind::Response | Kind::Oversized) && calls <= SMALL_BYTES_MAX;
-        let is_stream = lasting > 0;
+        let is_stream = lasting.sum() > 0;
         if is_stream && oversized == 0 && (is_sent || calls == 0) {
             self.end_overdrafts(id);
         }
@@ -314,8 +314,7 @@ impl Ledger {
         if old.lasting != entry.usage.lasting
             && let Some(owner) = self.holders[holder].owner
         {
-            let owned_bytes = &mut self.holders[owner].owned_bytes;
-            *owned_bytes = *owned_bytes - old.lasting + entry.usage.lasting;
+            self.holders[owner].owned.replace(&old.lasting, &entry.usage.lasting);
         }
         if self.is_short {
             self.rank(holder);
@@ -341,13 +340,16 @@ impl Ledger {
         }
 
         assert_eq!(self.usage, total);
-        let mut by_owner = BTreeMap::<Option<HolderId>, usize>::new();
+        let mut by_owner = BTreeMap::<Option<HolderId>, Lasting>::new();
         for (_, holder) in &self.holders {
-            *by_owner.entry(holder.owner).or_default() += holder.usage.lasting;
+            by_owner
+                .entry(holder.owner)
+                .or_default()
+                .replace(&Lasting::default(), &holder.usage.lasting);
         }
         for (id, holder) in &self.holders {
             assert_eq!(holder.usage, by_holder.remove(&id).unwrap_or_default());
-            assert_eq!(holder.owned_bytes, by_owner.remove(&Some(id)).unwrap_or_default());
+            assert_eq!(holder.owned, by_owner.remove(&Some(id)).unwrap_or_default());
         }
         for reserve in Reserve::ALL {
             assert!(self.lent[reserve] <= total.loans[reserve], "{reserve:?} lent to nobody");

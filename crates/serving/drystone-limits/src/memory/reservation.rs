@@ -81,7 +81,7 @@ impl Memory {
         };
         let connection = self.open(&name);
         self.with(|ledger| ledger.assign_to_address(connection.id, network.into()));
-        connection.try_add(Kind::State, CONNECTION_BYTES + TLS_BYTES).ok().map(|()| connection)
+        connection.try_add(Kind::Connection, CONNECTION_BYTES + TLS_BYTES).ok().map(|()| connection)
     }
 
     /// An empty reservation that is its own holder.
@@ -118,9 +118,9 @@ impl Reservation {
     /// Charges a connection from [`Memory::connect`] for the protocols that it turned out to use.
     pub fn settle(&self, is_secure: bool, is_http2: bool) -> Result<(), EtcdError> {
         if !is_secure {
-            self.replace(Kind::State, TLS_BYTES, 0);
+            self.replace(Kind::Connection, TLS_BYTES, 0);
         }
-        if is_http2 { Ok(()) } else { self.try_add(Kind::State, HTTP1_BYTES) }
+        if is_http2 { Ok(()) } else { self.try_add(Kind::Connection, HTTP1_BYTES) }
     }
 
     /// Makes a connection count for its user instead of its address. False if the user has its share already, so that
@@ -218,7 +218,8 @@ impl Reservation {
 
     /// An empty charge for one layer's view of the request.
     pub fn buffer(self: &Arc<Self>) -> Charge {
-        Charge { call: self.clone(), kind: self.demand.kind, bytes: 0, is_buffer: true }
+        let kind = if self.demand.is_watch { Kind::Input } else { self.demand.kind };
+        Charge { call: self.clone(), kind, bytes: 0, is_buffer: true }
     }
 
     /// Waits until there is room for the whole of an upload.

@@ -1,13 +1,15 @@
 //! Keeps lasting memory below the limit, so that calls always have room.
 //!
 //! Connections, watchers, waiting locks and open streams last for as long as their client wants, and are never ended.
-//! So they have a smaller room. Anyone may fill fifteen sixteenths of it. The rest is for holders that have little.
+//! So they have a smaller room. Anyone may fill fifteen sixteenths of it. The rest is for holders that have little
+//! of the kind that they ask for. So a client that leaks watchers can still connect, cancel them and renew its leases.
 //!
 //! A connection is a holder, but a client can open many. So each also counts for an owner: its address, until a call
 //! names its user. Users behind one load balancer therefore do not use up each other's share.
 
 use super::rooms::PARTS;
-use super::{Holder, HolderId, Id, Kind, Ledger, Name, SMALL_BYTES_MAX};
+use super::usage::Lasting;
+use super::{HolderId, Id, Kind, Ledger, Name, SMALL_BYTES_MAX};
 use std::sync::Arc;
 
 /// The room for lasting memory, in [`PARTS`] of the limit. With 256 MiB, it takes 3,300 TLS clients with 20 watchers.
@@ -19,16 +21,10 @@ const KEPT_FRACTION: usize = 16;
 /// A holder is small while it has at most this fraction of what is free. So it leaves room for many more.
 const SMALL_FRACTION: usize = 4;
 
-impl Holder {
-    pub(super) fn lasting_bytes(&self) -> usize {
-        self.usage.lasting + self.owned_bytes
-    }
-}
-
 impl Ledger {
     /// Whether a holder may add so much of this kind. Only lasting memory can fail this test.
     pub(super) fn is_within_share(&self, holder: HolderId, kind: Kind, bytes: usize) -> bool {
-        if !matches!(kind, Kind::State | Kind::Renewal) {
+        if !kind.is_lasting() {
             return true;
         }
 
@@ -42,11 +38,12 @@ impl Ledger {
 
     /// Whether `kept` bytes of the room would stay free, or the holder is small.
     fn may_grow(&self, holder: HolderId, kind: Kind, bytes: usize, kept: usize) -> bool {
-        let total = self.usage.lasting + bytes;
+        let total = self.usage.lasting.sum() + bytes;
         let more = if kind == Kind::Renewal { self.limit / PARTS * RENEWAL_PARTS } else { 0 };
         let free = (self.lasting_room() + more).saturating_sub(total);
-        total + kept <= self.lasting_room()
-            || self.holders[holder].lasting_bytes() + bytes <= free / SMALL_FRACTION
+        let mut held = self.holders[holder].owned;
+        held.replace(&Lasting::default(), &self.holders[holder].usage.lasting);
+        total + kept <= self.lasting_room() || *held.of(kind) + bytes <= free / SMALL_FRACTION
     }
 
     fn lasting_room(&self) -> usize {
@@ -59,7 +56,7 @@ impl Ledger {
 
     /// Whether the largest holders can add no more connections, watchers or locks.
     pub(crate) fn is_lasting_room_scarce(&self) -> bool {
-        self.usage.lasting + SMALL_BYTES_MAX + self.kept_bytes() > self.lasting_room()
+        self.usage.lasting.sum() + SMALL_BYTES_MAX + self.kept_bytes() > self.lasting_room()
     }
 
     /// Makes a new connection count for its address.
@@ -72,7 +69,7 @@ impl Ledger {
     pub(crate) fn assign_to_user(&mut self, connection: Id, user: &Arc<str>) -> bool {
         let holder = self.entries[connection].holder;
         let user = self.join(Name::User(user.clone()));
-        let is_within_share = self.is_within_share(user, Kind::State, 0);
+        let is_within_share = self.is_within_share(user, Kind::Connection, 0);
 
         if is_within_share {
             self.set_owner(holder, Some(user));
@@ -84,12 +81,12 @@ impl Ledger {
 
     /// Leaves the former owner. The caller has joined the new one.
     pub(super) fn set_owner(&mut self, holder: HolderId, owner: Option<HolderId>) {
-        let bytes = self.holders[holder].usage.lasting;
+        let (own, none) = (self.holders[holder].usage.lasting, Lasting::default());
         if let Some(owner) = owner {
-            self.holders[owner].owned_bytes += bytes;
+            self.holders[owner].owned.replace(&none, &own);
         }
         if let Some(former) = std::mem::replace(&mut self.holders[holder].owner, owner) {
-            self.holders[former].owned_bytes -= bytes;
+            self.holders[former].owned.replace(&own, &none);
             self.leave(former);
         }
     }

@@ -108,7 +108,7 @@ impl Balance {
     }
 
     fn room_for_small(&self, claim: &Claim) -> Option<Room> {
-        let goes_first = matches!(claim.kind, Kind::State | Kind::Renewal | Kind::Applied);
+        let goes_first = claim.kind.is_lasting() || claim.kind == Kind::Applied;
         if goes_first && self.fits(claim, self.used_headroom(), HEADROOM_PARTS) {
             return Some(Room::Headroom);
         }

@@ -32,7 +32,7 @@ fn a_flood_of_any_kind_leaves_room_for_everything_that_a_small_holder_does() {
         let room = if flooded == Kind::Call { LIMIT } else { LASTING_ROOM / 16 * 15 };
         assert!(flood(ledger, "greedy", flooded, size) >= room / size, "nothing is refused early");
 
-        for (kind, bytes) in kinds.into_iter().chain([(Kind::State, 24 << 10)]) {
+        for (kind, bytes) in kinds.into_iter().chain([(Kind::Connection, 24 << 10)]) {
             assert!(is_granted(ledger, "modest", kind, bytes), "{kind:?} after {flooded:?}");
         }
         assert_eq!(is_granted(ledger, "greedy", Kind::Renewal, 20_000), flooded != Kind::Renewal);
@@ -44,7 +44,11 @@ fn a_flood_of_any_kind_leaves_room_for_everything_that_a_small_holder_does() {
 fn connect(ledger: &mut Ledger, address: &str) -> Option<Id> {
     let id = ledger.open_connection("connection".into());
     ledger.assign_to_address(id, address.into());
-    ledger.try_add(id, Kind::State, 16 << 10).inspect_err(|_| ledger.close(id)).ok().map(|()| id)
+    ledger
+        .try_add(id, Kind::Connection, 16 << 10)
+        .inspect_err(|_| ledger.close(id))
+        .ok()
+        .map(|()| id)
 }
 
 /// Adds watchers on a connection without a user until one is refused.
@@ -75,6 +79,25 @@ fn a_connection_that_leaks_watchers_leaves_room_for_the_others_of_its_address() 
 }
 
 #[test]
+fn an_address_whose_connections_all_leak_watchers_can_still_connect() {
+    let ledger = &mut Ledger::new(LIMIT);
+    for _ in 0..10 {
+        let connection = connect(ledger, "balancer").unwrap();
+        leak_watchers(ledger, connection);
+    }
+}
+
+#[test]
+fn a_user_that_leaks_watchers_can_still_cancel_them_and_renew_its_leases() {
+    let ledger = &mut Ledger::new(LIMIT);
+    flood(ledger, "app", Kind::State, 1_000);
+    while connect(ledger, "balancer").is_some() {}
+
+    assert!(is_granted(ledger, "app", Kind::Input, 64 << 10));
+    assert!(flood(ledger, "app", Kind::Renewal, 20_000) > 20);
+}
+
+#[test]
 fn an_address_that_leaks_on_any_number_of_connections_leaves_room_for_other_addresses() {
     for watching in [0, 1, 100] {
         let ledger = &mut Ledger::new(LIMIT);
@@ -82,7 +105,7 @@ fn an_address_that_leaks_on_any_number_of_connections_leaves_room_for_other_addr
         first.into_iter().for_each(|connection| leak_watchers(ledger, connection));
         while connect(ledger, "leaky").is_some() {}
 
-        assert!(ledger.usage.lasting > LASTING_ROOM / 16 * 15);
+        assert!(ledger.usage.lasting.sum() > LASTING_ROOM / 16 * 15);
         assert!((0..10).all(|_| connect(ledger, "other").is_some()), "{watching}");
         assert!(ledger.is_lasting_room_scarce() && !ledger.is_short);
     }
@@ -120,7 +143,7 @@ fn connections_are_refused_after_large_requests_and_before_small_ones() {
     let ledger = &mut Ledger::new(LIMIT);
     (0..100).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::Call, 100_000));
     assert!(!is_granted(ledger, "new", Kind::Call, 100_000));
-    assert!(flood(ledger, "new", Kind::State, 24 << 10) > 100);
+    assert!(flood(ledger, "new", Kind::Connection, 24 << 10) > 100);
     assert!(is_granted(ledger, "0", Kind::Call, 9_000));
     assert!(is_granted(ledger, "0", Kind::Renewal, 20_000));
     for bytes in [30_000, 300_000] {
@@ -388,7 +411,7 @@ fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
         let events = ledger.open_connection("events".into());
         for bytes in revisions {
             ledger.add(events, Kind::Call, *bytes);
-            assert!(is_granted(ledger, "early", Kind::State, 16 << 10), "while it is encoded");
+            assert!(is_granted(ledger, "early", Kind::Connection, 16 << 10), "while it is encoded");
             let stream = ledger.open_connection("watcher".into());
             pin(ledger, stream, *bytes).unwrap();
         }
@@ -397,7 +420,7 @@ fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
         assert_eq!(ask(ledger, "reader", MIB).1, None);
         assert!(is_granted(ledger, "watcher", Kind::Pinned, MIB));
         (0..100).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::Call, 100_000));
-        assert!(flood(ledger, "new", Kind::State, 16 << 10) > 200);
+        assert!(flood(ledger, "new", Kind::Connection, 16 << 10) > 200);
         assert!(ledger.usage.bytes() - before <= LIMIT / PARTS * (HEADROOM_PARTS + 2));
         assert!(ask(ledger, "lister", LIMIT / 4).1.is_some(), "one overdraft serves both");
     }

@@ -87,7 +87,7 @@ impl World {
             let id = self.ledger.open_connection("connection".into());
             self.ledger.assign_to_address(id, address.into());
             let user = self.random.random_range(1..8);
-            let is_kept = self.try_add(id, Kind::State, 24 << 10)
+            let is_kept = self.try_add(id, Kind::Connection, 24 << 10)
                 && (user > 3 || self.ledger.assign_to_user(id, &user.to_string().into()));
             match is_kept {
                 true => self.connections.push(id),
@@ -124,10 +124,9 @@ impl World {
 
     fn must_be_granted(&self, id: Id, kind: Kind, bytes: usize) -> bool {
         let Ledger { usage, entries, .. } = &self.ledger;
-        let is_lasting = matches!(kind, Kind::State | Kind::Renewal);
         !entries[id].is_anonymous
             && usage.bytes() + bytes <= LIMIT
-            && (!is_lasting || usage.lasting + bytes <= LASTING_ROOM / 16 * 15)
+            && (!kind.is_lasting() || usage.lasting.sum() + bytes <= LASTING_ROOM / 16 * 15)
     }
 
     fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
@@ -135,7 +134,7 @@ impl World {
         let loans = holders[entries[id].holder].usage.loans;
         let is_modest_renewal = kind == Kind::Renewal
             && !entries[id].is_anonymous
-            && usage.lasting + bytes <= LASTING_ROOM / 32 * 31
+            && usage.lasting.sum() + bytes <= LASTING_ROOM / 32 * 31
             && loans[Reserve::Renewals] + lent[Reserve::Renewals] < LIMIT / PARTS / 2;
         let must_be_granted = self.must_be_granted(id, kind, bytes) || is_modest_renewal;
 
@@ -268,7 +267,7 @@ impl World {
         const BYTES: usize = 10_000;
         let Ledger { usage, lent, .. } = &self.ledger;
         let is_free = |it: Reserve| lent[it] + 3 * BYTES <= LIMIT / PARTS * it.parts();
-        let has_room = usage.lasting + 5 * BYTES <= LASTING_ROOM
+        let has_room = usage.lasting.sum() + 5 * BYTES <= LASTING_ROOM
             && [Reserve::State, Reserve::Requests, Reserve::Responses].into_iter().all(is_free);
         if !has_room {
             return;
@@ -276,7 +275,7 @@ impl World {
 
         let id = self.ledger.open_connection("newcomer".into());
         self.ledger.assign_to_address(id, "new".into());
-        assert_eq!(self.ledger.try_add(id, Kind::State, BYTES), Ok(()));
+        assert_eq!(self.ledger.try_add(id, Kind::Connection, BYTES), Ok(()));
         assert_eq!(self.ledger.try_add(id, Kind::Call, BYTES), Ok(()));
         assert_eq!(self.ledger.add_or_wait(id, Kind::Response, BYTES), Ok(None));
         self.ledger.close(id);
@@ -320,7 +319,7 @@ impl World {
         let overdrawn = overdrafts.large.map_or(0, |id| entries[id].usage.calls);
         let bound = LIMIT + RESERVES + SMALL_BYTES_MAX;
         assert!(granted.saturating_sub(overdrawn) <= bound, "{usage:?}");
-        assert!(usage.lasting <= LASTING_ROOM + LIMIT / PARTS * RENEWAL_PARTS);
+        assert!(usage.lasting.sum() <= LASTING_ROOM + LIMIT / PARTS * RENEWAL_PARTS);
         let on_overdraft = overdrafts.large.map_or(0, |id| entries[id].usage.oversized);
         assert!(usage.oversized - on_overdraft <= LIMIT / 4);
         assert!(usage.anonymous <= LIMIT / 16 + self.connections.len() * LOGIN_BYTES);
