@@ -396,6 +396,18 @@ suite("editing", () => {
     await tab.follow("Revert 7 keys", "Reverted 7 of 7");
   }, { hasAudit: true });
 
+  test("a restore of a subfolder leads to the rest of its transaction", async (tab, store) => {
+    const pairs = filled(["/p/a/1", "/p/b/1"]);
+    await store.put(pairs);
+    await store.ctl("del", "--prefix", "/p/");
+    await tab.open("deleted?prefix=/p/b/");
+    await tab.follow("Restore");
+    await tab.follow("Revert 1 key", "Reverted 1 of 1", "Keys outside this folder", "for example /p/a/1");
+    await tab.follow("plan to restore all of them");
+    await tab.follow("Revert 1 key");
+    assert.deepEqual(await store.get(), pairs);
+  });
+
   for (const [where, options] of [["in Drystone", {}], ["in etcd", ETCD]]) {
     test(`a restore says that more keys in its folder were deleted, ${where}`, async (tab, store, page) => {
       const pairs = filled(["/p/single", ...numbered("/p/", 3)]);

@@ -53,10 +53,12 @@ impl Deletions {
 
         // Without times, as with etcd, the whole history is listed.
         let listed_ms = if since == 0 { 0 } else { since_ms };
+        let compacted =
+            if with_backup { 0 } else { cluster.oldest_revision_below(selection.prefix()).await? };
         let identity = cluster.identity(selection.prefix()).await?;
         let (records, selected) = (records.clone(), selection.clone());
         let recorded = blocking(move || {
-            Ok(RecordedDeletions::since(&records, identity, &selected, listed_ms))
+            Ok(RecordedDeletions::since(&records, identity, &selected, listed_ms, compacted))
         });
         let mut groups = Groups::new(recorded.await?);
 

@@ -246,20 +246,34 @@ fn buttons(visit: &Visit, plan: &Plan, list: &List<'_>) -> Html {
 
 /// A deletion without a record has a row per transaction, which may be only a part of what the visitor wants back.
 pub(super) fn deleted_nearby(visit: &Visit, plan: &Plan) -> Html {
-    let Some(DeletedNearby { key: name, span }) = &plan.deleted_nearby else {
+    let Some(DeletedNearby { key: name, span, parent }) = &plan.deleted_nearby else {
         return Html::default();
     };
 
     let to = plan.target.revision.min(span.start() - 1).to_string();
     let deleted = format!("{}-{}", span.start(), span.end());
     let all = [("to", &*to), ("deleted", &*deleted), ("missing", "1")];
+    let (title, href) = match parent {
+        None => (
+            "More keys in this folder were deleted just before or after",
+            visit.with_selection("revert", &all),
+        ),
+        Some(parent) => {
+            let parent = escape(parent);
+            let params = [&[("prefix", &*parent)][..], &all[..]].concat();
+            (
+                "Keys outside this folder were deleted in the same transaction",
+                link("revert", &params),
+            )
+        }
+    };
     html! {
         .notice.warn {
-            strong { "More keys in this folder were deleted just before or after" }
+            strong { (title) }
             p {
                 "This restore does not include them, for example " (key("history", name, 0)) ". "
                 "Look for their rows on the Recently deleted page, or "
-                a href=(visit.with_selection("revert", &all)) { "plan to restore all of them" } "."
+                a href=(href) { "plan to restore all of them" } "."
             }
         }
     }

@@ -176,7 +176,8 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
         ("to", &after),
         ("prefix", &escape(&header.prefix)),
     ];
-    let is_complete = report.reverted == all && plan.deleted_nearby.is_none();
+    let is_complete =
+        report.reverted == all && plan.deleted_nearby.is_none() && plan.only_a_part().is_none();
     // The last transaction may have been written too.
     let has_written = report.reverted > 0 || ended.is_err();
     let permissions = visit.session.permissions();
@@ -184,6 +185,7 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
     let page = html! {
         @if let Err(error) = &ended { (failure(error)) }
         (notice(if is_complete { "good" } else { "warn" }, &format!("{past_verb} {} of {}", count(report.reverted), count(all)), &goal))
+        @if let Some(text) = plan.only_a_part() { (notice("warn", "More keys may be missing", text)) }
         (plan::deleted_nearby(visit, plan))
         form.actions method="post" action=(plan::address(visit, plan)) {
             @if ended.is_err() { (plan::fields(visit, plan)) (hidden("unlisted", "0")) (plan::exclusions(unchecked)) button.primary name="show" value="rest" { "Continue" } }

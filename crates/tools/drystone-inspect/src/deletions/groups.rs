@@ -162,13 +162,15 @@ impl Groups {
                 self.namespaces.len() > SHOWN_MAX && self.namespaces.pop_front().is_some();
         }
 
+        let record = before.and_then(|pair| self.records.record_of(author.revision, pair));
         match &mut self.current {
             Some(current) => {
+                // A record has all keys of its transactions.
+                current.record.take_if(|id| Some(id.as_str()) != record);
                 current.is_bulk = true;
                 current.extend(deleted);
             }
             None => {
-                let record = before.and_then(|pair| self.records.record_of(author.revision, pair));
                 let record = record.map(str::to_owned);
                 self.current = Some(Deleted { record, ..deleted });
             }

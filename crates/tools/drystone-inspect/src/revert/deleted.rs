@@ -10,12 +10,13 @@ use crate::error::{Error, Result};
 use crate::events::Wanted;
 use crate::inspector::Inspector;
 use crate::temp_table::{Messages, TableWriter, blocking};
+use crate::text::folder;
 use crate::time::now_ms;
 use crate::times::Times;
 use crate::view::View;
 use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::KeySelection;
+use drystone_types::{KeyRange, KeySelection};
 use drystone_values::is_being_deleted;
 use prost::Message as _;
 use std::ops::RangeInclusive;
@@ -29,13 +30,15 @@ const ONLY_A_PART: &str = "These keys are only part of a larger deletion. The ot
      prefix that you chose, or their history has been compacted. If the Reverts page lists the \
      deletion, its Undo restores all of them.";
 
-/// Other deletions of the selected keys, just before or after the one to restore.
+/// Deleted keys that a restore leaves missing, and that may belong to the same deletion.
 #[derive(Debug)]
 pub struct DeletedNearby {
-    /// One of their keys that is still missing.
+    /// One of them.
     pub key: Bytes,
     /// Covers them, and the deletion to restore.
     pub span: RangeInclusive<i64>,
+    /// The parent of the selected folder, if they are outside the selection.
+    pub parent: Option<Bytes>,
 }
 
 type PairWriter = TableWriter<&'static [u8], &'static [u8]>;
@@ -83,7 +86,15 @@ impl Plan {
         let Found { deleted, unmarked, nearby, nearby_span } =
             read_deletions(inspector, selection, before, span, is_own, around).await?;
         let missing = first_missing(&nearby, &deleted, &draft.now).await?;
-        let deleted_nearby = missing.map(|key| DeletedNearby { key, span: nearby_span });
+        let mut deleted_nearby =
+            missing.map(|key| DeletedNearby { key, span: nearby_span, parent: None });
+        if deleted_nearby.is_none() && recorded.is_none() && !selection.prefix().is_empty() {
+            deleted_nearby =
+                match missing_outside(inspector, selection.prefix(), span, &draft.now).await {
+                    Err(error) if error.is_denied() => None,
+                    found => found?,
+                };
+        }
 
         let mut rows = deleted.all::<KeyValue>()?;
         let mut count = 0;
@@ -104,6 +115,13 @@ impl Plan {
         let mut plan = Self { deleted_nearby, ..draft.finish(Some(before))? };
         plan.warnings.extend(recorded.filter(|it| it.has_any_outside(span)).map(|_| ONLY_A_PART));
         Ok(plan)
+    }
+
+    /// The one of [`Plan::warnings`] that says that it restores only part of a deletion.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_a_part(&self) -> Option<&'static str> {
+        self.warnings.contains(ONLY_A_PART).then_some(ONLY_A_PART)
     }
 }
 
@@ -243,6 +261,44 @@ async fn first_missing(
             }
         }
     }
+}
+
+/// Looks in the parent folder for a missing key that was deleted in one transaction with keys below `prefix`.
+async fn missing_outside(
+    inspector: &Inspector,
+    prefix: &Bytes,
+    span: &RangeInclusive<i64>,
+    now: &View,
+) -> Result<Option<DeletedNearby>> {
+    let cluster = inspector.cluster()?;
+    let parent = folder(&prefix.slice(..prefix.len() - 1));
+    let oldest = cluster.oldest_revision_below(&parent).await?;
+    let kept = (oldest + 1).max(*span.start())..=*span.end();
+    let range = KeyRange::prefix(&parent);
+    let mut events = cluster.read_events(&range, kept, Wanted::Deletions).await?;
+
+    // The last revisions with a key inside and outside, and the first such key outside.
+    let (mut inside_at, mut outside_at) = (0, 0);
+    let mut outside: Option<Bytes> = None;
+    while let Some(events) = events.next().await? {
+        for event in events {
+            let Some(pair) = event.kv else { continue };
+            if pair.key.starts_with(prefix) {
+                inside_at = pair.mod_revision;
+            } else if outside_at != pair.mod_revision {
+                outside_at = pair.mod_revision;
+                outside = Some(pair.key);
+            }
+
+            if inside_at == outside_at
+                && let Some(key) = outside.take()
+                && now.get(&key).await?.is_none()
+            {
+                return Ok(Some(DeletedNearby { key, span: span.clone(), parent: Some(parent) }));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// Goes back to the last version without a deletion mark, as far as the history reaches.

@@ -251,12 +251,17 @@ impl Frames {
         Ok(Some((kind, body.into())))
     }
 
+    fn seek(&mut self, offset: u64) -> io::Result<()> {
+        self.offset = self.input.seek(SeekFrom::Start(offset))?;
+        Ok(())
+    }
+
     /// The keys in the [`Sending`] frame at an earlier offset.
     fn keys_at(&mut self, offset: u64) -> io::Result<impl Iterator<Item = Bytes> + use<>> {
         let resumed = self.offset;
-        self.offset = self.input.seek(SeekFrom::Start(offset))?;
+        self.seek(offset)?;
         let (_, body) = self.next(|_| true)?.unwrap_or_default();
-        self.offset = self.input.seek(SeekFrom::Start(resumed))?;
+        self.seek(resumed)?;
 
         // Copies, which do not hold on to the values.
         Ok(Sending::decode(body)?.writes.into_iter().map(|it| Bytes::copy_from_slice(&it.key)))
@@ -320,6 +325,18 @@ impl RecordReader {
             Some(_) => Err(io::Error::other("the file was written by a newer version of Drystone")),
             None => Ok(Some(std::mem::take(&mut self.sending)).filter(|writes| !writes.is_empty())),
         }
+    }
+
+    /// Whether one of the next writes has a later revision. This reads no value, and keeps the position.
+    pub(super) fn has_write_after(&mut self, revision: i64) -> io::Result<bool> {
+        let start = self.frames.offset;
+        let mut is_found = false;
+        while !is_found && let Some((kind, body)) = self.frames.next(|kind| kind == SETTLED)? {
+            is_found =
+                kind == SETTLED && Settled::decode(body)?.revisions.iter().any(|it| *it > revision);
+        }
+        self.frames.seek(start)?;
+        Ok(is_found)
     }
 
     /// The number of keys that were reverted, and whether the last transaction has no outcome. This reads

@@ -3,7 +3,7 @@
 
 use super::record::{RecordReader, UNCONFIRMED};
 use super::records::{Records, unreadable};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::identity::Identity;
 use drystone_api::mvccpb::KeyValue;
 use drystone_types::KeySelection;
@@ -45,16 +45,20 @@ pub(crate) struct RecordedDeletions {
 }
 
 impl RecordedDeletions {
-    /// Those of all users and tenants of a cluster, in the records that were written since a time.
+    /// Those of all users and tenants of a cluster, in the records that were written since a time and
+    /// after a revision.
     pub(crate) fn since(
         records: &Records,
         cluster: Identity,
         selection: &KeySelection,
         since_ms: u64,
+        after_revision: i64,
     ) -> Self {
         let mut found = Self::default();
-        for reader in records.written_since(since_ms) {
-            if (Identity { tenant: cluster.tenant, ..reader.header.cluster() }).may_be(cluster) {
+        for mut reader in records.written_since(since_ms) {
+            if (Identity { tenant: cluster.tenant, ..reader.header.cluster() }).may_be(cluster)
+                && reader.has_write_after(after_revision).unwrap_or(false)
+            {
                 // A corrupted record must not hide the deletions, and an undo reports it.
                 drop(found.add(reader, selection));
             }
@@ -64,6 +68,14 @@ impl RecordedDeletions {
 
     /// Those in the record with this ID.
     pub(super) fn of(records: &Records, id: &str) -> Result<Self> {
+        if records.find(id).is_none() {
+            return Err(Error::Invalid(
+                "this console does not have the record of this deletion. Choose the deletion again on \
+                 the Recently deleted page"
+                    .into(),
+            ));
+        }
+
         let mut found = Self::default();
         found
             .add(records.read(id)?, &KeySelection::default())
@@ -157,7 +169,7 @@ mod tests {
 
         let cluster = Identity { id: 1, history: 2, tenant: 0 };
         let all = KeySelection::default();
-        let listed = RecordedDeletions::since(&records, cluster, &all, 0);
+        let listed = RecordedDeletions::since(&records, cluster, &all, 0, 19);
         for found in [listed, RecordedDeletions::of(&records, ID).unwrap()] {
             assert_eq!(Vec::from_iter(found.confirmed.keys().copied()), [(10, 2), (20, 5)]);
             assert_eq!(found.record_of(10, &pair(2)), Some(ID));
@@ -170,8 +182,9 @@ mod tests {
             }
         }
 
+        assert!(RecordedDeletions::since(&records, cluster, &all, 0, 20).confirmed.is_empty());
         for other in [Identity { id: 9, ..cluster }, Identity { history: 9, ..cluster }] {
-            assert!(RecordedDeletions::since(&records, other, &all, 0).confirmed.is_empty());
+            assert!(RecordedDeletions::since(&records, other, &all, 0, 0).confirmed.is_empty());
         }
     }
 }

@@ -189,6 +189,13 @@ fn a_busy_folder_pushes_no_other_off_the_page() {
 }
 
 #[test]
+fn a_busy_job_pushes_no_other_deletion_in_its_folder_off_the_page() {
+    let mut transactions = vec![("job", "/k/", 1), ("job", "/k/", 5), ("ann", "/k/", 9)];
+    transactions.extend(vec![("job", "/k/", 2); 300]);
+    assert_eq!(batched(&transactions)[SHOWN_MAX - 3..], ["/k/ 9", "/k/ 5", "/k/ 1"]);
+}
+
+#[test]
 fn many_quiet_folders_push_none_of_the_newest_groups_off_the_page() {
     let folders = Vec::from_iter((0..150).map(|n| format!("/apps/{n}/")));
     let mut transactions = Vec::from_iter(folders.iter().map(|folder| ("ann", &**folder, 2)));
