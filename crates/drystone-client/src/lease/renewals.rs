@@ -32,11 +32,11 @@ pub(super) struct State {
 }
 
 impl Renewals {
-    /// False if the stream has ended, or if its connection now carries uploads.
+    /// False if the stream has ended, or if it can now leave a connection that carries uploads.
     pub(super) fn is_usable(&self) -> bool {
         let state = self.state.lock();
         let is_behind_uploads = state.lane == Some(Lane::Calls)
-            && state.member.as_ref().is_some_and(|member| member.has_uploaded());
+            && state.member.as_ref().is_some_and(|member| member.renewal_connection().is_some());
         !self.task.is_finished() && state.ended.is_none() && !is_behind_uploads
     }
 

@@ -11,6 +11,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::renewals::{Renewals, State, lost};
+use crate::transport::Node;
 use crate::{Client, Error};
 
 impl Renewals {
@@ -46,7 +47,11 @@ async fn receive(
     client.describe(request.metadata_mut(), false);
     let mut service = LeaseClient::new(client.transport().for_renewals());
     let opened = service.lease_keep_alive(request).await.map_err(error)?;
-    state.lock().member = opened.extensions().get().cloned();
+    let member = opened.extensions().get::<Arc<Node>>().cloned();
+    let prepare =
+        |member: Arc<Node>| AbortOnDropHandle::new(tokio::spawn(member.prepare_for_renewals()));
+    let _preparing = member.clone().map(prepare);
+    state.lock().member = member;
     state.lock().lane = opened.extensions().get().copied();
     let mut responses = opened.into_inner();
     while let Some(response) = responses.message().await.map_err(error)? {

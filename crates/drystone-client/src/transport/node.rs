@@ -5,7 +5,6 @@ mod health;
 pub(super) use health::Attempt;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use drystone_net::Progress;
@@ -29,10 +28,8 @@ pub(super) type Sender = http2::SendRequest<Body>;
 
 /// The most streams on a connection for streams. Proxies often allow 100.
 const STREAMS_MAX: usize = 64;
-/// Until so much was uploaded, renewals share the connection for calls. So a client that only holds a
-/// lock costs the server one connection. An upload that is stuck has passed this, because HTTP/2's
-/// first window is larger.
-const SHARED_UPLOAD_BYTES_MAX: u64 = 32 << 10;
+/// How long a new stream of renewals waits for their connection. With a TTL of 2 s, it has 1.3 s.
+const RENEWAL_CONNECTION_WAIT_MAX: Duration = Duration::from_millis(1_100);
 
 /// A stream's place on its connection, which is free again when this is dropped.
 #[derive(Clone, Debug, Default)]
@@ -65,7 +62,8 @@ pub(crate) struct Node {
     secure: bool,
     calls: Connection,
     renewals: Connection,
-    uploaded_bytes: Arc<AtomicU64>,
+    /// Is cancelled once renewals need a connection of their own.
+    uploaded: CancellationToken,
     /// Why the endpoint failed since its last response. A new connection does not clear it, because
     /// the server may still refuse that.
     last_error: Arc<Mutex<Option<String>>>,
@@ -104,7 +102,7 @@ impl Node {
             windows: config.windows,
             calls: Connection::default(),
             renewals: Connection::default(),
-            uploaded_bytes: Arc::default(),
+            uploaded: CancellationToken::new(),
             last_error: Arc::default(),
             silence: CancellationToken::new(),
             for_streams: Mutex::default(),
@@ -127,23 +125,34 @@ impl Node {
         }
     }
 
-    /// Whether renewals need a connection of their own.
-    pub(crate) fn has_uploaded(&self) -> bool {
-        self.uploaded_bytes.load(Ordering::Relaxed) > SHARED_UPLOAD_BYTES_MAX
+    /// Opens the connection for renewals as soon as it is needed, so that it is ready for the next one.
+    pub(crate) async fn prepare_for_renewals(self: Arc<Self>) {
+        self.uploaded.cancelled().await;
+        self.connect_in_background(Lane::Renewals);
     }
 
-    /// The connection for renewals; `None` if it is not needed, or cannot be opened.
-    pub(super) async fn connect_for_renewals(self: &Arc<Self>) -> Option<Sender> {
+    /// The connection for renewals, if it is open. Otherwise opens it in the background, if it is needed.
+    pub(crate) fn renewal_connection(self: &Arc<Self>) -> Option<Sender> {
         let live = self.live(Lane::Renewals);
-        if live.is_some() || !self.has_uploaded() {
+        if live.is_none() && self.uploaded.is_cancelled() {
+            self.connect_in_background(Lane::Renewals);
+        }
+        live
+    }
+
+    /// Like [`Node::renewal_connection`], but waits briefly for the first attempt to open it. A server at
+    /// its limit may leave each one unanswered.
+    pub(super) async fn connect_for_renewals(self: &Arc<Self>) -> Option<Sender> {
+        let live = self.renewal_connection();
+        let has_failed = self.renewals.state.lock().failures > 0;
+        if live.is_some() || has_failed || !self.uploaded.is_cancelled() {
             return live;
         }
 
-        // In a task, so that a slow handshake does not start over with every renewal that gives up.
-        self.connect_in_background(Lane::Renewals);
-        // Only the first attempt is waited for: a server at its limit may leave each one unanswered.
-        let has_failed = self.renewals.state.lock().failures > 0;
-        if has_failed { None } else { self.connect(Lane::Renewals).await.ok() }
+        // In a task, so that the attempt outlasts the wait.
+        let node = self.clone();
+        let attempt = tokio::spawn(async move { node.connect(Lane::Renewals).await });
+        tokio::time::timeout(RENEWAL_CONNECTION_WAIT_MAX, attempt).await.ok()?.ok()?.ok()
     }
 
     pub(super) fn live(&self, lane: Lane) -> Option<Sender> {
@@ -283,7 +292,8 @@ impl Node {
             stream,
             last_error: self.last_error.clone(),
             silence: Some(silence.clone().drop_guard()),
-            uploaded_bytes: self.uploaded_bytes.clone(),
+            uploaded_bytes: 0,
+            uploaded: self.uploaded.clone(),
         };
         let (stream, progress) = Progress::track(stream);
 

@@ -4,18 +4,21 @@ use drystone_net::{WriteStep, Written};
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::Stream;
 
 /// The first bytes of a TLS alert. No first frame of HTTP/2 is that long.
 const ALERT_RECORD: [u8; 2] = [21, 3];
 const EXPECTS_TLS: &str = "the server expects TLS; use an https endpoint";
+/// Until so much was uploaded, renewals share the connection for calls. So a client that only holds a
+/// lock costs the server one connection. An upload that is stuck has passed this, because HTTP/2's
+/// first window is larger.
+const SHARED_UPLOAD_BYTES_MAX: usize = 32 << 10;
 /// Renewals, pings and window updates are shorter. They must not add up to an upload.
 const UPLOAD_WRITE_BYTES_MIN: usize = 128;
 
@@ -28,15 +31,22 @@ pub(super) struct ObservedStream {
     /// that hangs.
     pub(super) silence: Option<DropGuard>,
     /// Counts the bytes of all but the shortest writes.
-    pub(super) uploaded_bytes: Arc<AtomicU64>,
+    pub(super) uploaded_bytes: usize,
+    /// Is cancelled when they exceed [`SHARED_UPLOAD_BYTES_MAX`].
+    pub(super) uploaded: CancellationToken,
 }
 
 impl ObservedStream {
     /// A write fails if the server has refused the connection, whose alert is then still unread. A
     /// closed connection always becomes readable.
     fn wrote(&mut self, context: &mut Context<'_>, step: WriteStep, outcome: Written) -> Written {
-        if let Poll::Ready(Ok(bytes @ UPLOAD_WRITE_BYTES_MIN..)) = outcome {
-            self.uploaded_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        if let Poll::Ready(Ok(bytes @ UPLOAD_WRITE_BYTES_MIN..)) = outcome
+            && self.uploaded_bytes <= SHARED_UPLOAD_BYTES_MAX
+        {
+            self.uploaded_bytes += bytes;
+            if self.uploaded_bytes > SHARED_UPLOAD_BYTES_MAX {
+                self.uploaded.cancel();
+            }
         }
 
         if let Poll::Ready(Err(error)) = &outcome

@@ -214,15 +214,24 @@ async fn notifications_reach_only_the_watchers_that_want_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_response_above_the_size_limit_ends_only_the_stream_of_its_client() {
+async fn a_message_above_a_size_limit_ends_only_the_stream_of_its_client() {
     let cluster = drystone(&Launch::of(1)).await;
     let (_proxy, client) = Proxy::start(&cluster.endpoints(), &["--max-recv-bytes=10000"]).await;
-    let (mut ended, mut healthy) = (Watches::open(&client).await, Watches::open(&client).await);
-    ended.create("large", 0).await;
+    let mut healthy = Watches::open(&client).await;
     healthy.create("small", 0).await;
+    // The healthy watch would not survive being opened again.
+    put(&client, "other", 1).await;
+    let revision = put(&client, "other", 1).await;
+    client.compact(CompactionRequest { revision, physical: true }).await.unwrap();
 
+    let mut ended = Watches::open(&client).await;
+    ended.create("large", 0).await;
     put(&client, "large", 20_000).await;
     assert_eq!(ended.next().await.unwrap_err().code(), Code::OutOfRange);
+
+    let mut ended = Watches::open(&client).await;
+    ended.request(&"k".repeat(3 << 20), 0);
+    assert_eq!(ended.next().await.unwrap_err().code(), Code::ResourceExhausted);
 
     let revision = put(&client, "small", 1).await;
     while healthy.progress().await < revision {}

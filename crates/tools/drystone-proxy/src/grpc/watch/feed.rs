@@ -86,11 +86,7 @@ impl Feed {
             feed.seat.routes().retire();
             return Err(Status::unavailable("the server did not confirm a watch in time"));
         };
-        match answer {
-            // That was the response of another watch on the stream.
-            Err(status) if is_too_large(&status) => Err(Status::unavailable(status.message())),
-            answer => Ok((answer?, feed)),
-        }
+        Ok((answer?, feed))
     }
 
     /// The next response, or why the stream has ended.
@@ -123,14 +119,17 @@ pub(crate) fn is_progress(response: &WatchResponse) -> bool {
 /// Whether a lost stream may be opened again without telling the client.
 pub(crate) fn is_transient(status: &Status) -> bool {
     use tonic::Code::{Cancelled, Internal, Unavailable, Unknown};
-    let no_leader = drystone_api::errors::EtcdError::NoLeader.message();
-    matches!(status.code(), Cancelled | Internal | Unavailable | Unknown)
-        && status.message() != no_leader
+    matches!(status.code(), Cancelled | Internal | Unavailable | Unknown) && !is_leaderless(status)
 }
 
-/// Whether a stream was ended by a response above `--max-recv-bytes`.
-pub(crate) fn is_too_large(status: &Status) -> bool {
-    status.code() == tonic::Code::OutOfRange
+/// Whether the error of a shared stream may be due to another watch. Each watcher then learns from a
+/// stream of its own whether it is affected.
+pub(crate) fn may_be_of_another(status: &Status) -> bool {
+    !is_transient(status) && !is_leaderless(status)
+}
+
+fn is_leaderless(status: &Status) -> bool {
+    status.message() == drystone_api::errors::EtcdError::NoLeader.message()
 }
 
 /// A response without events for one watcher.

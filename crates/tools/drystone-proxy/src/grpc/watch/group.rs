@@ -1,7 +1,7 @@
 //! A watch of the cluster that several watchers share.
 
 use super::broadcast::Broadcast;
-use super::feed::{Encoded, Feed, Subject, is_progress, is_too_large, is_transient};
+use super::feed::{Encoded, Feed, Subject, is_progress, is_transient, may_be_of_another};
 use super::pool::{Pool, Sharing};
 use super::queue::{Queue, Room};
 use super::subscriber::{Options, Subscriber};
@@ -190,8 +190,7 @@ impl Run {
             if let Some(feed) = feed.take() {
                 match self.deliver(feed).await {
                     None => break canceled(),
-                    // The response may have been for another group.
-                    Some(lost) if is_too_large(&lost) => break canceled(),
+                    Some(lost) if may_be_of_another(&lost) => break canceled(),
                     Some(lost) if !is_transient(&lost) => break lost,
                     Some(lost) => tracing::debug!(%lost, "lost a watch; reopening it"),
                 }
@@ -206,6 +205,7 @@ impl Run {
                 Err(status) if is_transient(&status) => {
                     pause = (pause * 2).clamp(REOPEN_PAUSE, REOPEN_PAUSE_MAX)
                 }
+                Err(status) if may_be_of_another(&status) => break canceled(),
                 Err(status) => break status,
             }
         };
@@ -218,17 +218,20 @@ impl Run {
 
     /// Opens the watch again, after the last event that was delivered.
     async fn resume(&self) -> Result<(WatchResponse, Feed), Status> {
-        let open = |start| Feed::open(&self.pool, &self.subject, start, Sharing::Shared);
+        let open = |start, sharing| Feed::open(&self.pool, &self.subject, start, sharing);
         let last = self.shared.state.lock().broadcast.last();
-        let (answer, feed) = open(last + 1).await?;
+        let (answer, feed) = open(last + 1, Sharing::Shared).await?;
         if answer.canceled || answer.revision() > last {
             return Ok((answer, feed));
         }
 
-        // A watch in the future would keep its whole stream from getting progress responses until the
-        // next write. The broadcast skips the events that are repeated.
+        // A watch in the future would keep its whole stream from getting progress responses.
         feed.close().await;
-        open(last).await
+        if answer.revision() < last {
+            return open(last + 1, Sharing::Alone).await;
+        }
+        // The broadcast skips the events that are repeated.
+        open(last, Sharing::Shared).await
     }
 
     /// Delivers events until the stream is lost. `None` if the server cancelled the watch.
@@ -245,6 +248,13 @@ impl Run {
                 Ok(response) if response.canceled => return None,
                 Ok(response) => self.take(response),
                 Err(status) => return Some(status),
+            }
+
+            if feed.sharing == Sharing::Alone {
+                feed.close().await;
+                return Some(Status::unavailable(
+                    "the server has caught up, so a stream can be shared",
+                ));
             }
         }
     }

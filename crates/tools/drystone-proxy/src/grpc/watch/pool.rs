@@ -4,8 +4,9 @@ use super::routes::{Outlet, Routes};
 use crate::grpc::identity::Identity;
 use crate::grpc::upstream::Upstream;
 use drystone_api::etcdserverpb::watch_client::WatchClient;
-use drystone_api::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use drystone_api::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use parking_lot::{Mutex, MutexGuard};
+use prost::Message as _;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,6 +14,9 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
+
+/// A longer creation gets a stream of its own, because a server ends a stream whose request is too large.
+const SHARED_CREATION_BYTES_MAX: usize = 64 << 10;
 
 /// Whether a watch is put on a stream with others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +67,9 @@ impl Pool {
         outlet: Outlet,
     ) -> Seat {
         let seat = |stream, id| Seat { pool: self.clone(), identity: identity.clone(), stream, id };
+        let is_long = create.encoded_len() > SHARED_CREATION_BYTES_MAX;
+        let sharing = if is_long { Sharing::Alone } else { sharing };
+
         let mut streams = self.streams.lock();
         let mut alone = Vec::new();
         let candidates = match sharing {
@@ -80,7 +87,8 @@ impl Pool {
 
         let (mut routes, requests) = Routes::new();
         let id = routes.add(create, outlet);
-        let stream = Arc::new(Stream::open(self.upstream.clone(), identity, routes, requests));
+        let stream =
+            Arc::new(Stream::open(self.upstream.clone(), identity, sharing, routes, requests));
         candidates.push(stream.clone());
         seat(stream, id)
     }
@@ -113,6 +121,7 @@ impl Stream {
     fn open(
         upstream: Arc<Upstream>,
         identity: &Identity,
+        sharing: Sharing,
         routes: Routes,
         requests: mpsc::Receiver<WatchRequest>,
     ) -> Self {
@@ -120,7 +129,7 @@ impl Stream {
         let routes = Arc::new(Mutex::new(routes));
         let for_task = routes.clone();
         let task = tokio::spawn(async move {
-            let failed = receive(&upstream, request, &for_task).await.err();
+            let failed = receive(&upstream, sharing, request, &for_task).await.err();
             let closed = || Status::unavailable("the server closed the watch stream");
             for_task.lock().end(failed.unwrap_or_else(closed));
         });
@@ -131,14 +140,21 @@ impl Stream {
 /// Passes each response to its watches, until the stream ends.
 async fn receive(
     upstream: &Upstream,
+    sharing: Sharing,
     request: tonic::Request<ReceiverStream<WatchRequest>>,
     routes: &Mutex<Routes>,
 ) -> Result<(), Status> {
+    let bytes_max = upstream.config().response_bytes_max;
     let mut client = WatchClient::new(upstream.watch_transport())
-        .max_decoding_message_size(upstream.config().response_bytes_max);
+        .max_decoding_message_size(if sharing == Sharing::Alone { bytes_max } else { usize::MAX });
     let mut responses = client.watch(request).await?.into_inner();
 
-    while let Some(response) = responses.message().await? {
+    while let Some(mut response) = responses.message().await? {
+        // This ends one watch, not the stream. Its watchers get the error on streams of their own.
+        if !response.events.is_empty() && response.encoded_len() > bytes_max {
+            response = WatchResponse { canceled: true, events: Vec::new(), ..response };
+        }
+
         let outlets = routes.lock().route(&response, Instant::now());
         let copies = std::iter::repeat_n(Box::new(response), outlets.len());
         for (outlet, response) in outlets.into_iter().zip(copies) {

@@ -1,6 +1,6 @@
 //! One watcher: how it starts, and how it moves between the shared watch and one of its own.
 
-use super::feed::{Encoded, Feed, is_progress, is_transient, plain};
+use super::feed::{Encoded, Feed, is_progress, is_transient, may_be_of_another, plain};
 use super::group::{Group, Membership};
 use super::pool::Sharing;
 use super::queue::{Queue, Room};
@@ -95,7 +95,12 @@ impl Watcher {
         }
 
         // Most watchers start at the next revision, and never need a stream of their own.
-        let (answer, feed) = self.open(0, Sharing::Shared).await?;
+        let (answer, feed) = match self.open(0, Sharing::Shared).await {
+            Err(status) if may_be_of_another(&status) => {
+                return self.prepare_alone(start, permit).await;
+            }
+            opened => opened?,
+        };
         if answer.canceled {
             return Ok(Prepared::Refused(answer));
         }
