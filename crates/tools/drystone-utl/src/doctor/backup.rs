@@ -25,14 +25,15 @@ pub(super) fn check(config: &Config) -> Option<Finding> {
 fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
     let key = key_file.map(Key::read).transpose()?;
     let key_id = key.as_ref().map_or(0, Key::id);
-    if url.strip_prefix("file://").is_some_and(|dir| !Path::new(dir).exists()) {
-        return Ok((State::Good, "the backup directory does not exist yet".into()));
-    }
-    let archive = Archive::open(url, key, Archive::environment())?;
+    let archive = Archive::open_lazily(url, key)?;
     let newest = async {
         let mut state = State::Good;
         let mut texts = Vec::new();
         let clusters = archive.clusters().await?;
+        // The test write below would create it, perhaps for the wrong owner.
+        if url.strip_prefix("file://").is_some_and(|dir| !Path::new(dir).exists()) {
+            return Ok((State::Good, "the backup directory does not exist yet".into()));
+        }
         require_key_if_encrypted(&archive, &clusters).await?;
 
         for cluster in clusters {

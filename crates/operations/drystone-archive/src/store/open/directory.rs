@@ -47,6 +47,10 @@ pub(super) fn check(root: &std::path::Path) -> io::Result<()> {
 
 /// [`check`], after creating what is missing. Blocks.
 pub(super) fn create(root: &std::path::Path) -> io::Result<()> {
+    // Nothing is created below a bare mount point. The first listing or write reports it.
+    if mount::check(root, Opener::Member).is_err() {
+        return Ok(());
+    }
     files::create_folders(root).and_then(|()| check(root))
 }
 

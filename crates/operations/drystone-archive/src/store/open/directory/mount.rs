@@ -29,12 +29,12 @@ fn check_with_settings(root: &Path, opener: Opener, etc: &Path) -> io::Result<()
     }
 
     let resolved = resolve(root);
-    for DeclaredMount { point, file } in in_fstab(etc).into_iter().chain(in_systemd_units(etc)) {
-        if is_below_unmounted(&resolved, &point) {
+    for mount in in_fstab(etc).into_iter().chain(in_systemd_units(etc)) {
+        if mount.is_missing_above(&resolved) {
             return Err(io::Error::other(format!(
                 "{} is not mounted, although {} lists it. Mount it, or remove that entry",
-                point.display(),
-                file.display()
+                mount.point.display(),
+                mount.file.display()
             )));
         }
     }
@@ -59,41 +59,48 @@ fn resolve(path: &Path) -> PathBuf {
     path.ancestors().find_map(resolved).unwrap_or_default()
 }
 
-/// Compares devices, because systemd's `ReadWritePaths=` makes even a bare directory a mount point.
-fn is_below_unmounted(path: &Path, point: &Path) -> bool {
-    let device = |path: &Path| path.ancestors().find_map(|it| Some(fs::metadata(it).ok()?.dev()));
-    let (Some(parent), Some(name)) = (point.parent(), point.file_name()) else { return false };
-    // Another share may hang, so only the entries that `path` names are accessed.
-    if !path.iter().any(|it| it == name) {
-        return false;
-    }
-
-    let parent = resolve(parent);
-    path.starts_with(parent.join(name)) && device(path) == device(&parent)
-}
-
 /// A file system that this machine is set up to mount.
 struct DeclaredMount {
+    /// A directory for a bind mount, and otherwise a device or a share.
+    source: PathBuf,
     point: PathBuf,
     /// The file that says so.
     file: PathBuf,
 }
 
-/// A bind mount may be on the same device as its parent, so it cannot be told from a bare directory.
-fn is_bind(options: &str) -> bool {
-    options.split(',').any(|it| matches!(it, "bind" | "rbind"))
+impl DeclaredMount {
+    /// Compares devices, because systemd's `ReadWritePaths=` makes even a bare directory a mount point.
+    fn is_missing_above(&self, path: &Path) -> bool {
+        let Some((parent, name)) = self.point.parent().zip(self.point.file_name()) else {
+            return false;
+        };
+        // Another share may hang, so only the entries that `path` names are accessed.
+        if !path.iter().any(|it| it == name) {
+            return false;
+        }
+
+        let parent = resolve(parent);
+        let point = parent.join(name);
+        let inode = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+        let device = |path: &Path| path.ancestors().find_map(inode).map(|(device, _)| device);
+        // A bind mount may have the same device as its parent.
+        let is_bound = || inode(&self.source).is_some_and(|source| Some(source) == inode(&point));
+
+        path.starts_with(&point)
+            && device(&point) == device(&parent)
+            && device(path) == device(&parent)
+            && !is_bound()
+    }
 }
 
 fn in_fstab(etc: &Path) -> Vec<DeclaredMount> {
     let file = etc.join("fstab");
     let declared = |line: &str| {
-        let mut fields = line.split_whitespace();
-        let point = fields.next().filter(|source| !source.starts_with('#')).and(fields.next())?;
-        let options = fields.nth(1).unwrap_or_default();
-        let point = point.replace(r"\040", " ").into();
-        (!is_bind(options)).then(|| DeclaredMount { point, file: file.clone() })
+        let mut paths = line.split_whitespace().map(|it| PathBuf::from(it.replace(r"\040", " ")));
+        Some(DeclaredMount { source: paths.next()?, point: paths.next()?, file: file.clone() })
     };
-    read(&file).lines().filter_map(declared).collect()
+    let is_entry = |line: &&str| !line.trim_start().starts_with('#');
+    read(&file).lines().filter(is_entry).filter_map(declared).collect()
 }
 
 fn in_systemd_units(etc: &Path) -> Vec<DeclaredMount> {
@@ -101,10 +108,9 @@ fn in_systemd_units(etc: &Path) -> Vec<DeclaredMount> {
         let unit = read(&file);
         let setting = |name: &str| {
             let mut settings = unit.lines().filter_map(|line| line.split_once('='));
-            settings.rfind(|(key, _)| key.trim() == name).map(|(_, value)| value.trim())
+            settings.rfind(|(key, _)| key.trim() == name).map(|(_, value)| value.trim().into())
         };
-        let point = setting("Where")?.into();
-        (!setting("Options").is_some_and(is_bind)).then_some(DeclaredMount { point, file })
+        Some(DeclaredMount { source: setting("What")?, point: setting("Where")?, file })
     };
     let units = entries(&etc.join("systemd/system"));
     units.filter(|it| it.extension().is_some_and(|it| it == "mount")).filter_map(declared).collect()
@@ -138,6 +144,7 @@ mod tests {
     fn a_declared_share_that_is_not_mounted_is_no_empty_archive() {
         for (file, text) in [
             ("fstab", "/dev/a / ext4 defaults 0 1\n\nnas:/b\tETC/my\\040share/ nfs nofail 0 0\n"),
+            ("fstab", "ETC/systemd ETC/my\\040share none bind 0 0\n"),
             ("systemd/system/share.mount", "[Mount]\nWhat=nas:/b\nWhere = ETC/my share\n"),
         ] {
             let (etc, share) = machine(file, text);
@@ -168,7 +175,8 @@ mod tests {
         for text in [
             "/dev/a / ext4 defaults 0 1\n/dev/b none swap sw 0 0\nincomplete\n",
             "  #nas:/b ETC/my\\040share nfs defaults 0 0\n",
-            "/srv ETC/my\\040share none rw,bind 0 0\n",
+            // As after a bind mount, the source and the mount point are one directory.
+            "ETC/my\\040share ETC/my\\040share none rw,bind 0 0\n",
         ] {
             let (etc, share) = machine("fstab", text);
             check_with_settings(&share, Opener::Member, etc.path()).unwrap();
@@ -177,6 +185,7 @@ mod tests {
 
     #[test]
     fn a_mounted_file_system_is_recognized() {
-        assert!(!is_below_unmounted(Path::new("/dev"), Path::new("/dev")));
+        let mount = DeclaredMount { source: "udev".into(), point: "/dev".into(), file: "".into() };
+        assert!(!mount.is_missing_above(Path::new("/dev/backups")));
     }
 }
