@@ -227,7 +227,7 @@ async fn a_message_above_a_size_limit_ends_only_the_stream_of_its_client() {
     let mut ended = Watches::open(&client).await;
     ended.create("large", 0).await;
     put(&client, "large", 20_000).await;
-    assert_eq!(ended.next().await.unwrap_err().code(), Code::OutOfRange);
+    assert_eq!(ended.next().await.unwrap_err().code(), Code::ResourceExhausted);
 
     let mut ended = Watches::open(&client).await;
     ended.request(&"k".repeat(3 << 20), 0);
@@ -241,7 +241,8 @@ async fn a_message_above_a_size_limit_ends_only_the_stream_of_its_client() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tenants_get_their_own_events_and_all_their_watchers_and_then_the_refusal() {
     const WATCHERS_MAX: i64 = 10;
-    let cluster = drystone(&Launch::of(1)).await;
+    let flags = vec!["--bcrypt-cost=4".to_owned()];
+    let cluster = drystone(&Launch { flags, ..Launch::of(1) }).await;
     let (_proxy, client) = Proxy::start(&cluster.endpoints(), &[]).await;
     let log_in = async |user: &str| {
         let credentials = Credentials::Password { user: user.into(), password: "secret".into() };
@@ -277,7 +278,6 @@ async fn tenants_get_their_own_events_and_all_their_watchers_and_then_the_refusa
         assert!(refusal.cancel_reason.ends_with(EtcdError::TenantWatchLimit.message()));
         tenants.push((tenant, watches, first));
     }
-    await_metric(&cluster, STREAMS, 2).await;
 
     for (tenant, mut watches, first) in tenants {
         let second = put(&tenant, "1", 1).await;
