@@ -85,7 +85,7 @@ pub enum Refusal {
     )]
     OnlyCopy(String),
     #[error(
-        "the accounts of that state were replaced with --restore-users, and {0} now differs from it. \
+        "a restore may have replaced the accounts of that state, and {0} now differs from it. \
          To bring back its users, roles, tenants and quotas too, pass --restore-users. To keep the \
          current ones and discard those, pass --keep-users"
     )]

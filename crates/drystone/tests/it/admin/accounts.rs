@@ -57,7 +57,7 @@ fn revoked_access_returns_only_on_request_and_the_plan_names_it() {
     assert_eq!(readers(), "former:old:app/k former:old:extra app:old:app/k app:old:extra\n");
 
     // It would keep the revoked passwords, and use up the state that has the newer ones.
-    site.fails("ctl cluster rollback -y --force", "were replaced with --restore-users");
+    site.fails("ctl cluster rollback -y --force", "may have replaced the accounts");
 
     let undo = plan.split('`').find(|it| it.contains("cluster rollback")).unwrap();
     site.ok(&format!("{undo} -y"));
@@ -66,7 +66,7 @@ fn revoked_access_returns_only_on_request_and_the_plan_names_it() {
     // That state has the revoked passwords.
     let kept = site
         .ok("ctl cluster rollback -y -w json | grep -o 'previous_state\":[0-9]*' | cut -d: -f2");
-    site.fails(&format!("ctl cluster rollback -y {kept}"), "were replaced with --restore-users");
+    site.fails(&format!("ctl cluster rollback -y {kept}"), "may have replaced the accounts");
     site.ok(&format!("ctl cluster rollback -y --keep-users {kept}"));
     assert_eq!(readers(), "app:new:app/k\n");
 }

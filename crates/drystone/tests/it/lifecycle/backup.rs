@@ -150,6 +150,7 @@ fn members_form_a_cluster_only_from_one_state_whose_revision_is_above_the_archiv
     site.kill(1);
 
     let flags = said.split("restore the other members to the same state with: ").nth(1).unwrap();
+    let flags = flags.lines().next().unwrap();
     site.restore(1, &[0, 1], &flags.split_whitespace().collect::<Vec<_>>()).unwrap();
     site.start(1, &[0, 1], &[]);
     assert_eq!(site.keys(1), "a");
@@ -167,8 +168,7 @@ fn a_restore_never_issues_a_revision_again_and_gives_all_members_the_same_one() 
     // The first restore has other members, and so archives as another cluster.
     for (members, revision) in [(&[0, 1][..], 2_000_000_000_i64), (&[0], 4_000_000_000)] {
         for n in members {
-            let said = site.restore(*n, members, &flags).unwrap();
-            assert!(!said.contains("to join such members"), "{said}");
+            site.restore(*n, members, &flags).unwrap();
         }
         for n in members {
             site.start_archiving(*n, members, &[]);
@@ -189,7 +189,7 @@ fn a_restore_never_issues_a_revision_again_and_gives_all_members_the_same_one() 
     }
 
     // This may be a new restore, or a member that is late for the last one.
-    has(&site.restore(1, &[0, 1], &flags).unwrap(), "to join such members");
+    has(&site.restore(1, &[0, 1], &flags).unwrap(), "they would reject this one");
 }
 
 #[test]

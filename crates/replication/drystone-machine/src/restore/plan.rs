@@ -54,8 +54,11 @@ impl<'a> Earlier<'a> {
     pub fn standby(cluster: &'a RestoresDescription, kept: &'a Kept) -> Self {
         let outline = cluster.outline.as_ref();
         let has_leases = outline.is_some_and(|it| it.has_leases);
+        // Below feature level 11, a switch recorded neither field, and replaced the accounts by default.
+        let is_unrecorded = kept.contents.is_none() && !is_unused(kept.revision);
+        let accounts_were_replaced = kept.accounts_were_replaced || is_unrecorded;
         Self {
-            origin: Origin::Kept { accounts_were_replaced: kept.accounts_were_replaced },
+            origin: Origin::Kept { accounts_were_replaced },
             has_begun: outline.is_some_and(|it| it.has_begun),
             records: outline.map_or(&[][..], |it| &it.standby_records),
             keys: kept.contents.as_ref().map_or(Keys::Unknown, Keys::Recorded),
@@ -341,6 +344,18 @@ mod tests {
             let found = plan(&cluster, &Earlier::standby(&cluster, &Kept::default()), Some(true));
             let expected = (!is_allowed).then(|| "m2 is old".to_owned());
             assert_eq!(found.err().map(|it| it.to_string()), expected);
+        }
+    }
+
+    #[test]
+    fn a_switch_below_level_11_may_have_replaced_the_accounts() {
+        for (revision, is_recorded, accounts_were_replaced) in
+            [(5, false, true), (1, false, false), (5, true, false)]
+        {
+            let contents = is_recorded.then(Default::default);
+            let kept = Kept { revision, contents, ..Kept::default() };
+            let origin = Earlier::standby(&RestoresDescription::default(), &kept).origin;
+            assert_eq!(origin, Origin::Kept { accounts_were_replaced });
         }
     }
 

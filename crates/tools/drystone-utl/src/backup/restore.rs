@@ -87,24 +87,23 @@ pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
         );
     }
     if config.initial_cluster.len() > 1 {
-        // Nothing tells a late member of the last restore from the first member of a new one, which must pass it.
-        if jump_to.is_some_and(|it| it > past(reached.revision)) {
-            eprintln!(
-                "warning: the archive has much higher revisions than the restored state, as it does \
-                 once restored members have started. If this member is to join such members, delete \
-                 what was just restored, and restore it with the flags that their restore printed"
-            );
-        }
-
         let bump = match options.bump_revision {
             0 => " --bump-revision 0".to_owned(),
             bump => format!(" --bump-revision {bump} --mark-compacted"),
         };
         let index = reached.index;
         eprintln!(
-            "restore the other members to the same state with: --timeline {timeline} \
-             --to-index {index}{bump}"
+            "restore the other members to the same state with: --cluster {cluster} --timeline \
+             {timeline} --to-index {index}{bump}"
         );
+
+        // Nothing tells a late member of the last restore from the first member of a new one, which must pass it.
+        if jump_to.is_some() {
+            eprintln!(
+                "if other restored members are already running, they would reject this one: delete \
+                 what was just restored, and use the flags that their restore printed instead"
+            );
+        }
     }
     Ok(())
 }

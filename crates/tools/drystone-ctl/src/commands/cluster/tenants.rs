@@ -67,7 +67,9 @@ pub(super) fn how_to_bring_back(
     ));
     if let Some(command) = snapshot.command.as_ref().filter(|_| !whole.is_empty()) {
         lines.push(
-            "To bring back a purged tenant, first save the source to a temporary file:".to_owned(),
+            "To bring back a purged tenant, first save the source to a file. It has all keys and \
+             accounts, so delete it afterward:"
+                .to_owned(),
         );
         lines.push(format!("  {command}"));
     }
