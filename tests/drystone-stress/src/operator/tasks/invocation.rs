@@ -1,5 +1,6 @@
 //! Runs a command while the members stay supervised, and injects a fault in the middle of it.
 
+use super::rehearsal::Room;
 use crate::operator::cluster::Operator;
 use crate::operator::patience;
 use crate::operator::plan::{Fault, HOLD, Overlap, Who};
@@ -126,7 +127,7 @@ impl Operator {
 
     /// Runs the main command of a task once. The first run meets the task's overlap, which has ended when this returns.
     pub(super) async fn execute(&mut self, args: &[&str]) -> anyhow::Result<Outcome> {
-        self.tighten_disks(args)?;
+        self.tighten_disks(Room::of(args))?;
         let features = self.setup.options.features().into_iter().filter(|(_, is_on)| *is_on);
         let mut met = Vec::from_iter(features.map(|(name, _)| name));
         met.extend(self.nodes.iter().any(|node| node.is_full).then_some(Overlap::TIGHT_DISKS));

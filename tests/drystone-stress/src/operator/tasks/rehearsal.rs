@@ -20,6 +20,20 @@ fn checks_room(args: &[&str]) -> bool {
     matches!(args, ["ctl", "cluster", "restore" | "rollback", ..] | ["utl", "recover", ..])
 }
 
+/// Whether a command answers for the room on tight disks. A dry run does not: until a command has been accepted, a
+/// member's ordinary writes may fill them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Room {
+    Checked,
+    Unchecked,
+}
+
+impl Room {
+    pub(super) fn of(args: &[&str]) -> Self {
+        if checks_room(args) { Self::Checked } else { Self::Unchecked }
+    }
+}
+
 /// A refusal for which the run has given a cause, with the words by which it is recognized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Refusal {
@@ -46,7 +60,7 @@ impl Operator {
     /// Repeats the dry run of a command until it passes, and returns the plan. After a refusal, it changes the
     /// command line or the disks as an operator would.
     pub(super) async fn rehearse(&mut self, line: &mut CommandLine) -> anyhow::Result<String> {
-        self.tighten_disks(&line.args())?;
+        self.tighten_disks(Room::Unchecked)?;
         loop {
             let refusals = self.possible_refusals(line);
             let refusal = |outcome: &Outcome| {
@@ -74,9 +88,12 @@ impl Operator {
                         self.room_percent < Some(ROOM_PERCENT_MAX),
                         "no room is enough for {plan}"
                     );
-                    self.tighten_disks(&line.args())?;
+                    self.tighten_disks(Room::Unchecked)?;
                 }
-                Refusal::NoRoom => self.end_tightness()?,
+                Refusal::NoRoom => {
+                    self.end_tightness()?;
+                    self.nodes.iter_mut().for_each(|node| node.may_lack_room = false);
+                }
                 Refusal::NeedsForce => line.extend(["--force"]),
                 Refusal::NeedsChoice => line.extend([self.choose(&[KEEP_USERS, RESTORE_USERS])]),
                 Refusal::TenantsCollide => {
@@ -107,13 +124,13 @@ impl Operator {
     }
 
     /// Takes the free space away if the task's order says so.
-    pub(super) fn tighten_disks(&mut self, args: &[&str]) -> anyhow::Result<()> {
+    pub(super) fn tighten_disks(&mut self, room: Room) -> anyhow::Result<()> {
         let Some(percent) = self.room_percent else { return Ok(()) };
         for n in self.started() {
             let node = &mut self.nodes[n];
             let store_bytes = files::store_bytes(&node.data_dir()).max(1 << 20);
             node.drain()?;
-            node.may_lack_room = !checks_room(args);
+            node.may_lack_room = room == Room::Unchecked;
             node.fill_but(SLACK_BYTES + store_bytes * percent / 100)?;
         }
         Ok(())
