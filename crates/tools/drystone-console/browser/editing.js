@@ -397,12 +397,13 @@ suite("editing", () => {
   }, { hasAudit: true });
 
   test("a restore of a subfolder leads to the rest of its transaction", async (tab, store) => {
-    const pairs = filled(["/p/a/1", "/p/b/1"]);
+    const pairs = filled(["/p/a/x/0", "/p/a/x/1", "/p/b/x/1"]);
     await store.put(pairs);
     await store.ctl("del", "--prefix", "/p/");
+    await store.put(filled(["/p/a/x/0"]));
     await tab.open("deleted?prefix=/p/b/");
     await tab.follow("Restore");
-    await tab.follow("Revert 1 key", "Reverted 1 of 1", "Keys outside this folder", "for example /p/a/1");
+    await tab.follow("Revert 1 key", "Reverted 1 of 1", "Keys outside this folder", "for example /p/a/x/1");
     await tab.follow("plan to restore all of them");
     await tab.follow("Revert 1 key");
     assert.deepEqual(await store.get(), pairs);

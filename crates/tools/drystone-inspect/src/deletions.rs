@@ -78,7 +78,11 @@ impl Deletions {
         }
 
         let now = inspector.now(selection.prefix()).await?;
-        let oldest = cluster.oldest_revision_below(selection.prefix()).await?;
+        let oldest = if with_backup {
+            cluster.oldest_revision_below(selection.prefix()).await?
+        } else {
+            compacted
+        };
         let mut unknown_until = 0;
         let mut count = 0;
         for revisions in unread {

@@ -50,6 +50,11 @@ pub fn folder(key: &Bytes) -> Bytes {
     key.slice(..key.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1))
 }
 
+/// The longest folder that contains both keys.
+pub(crate) fn common_folder(a: &Bytes, b: &[u8]) -> Bytes {
+    folder(&a.slice(..a.iter().zip(b).take_while(|(a, b)| a == b).count()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,7 +9,7 @@ use crate::authors::client_of;
 use crate::backup_log::Logged;
 use crate::revert::{Fingerprint, RecordedDeletions};
 use crate::roots::may_be_namespace;
-use crate::text::folder;
+use crate::text::{common_folder, folder};
 use bytes::Bytes;
 use drystone_api::activitypb::Authorship;
 use drystone_api::mvccpb::KeyValue;
@@ -354,8 +354,7 @@ impl Deleted {
     }
 
     fn extend(&mut self, next: Self) {
-        let shared = self.prefix.iter().zip(next.prefix.iter()).take_while(|(a, b)| a == b).count();
-        self.prefix = folder(&self.prefix.slice(..shared));
+        self.prefix = common_folder(&self.prefix, &next.prefix);
         self.keys += next.keys;
         let room = KEYS_MAX - self.first_keys.len();
         self.first_keys.extend(next.first_keys.into_iter().take(room));

@@ -18,7 +18,7 @@ pub(super) fn thin_out(groups: &mut Vec<Deleted>, count: usize) -> bool {
     }
 
     let mut older = groups.split_off(count / 2);
-    older = take_turns(older, |it| (it.prefix.clone(), client_of(&it.author), it.keys));
+    older = take_turns(older, |it| (it.prefix.clone(), client_of(&it.author), size_class(it.keys)));
     for depth in (1..=DEPTH_MAX).rev() {
         older = take_turns(older, |it| ancestor(&it.prefix, depth));
     }
@@ -27,6 +27,12 @@ pub(super) fn thin_out(groups: &mut Vec<Deleted>, count: usize) -> bool {
     groups.truncate(count);
     groups.sort_by_key(age);
     true
+}
+
+/// Larger sizes count by their magnitude, so that a job whose batches vary does not get a turn for each size.
+fn size_class(keys: u64) -> u64 {
+    const EXACT_BELOW: u64 = 16;
+    if keys < EXACT_BELOW { keys } else { 1 << keys.ilog2() }
 }
 
 fn age(group: &Deleted) -> Reverse<i64> {

@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::events::Wanted;
 use crate::inspector::Inspector;
 use crate::temp_table::{Messages, TableWriter, blocking};
-use crate::text::folder;
+use crate::text::{common_folder, folder};
 use crate::time::now_ms;
 use crate::times::Times;
 use crate::view::View;
@@ -90,10 +90,7 @@ impl Plan {
             missing.map(|key| DeletedNearby { key, span: nearby_span, parent: None });
         if deleted_nearby.is_none() && recorded.is_none() && !selection.prefix().is_empty() {
             deleted_nearby =
-                match missing_outside(inspector, selection.prefix(), span, &draft.now).await {
-                    Err(error) if error.is_denied() => None,
-                    found => found?,
-                };
+                missing_outside(inspector, selection.prefix(), span, &draft.now).await?;
         }
 
         let mut rows = deleted.all::<KeyValue>()?;
@@ -263,42 +260,70 @@ async fn first_missing(
     }
 }
 
-/// Looks in the parent folder for a missing key that was deleted in one transaction with keys below `prefix`.
+/// Looks for a missing key outside `prefix` that was deleted in one transaction with keys below it.
 async fn missing_outside(
     inspector: &Inspector,
     prefix: &Bytes,
     span: &RangeInclusive<i64>,
     now: &View,
 ) -> Result<Option<DeletedNearby>> {
-    let cluster = inspector.cluster()?;
-    let parent = folder(&prefix.slice(..prefix.len() - 1));
-    let oldest = cluster.oldest_revision_below(&parent).await?;
-    let kept = (oldest + 1).max(*span.start())..=*span.end();
-    let range = KeyRange::prefix(&parent);
-    let mut events = cluster.read_events(&range, kept, Wanted::Deletions).await?;
+    // The visitor may be allowed to read only the parent folder, and its history may reach further back.
+    let mut searched = vec![folder(&prefix.slice(..prefix.len() - 1)), Bytes::new()];
+    searched.dedup();
 
-    // The last revisions with a key inside and outside, and the first such key outside.
-    let (mut inside_at, mut outside_at) = (0, 0);
-    let mut outside: Option<Bytes> = None;
-    while let Some(events) = events.next().await? {
-        for event in events {
-            let Some(pair) = event.kv else { continue };
-            if pair.key.starts_with(prefix) {
-                inside_at = pair.mod_revision;
-            } else if outside_at != pair.mod_revision {
-                outside_at = pair.mod_revision;
-                outside = Some(pair.key);
+    for outer in searched {
+        match missing_between(inspector, &outer, prefix, span, now).await {
+            Ok(Some(key)) => {
+                let parent = Some(common_folder(prefix, &key));
+                return Ok(Some(DeletedNearby { key, span: span.clone(), parent }));
             }
-
-            if inside_at == outside_at
-                && let Some(key) = outside.take()
-                && now.get(&key).await?.is_none()
-            {
-                return Ok(Some(DeletedNearby { key, span: span.clone(), parent: Some(parent) }));
-            }
+            Ok(None) => {}
+            Err(error) if error.is_denied() => break,
+            Err(error) => return Err(error),
         }
     }
     Ok(None)
+}
+
+/// [`missing_outside`] among the keys below `outer`.
+async fn missing_between(
+    inspector: &Inspector,
+    outer: &Bytes,
+    prefix: &Bytes,
+    span: &RangeInclusive<i64>,
+    now: &View,
+) -> Result<Option<Bytes>> {
+    let cluster = inspector.cluster()?;
+    let oldest = cluster.oldest_revision_below(outer).await?;
+    let kept = (oldest + 1).max(*span.start())..=*span.end();
+    let mut events = cluster.read_events(&KeyRange::prefix(outer), kept, Wanted::Deletions).await?;
+
+    // The first keys outside `prefix`: of the transactions with a key inside, and of the one that is being read.
+    let (mut related, mut outside) = (Vec::new(), Vec::new());
+    let (mut revision, mut has_key_inside) = (0, false);
+    while let Some(events) = events.next().await? {
+        for pair in events.into_iter().filter_map(|event| event.kv) {
+            if pair.mod_revision != revision {
+                (revision, has_key_inside) = (pair.mod_revision, false);
+                outside.clear();
+            }
+
+            if pair.key.starts_with(prefix) {
+                has_key_inside = true;
+            } else if related.len() + outside.len() < KEYS_PER_READ {
+                outside.push(pair.key);
+            }
+            if has_key_inside {
+                related.append(&mut outside);
+            }
+        }
+    }
+    if related.is_empty() {
+        return Ok(None);
+    }
+
+    let pairs = now.get_all(&related).await?;
+    Ok(related.into_iter().zip(pairs).find_map(|(key, pair)| pair.is_none().then_some(key)))
 }
 
 /// Goes back to the last version without a deletion mark, as far as the history reaches.
