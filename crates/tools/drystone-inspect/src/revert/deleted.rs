@@ -37,7 +37,7 @@ pub struct DeletedNearby {
     pub key: Bytes,
     /// Covers them, and the deletion to restore.
     pub span: RangeInclusive<i64>,
-    /// The parent of the selected folder, if they are outside the selection.
+    /// The folder that they share with the selected one, if they are outside the selection.
     pub parent: Option<Bytes>,
 }
 
@@ -322,6 +322,7 @@ async fn missing_between(
         return Ok(None);
     }
 
+    related.sort();
     let pairs = now.get_all(&related).await?;
     Ok(related.into_iter().zip(pairs).find_map(|(key, pair)| pair.is_none().then_some(key)))
 }
