@@ -83,13 +83,16 @@ impl DeclaredMount {
         let point = parent.join(name);
         let inode = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
         let device = |path: &Path| path.ancestors().find_map(inode).map(|(device, _)| device);
-        // A bind mount may have the same device as its parent.
-        let is_bound = || inode(&self.source).is_some_and(|source| Some(source) == inode(&point));
+        // A bind mount may have the same device as its parent. A sandbox may hide its source, which proves nothing.
+        let may_be_bound = || match fs::metadata(&self.source) {
+            Ok(source) => Some((source.dev(), source.ino())) == inode(&point),
+            Err(error) => error.kind() == io::ErrorKind::PermissionDenied,
+        };
 
         path.starts_with(&point)
             && device(&point) == device(&parent)
             && device(path) == device(&parent)
-            && !is_bound()
+            && !(self.source.is_absolute() && may_be_bound())
     }
 }
 
