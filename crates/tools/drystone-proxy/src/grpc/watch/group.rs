@@ -228,6 +228,7 @@ impl Run {
         // A watch in the future would keep its whole stream from getting progress responses.
         feed.close().await;
         if answer.revision() < last {
+            // It keeps that stream: by the time that it could move, `last` may be compacted.
             return open(last + 1, Sharing::Alone).await;
         }
         // The broadcast skips the events that are repeated.
@@ -248,13 +249,6 @@ impl Run {
                 Ok(response) if response.canceled => return None,
                 Ok(response) => self.take(response),
                 Err(status) => return Some(status),
-            }
-
-            if feed.sharing == Sharing::Alone {
-                feed.close().await;
-                return Some(Status::unavailable(
-                    "the server has caught up, so a stream can be shared",
-                ));
             }
         }
     }
