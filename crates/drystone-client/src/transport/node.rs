@@ -265,7 +265,9 @@ impl Node {
         let mut state = connection.state.lock();
         match opened.unwrap_or_else(|_| Err("connecting took too long".to_owned())) {
             Ok(sender) => {
-                *state = State { live: Some(sender.clone()), ..State::default() };
+                // A member at its limit closes new connections at once. Renewals can do without this one.
+                let retry_at = (lane == Lane::Renewals).then(|| Instant::now() + DOWN_MAX);
+                *state = State { live: Some(sender.clone()), retry_at, ..State::default() };
                 Ok(sender)
             }
             Err(message) => {

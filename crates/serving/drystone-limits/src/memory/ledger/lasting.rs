@@ -28,8 +28,8 @@ impl Ledger {
             return true;
         }
 
-        // A holder at its share can still renew its leases, for which it may take half of what it leaves otherwise.
-        let kept = if kind == Kind::Renewal { self.kept_bytes() / 2 } else { self.kept_bytes() };
+        // A holder at its share can still renew its leases, even after its connections have taken their part.
+        let kept = if kind == Kind::Renewal { self.kept_bytes() / 4 } else { self.kept_bytes() };
         // An owner leaves half as much, so that one connection at its share does not stop the others of its address.
         let owner = self.holders[holder].owner;
         self.may_grow(holder, kind, bytes, kept)
