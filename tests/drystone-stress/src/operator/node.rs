@@ -82,7 +82,7 @@ pub(super) struct Node {
     pub(super) is_read_only: bool,
     /// Whether its disk has failed since all members were last checked.
     pub(super) had_disk_fault: bool,
-    /// Whether the last command that met a tight disk was one that does not check for room.
+    /// Whether the last command that met a tight disk was a dry run, or does not check for room.
     pub(super) may_lack_room: bool,
 
     pub(super) data: Data,
