@@ -95,7 +95,10 @@ impl Balance {
             && !claim.is_behind_oversized
             && events_go_first(&self.total);
         let parts = if goes_first { HEADROOM_PARTS } else { LARGE_CALL_PARTS };
-        if !self.fits(claim, self.holder.busy.large + self.used_headroom(), parts) {
+        // The events behind all oversized revisions share one room, even those of streams that wait and so are not busy.
+        let queued = self.total.loans[Reserve::Oversized].saturating_sub(self.total.oversized);
+        let held = self.holder.busy.large.max(if claim.is_behind_oversized { queued } else { 0 });
+        if !self.fits(claim, held + self.used_headroom(), parts) {
             return None;
         }
 

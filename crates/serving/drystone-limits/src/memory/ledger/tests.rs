@@ -517,6 +517,26 @@ fn events_behind_an_oversized_revision_have_a_room_of_their_own() {
 }
 
 #[test]
+fn events_behind_an_oversized_revision_stay_in_their_room_while_their_stream_waits() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let [events, waiting, other] =
+        ["events", "tenant", "other"].map(|it| ledger.open_connection(it.into()));
+    ledger.add(events, Kind::Call, LIMIT + MIB);
+    ledger.try_add(waiting, Kind::Oversized, MIB).unwrap();
+    ledger.add(waiting, Kind::Pinned, MIB);
+    ledger.add(events, Kind::Call, 10 * MIB);
+    assert_eq!(pin(ledger, other, 10 * MIB), Some(10 * MIB));
+    assert!(ledger.add_or_wait(waiting, Kind::Response, 2 * MIB).unwrap().is_some());
+
+    let publish = |_: &usize| {
+        ledger.add(events, Kind::Call, 100_000);
+        pin(ledger, waiting, 100_000).is_some()
+    };
+    let queued = (0..1_000).take_while(publish).count() * 100_000;
+    assert!((MIB..=LIMIT / PARTS * LARGE_CALL_PARTS).contains(&queued), "{queued}");
+}
+
+#[test]
 fn an_event_behind_a_longer_backlog_is_not_oversized() {
     for (behind, oversized) in [(100_000, Some(200_000)), (400_000, None)] {
         let ledger = &mut Ledger::new(LIMIT);

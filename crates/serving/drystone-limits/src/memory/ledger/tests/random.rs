@@ -67,6 +67,8 @@ struct World {
     latest_event: Weak<Event>,
     /// Whether anything was refused since the last sweep, other than for a share.
     has_refused: bool,
+    /// The most that was oversized at once.
+    oversized_max: usize,
     seen: Seen,
 }
 
@@ -159,6 +161,7 @@ impl World {
 
         let is_pinned = self.try_add(call.id, Kind::Pinned, event.0)
             || pin(&mut self.ledger, call.id, event.0).is_some();
+        self.oversized_max = self.oversized_max.max(self.ledger.usage.oversized);
         if is_pinned {
             self.latest_event = Rc::downgrade(&event);
             call.events.push(event);
@@ -317,7 +320,9 @@ impl World {
         let Ledger { usage, overdrafts, entries, .. } = &self.ledger;
         let granted = usage.bytes().saturating_sub(usage.oversized);
         let overdrawn = overdrafts.large.map_or(0, |id| entries[id].usage.calls);
-        let bound = LIMIT + RESERVES + SMALL_BYTES_MAX;
+        // Other streams may share an oversized revision and keep it for longer, and events queue behind it.
+        let queued = if self.oversized_max > 0 { LIMIT / PARTS * LARGE_CALL_PARTS } else { 0 };
+        let bound = LIMIT + RESERVES + SMALL_BYTES_MAX + self.oversized_max + queued;
         assert!(granted.saturating_sub(overdrawn) <= bound, "{usage:?}");
         assert!(usage.lasting.sum() <= LASTING_ROOM + LIMIT / PARTS * RENEWAL_PARTS);
         let on_overdraft = overdrafts.large.map_or(0, |id| entries[id].usage.oversized);
@@ -353,6 +358,7 @@ fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
             events: ledger.open_connection("events".into()),
             latest_event: Weak::new(),
             has_refused: false,
+            oversized_max: 0,
             ledger,
             random: StdRng::seed_from_u64(seed),
             now: Instant::now(),
