@@ -223,8 +223,8 @@ fn a_tenant_that_leaks_watchers_and_connections_costs_others_nothing() {
             let mut watching = Client::connect(target, &leaky, false).await;
             watching.open_windows().await;
             let stream = watching.call(WATCH, &watch("first".into())).await;
-            // Long keys fill the room quickly.
-            let more = flood::frame(flood::DATA, 0, stream, &watch("k".repeat(10_000)));
+            // With long keys, it fills the room before it reaches a tenant's limit of watchers.
+            let more = flood::frame(flood::DATA, 0, stream, &watch("k".repeat(15_000)));
             while !watching.next_watch_response(stream).await.canceled {
                 watching.write(&more).await;
             }
