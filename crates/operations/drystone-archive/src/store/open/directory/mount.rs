@@ -29,8 +29,9 @@ fn check_with_settings(root: &Path, opener: Opener, etc: &Path) -> io::Result<()
     }
 
     let resolved = resolve(root);
+    let mounts = read(Path::new("/proc/self/mountinfo"));
     for mount in in_fstab(etc).into_iter().chain(in_systemd_units(etc)) {
-        if mount.is_missing_above(&resolved) {
+        if is_below_bare(&mounts, &resolved, &mount.point) {
             return Err(io::Error::other(format!(
                 "{} is not mounted, although {} lists it. Mount it, or remove that entry",
                 mount.point.display(),
@@ -59,51 +60,65 @@ fn resolve(path: &Path) -> PathBuf {
     path.ancestors().find_map(resolved).unwrap_or_default()
 }
 
+/// Whether `path` is below `point`, and is stored just where it would be without any mount there.
+///
+/// That `point` is listed in `mounts` proves nothing: systemd's `ReadWritePaths=` binds a bare directory to itself.
+fn is_below_bare(mounts: &str, path: &Path, point: &Path) -> bool {
+    let Some((parent, name)) = point.parent().zip(point.file_name()) else { return false };
+    // Another share may hang, so only the entries that `path` names are accessed.
+    if !path.iter().any(|it| it == name) {
+        return false;
+    }
+
+    let parent = resolve(parent);
+    let Ok(rest) = path.strip_prefix(parent.join(name)) else { return false };
+    let Some((device, stored_parent)) = locate(mounts, &parent) else { return false };
+    let is_unmoved = locate(mounts, path) == Some((device, stored_parent.join(name).join(rest)));
+
+    // A Btrfs subvolume may be mounted on its own place. Only its device number differs then.
+    let number = |path: &Path| path.ancestors().find_map(|it| Some(fs::metadata(it).ok()?.dev()));
+    is_unmoved && number(path) == number(&parent)
+}
+
+/// The device that stores `path`, and the path within that device. `mounts` is the text of `/proc/self/mountinfo`.
+fn locate<'a>(mounts: &'a str, path: &Path) -> Option<(&'a str, PathBuf)> {
+    let candidates = mounts.lines().filter_map(|line| {
+        let mut fields = line.split(' ').skip(2);
+        let (device, root, point) = (fields.next()?, fields.next()?, fields.next()?);
+        let rest = path.strip_prefix(unescape(point)).ok()?;
+        Some((point.len(), device, unescape(root).join(rest)))
+    });
+
+    // The deepest mount, and of several on one mount point, the last.
+    candidates.max_by_key(|(depth, ..)| *depth).map(|(_, device, stored)| (device, stored))
+}
+
+fn unescape(field: &str) -> PathBuf {
+    field.replace(r"\040", " ").into()
+}
+
 /// A file system that this machine is set up to mount.
 struct DeclaredMount {
-    /// A directory for a bind mount, and otherwise a device or a share.
-    source: PathBuf,
     point: PathBuf,
     /// The file that says so.
     file: PathBuf,
 }
 
 impl DeclaredMount {
-    /// Compares devices, because systemd's `ReadWritePaths=` makes even a bare directory a mount point.
-    fn is_missing_above(&self, path: &Path) -> bool {
-        let Some((parent, name)) = self.point.parent().zip(self.point.file_name()) else {
-            return false;
-        };
-        // Another share may hang, so only the entries that `path` names are accessed.
-        if !path.iter().any(|it| it == name) {
-            return false;
-        }
-
-        let parent = resolve(parent);
-        let point = parent.join(name);
-        let inode = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
-        let device = |path: &Path| path.ancestors().find_map(inode).map(|(device, _)| device);
-        // A bind mount may have the same device as its parent. A sandbox may hide its source, which proves nothing.
-        let may_be_bound = || match fs::metadata(&self.source) {
-            Ok(source) => Some((source.dev(), source.ino())) == inode(&point),
-            Err(error) => error.kind() == io::ErrorKind::PermissionDenied,
-        };
-
-        path.starts_with(&point)
-            && device(&point) == device(&parent)
-            && device(path) == device(&parent)
-            && !(self.source.is_absolute() && may_be_bound())
+    /// `None` for a directory that is bound to itself, which only changes its mount options.
+    fn new(source: &Path, point: PathBuf, file: PathBuf) -> Option<Self> {
+        (source != point).then_some(Self { point, file })
     }
 }
 
 fn in_fstab(etc: &Path) -> Vec<DeclaredMount> {
     let file = etc.join("fstab");
     let declared = |line: &str| {
-        let mut paths = line.split_whitespace().map(|it| PathBuf::from(it.replace(r"\040", " ")));
-        Some(DeclaredMount { source: paths.next()?, point: paths.next()?, file: file.clone() })
+        let mut fields = line.split_whitespace();
+        let source = fields.next().filter(|source| !source.starts_with('#'))?;
+        DeclaredMount::new(&unescape(source), unescape(fields.next()?), file.clone())
     };
-    let is_entry = |line: &&str| !line.trim_start().starts_with('#');
-    read(&file).lines().filter(is_entry).filter_map(declared).collect()
+    read(&file).lines().filter_map(declared).collect()
 }
 
 fn in_systemd_units(etc: &Path) -> Vec<DeclaredMount> {
@@ -111,9 +126,9 @@ fn in_systemd_units(etc: &Path) -> Vec<DeclaredMount> {
         let unit = read(&file);
         let setting = |name: &str| {
             let mut settings = unit.lines().filter_map(|line| line.split_once('='));
-            settings.rfind(|(key, _)| key.trim() == name).map(|(_, value)| value.trim().into())
+            settings.rfind(|(key, _)| key.trim() == name).map(|(_, value)| Path::new(value.trim()))
         };
-        Some(DeclaredMount { source: setting("What")?, point: setting("Where")?, file })
+        DeclaredMount::new(setting("What")?, setting("Where")?.into(), file)
     };
     let units = entries(&etc.join("systemd/system"));
     units.filter(|it| it.extension().is_some_and(|it| it == "mount")).filter_map(declared).collect()
@@ -178,8 +193,7 @@ mod tests {
         for text in [
             "/dev/a / ext4 defaults 0 1\n/dev/b none swap sw 0 0\nincomplete\n",
             "  #nas:/b ETC/my\\040share nfs defaults 0 0\n",
-            // As after a bind mount, the source and the mount point are one directory.
-            "ETC/my\\040share ETC/my\\040share none rw,bind 0 0\n",
+            "ETC/my\\040share ETC/my\\040share none bind,noexec 0 0\n",
         ] {
             let (etc, share) = machine("fstab", text);
             check_with_settings(&share, Opener::Member, etc.path()).unwrap();
@@ -187,8 +201,27 @@ mod tests {
     }
 
     #[test]
-    fn a_mounted_file_system_is_recognized() {
-        let mount = DeclaredMount { source: "udev".into(), point: "/dev".into(), file: "".into() };
-        assert!(!mount.is_missing_above(Path::new("/dev/backups")));
+    fn only_a_mount_that_moves_the_directory_counts() {
+        let disk = "1 0 8:1 /@ / rw - btrfs /dev/a rw";
+        for (mount, is_bare) in [
+            ("", true),
+            ("2 1 0:50 / /no-such-dir/other rw", true),
+            // What `ReadWritePaths=` makes of the bare mount point, and of the archive in it.
+            ("2 1 8:1 /@/no-such-dir/my\\040share /no-such-dir/my\\040share rw", true),
+            ("2 1 8:1 /@/no-such-dir/my\\040share/b /no-such-dir/my\\040share/b rw", true),
+            // A share, a bind mount from the same disk, and a volume below an obsolete entry.
+            ("2 1 0:50 / /no-such-dir/my\\040share rw", false),
+            ("2 1 8:1 /@/home/b /no-such-dir/my\\040share rw", false),
+            ("2 1 0:50 / /no-such-dir/my\\040share/b rw", false),
+            // A share that was mounted after the service had started.
+            (
+                "2 1 8:1 /@/no-such-dir/my\\040share /no-such-dir/my\\040share rw\n3 2 0:50 / /no-such-dir/my\\040share rw",
+                false,
+            ),
+        ] {
+            let (path, point) =
+                (Path::new("/no-such-dir/my share/b"), Path::new("/no-such-dir/my share"));
+            assert_eq!(is_below_bare(&format!("{disk}\n{mount}"), path, point), is_bare, "{mount}");
+        }
     }
 }
