@@ -119,7 +119,7 @@ static SHAPES: &[&[(u64, Field)]] = &[
     &[(3, Field::Text), (4, Field::Texts), (5, Field::Text), (7, Field::Text)], // 3: activitypb.AuditRequest
     &[], // 4: adminpb.SurveyRequest
     &[(2, Field::Texts)], // 5: adminpb.ReplaceRequest
-    &[(4, Field::Texts)], // 6: adminpb.DescribeRestoresRequest
+    &[(4, Field::Texts), (5, Field::Texts)], // 6: adminpb.DescribeRestoresRequest
     &[(2, Field::Message(Shape(8))), (3, Field::Message(Shape(10))), (4, Field::Message(Shape(13))), (5, Field::Message(Shape(14))), (6, Field::Message(Shape(14))), (9, Field::Message(Shape(15)))], // 7: adminpb.RestoreStep
     &[(2, Field::Message(Shape(9)))], // 8: adminpb.Begin
     &[(1, Field::Text)], // 9: adminpb.Source
