@@ -3,7 +3,8 @@
 //! Mistaking the two would let members without data bootstrap an empty cluster, and would put new backups where the
 //! mount later hides them.
 
-use rustix::fs::{Access, access};
+use rustix::fs::{Access, Mode, OFlags, access, open};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -28,10 +29,10 @@ fn check_with_settings(root: &Path, opener: Opener, etc: &Path) -> io::Result<()
         return Ok(());
     }
 
-    let resolved = resolve(root);
-    let mounts = read(Path::new("/proc/self/mountinfo"));
-    for mount in in_fstab(etc).into_iter().chain(in_systemd_units(etc)) {
-        if is_below_bare(&mounts, &resolved, &mount.point) {
+    let declared = in_fstab(etc).into_iter().chain(in_systemd_units(etc));
+    let place = Place::of(root);
+    for mount in declared {
+        if place.as_ref().is_some_and(|it| it.is_below_bare(root, &mount.point)) {
             return Err(io::Error::other(format!(
                 "{} is not mounted, although {} lists it. Mount it, or remove that entry",
                 mount.point.display(),
@@ -60,37 +61,54 @@ fn resolve(path: &Path) -> PathBuf {
     path.ancestors().find_map(resolved).unwrap_or_default()
 }
 
-/// Whether `path` is below `point`, and is stored just where it would be without any mount there.
+/// Where a directory is stored, whatever mounts and symbolic links lead to it.
 ///
-/// That `point` is listed in `mounts` proves nothing: systemd's `ReadWritePaths=` binds a bare directory to itself.
-fn is_below_bare(mounts: &str, path: &Path, point: &Path) -> bool {
-    let Some((parent, name)) = point.parent().zip(point.file_name()) else { return false };
-    // Another share may hang, so only the entries that `path` names are accessed.
-    if !path.iter().any(|it| it == name) {
-        return false;
-    }
-
-    let parent = resolve(parent);
-    let Ok(rest) = path.strip_prefix(parent.join(name)) else { return false };
-    let Some((device, stored_parent)) = locate(mounts, &parent) else { return false };
-    let is_unmoved = locate(mounts, path) == Some((device, stored_parent.join(name).join(rest)));
-
-    // A Btrfs subvolume may be mounted on its own place. Only its device number differs then.
-    let number = |path: &Path| path.ancestors().find_map(|it| Some(fs::metadata(it).ok()?.dev()));
-    is_unmoved && number(path) == number(&parent)
+/// That a mount point is in use proves nothing: systemd's `ReadWritePaths=` binds a bare directory to itself.
+#[derive(Debug)]
+struct Place {
+    file_system: String,
+    /// Within the file system.
+    path: PathBuf,
+    /// Tells Btrfs subvolumes apart, which may be mounted on their own place.
+    device: u64,
 }
 
-/// The device that stores `path`, and the path within that device. `mounts` is the text of `/proc/self/mountinfo`.
-fn locate<'a>(mounts: &'a str, path: &Path) -> Option<(&'a str, PathBuf)> {
-    let candidates = mounts.lines().filter_map(|line| {
-        let mut fields = line.split(' ').skip(2);
-        let (device, root, point) = (fields.next()?, fields.next()?, fields.next()?);
-        let rest = path.strip_prefix(unescape(point)).ok()?;
-        Some((point.len(), device, unescape(root).join(rest)))
-    });
+impl Place {
+    /// `None` if the system does not say.
+    fn of(path: &Path) -> Option<Self> {
+        let path = resolve(path);
+        let existing = path
+            .ancestors()
+            .find_map(|it| open(it, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok())?;
+        let info = read(Path::new(&format!("/proc/self/fdinfo/{}", existing.as_raw_fd())));
+        let mount_id = info.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim();
 
-    // The deepest mount, and of several on one mount point, the last.
-    candidates.max_by_key(|(depth, ..)| *depth).map(|(_, device, stored)| (device, stored))
+        let mounts = read(Path::new("/proc/self/mountinfo"));
+        let mut lines = mounts.lines().map(|line| line.split(' ').collect::<Vec<_>>());
+        let fields = lines.find(|fields| fields.first() == Some(&mount_id))?;
+        let [_, _, file_system, root, point, ..] = fields[..] else { return None };
+        Some(Self {
+            file_system: file_system.to_owned(),
+            path: unescape(root).join(path.strip_prefix(unescape(point)).ok()?),
+            device: fs::File::from(existing).metadata().ok()?.dev(),
+        })
+    }
+
+    /// Whether this place of `root` is in the directory that a mount on `point` would cover.
+    fn is_below_bare(&self, root: &Path, point: &Path) -> bool {
+        // Another share may hang, so only the mount points that are named on the way here are accessed.
+        let is_named = |name| root.iter().chain(&self.path).any(|it| it == name);
+        if !point.file_name().is_some_and(is_named) {
+            return false;
+        }
+
+        let point = resolve(point);
+        let Some((parent, name)) = point.parent().and_then(Self::of).zip(point.file_name()) else {
+            return false;
+        };
+        (&self.file_system, self.device) == (&parent.file_system, parent.device)
+            && self.path.starts_with(parent.path.join(name))
+    }
 }
 
 fn unescape(field: &str) -> PathBuf {
@@ -201,27 +219,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_mount_that_moves_the_directory_counts() {
-        let disk = "1 0 8:1 /@ / rw - btrfs /dev/a rw";
-        for (mount, is_bare) in [
-            ("", true),
-            ("2 1 0:50 / /no-such-dir/other rw", true),
-            // What `ReadWritePaths=` makes of the bare mount point, and of the archive in it.
-            ("2 1 8:1 /@/no-such-dir/my\\040share /no-such-dir/my\\040share rw", true),
-            ("2 1 8:1 /@/no-such-dir/my\\040share/b /no-such-dir/my\\040share/b rw", true),
-            // A share, a bind mount from the same disk, and a volume below an obsolete entry.
-            ("2 1 0:50 / /no-such-dir/my\\040share rw", false),
-            ("2 1 8:1 /@/home/b /no-such-dir/my\\040share rw", false),
-            ("2 1 0:50 / /no-such-dir/my\\040share/b rw", false),
-            // A share that was mounted after the service had started.
-            (
-                "2 1 8:1 /@/no-such-dir/my\\040share /no-such-dir/my\\040share rw\n3 2 0:50 / /no-such-dir/my\\040share rw",
-                false,
-            ),
-        ] {
-            let (path, point) =
-                (Path::new("/no-such-dir/my share/b"), Path::new("/no-such-dir/my share"));
-            assert_eq!(is_below_bare(&format!("{disk}\n{mount}"), path, point), is_bare, "{mount}");
-        }
+    fn a_mount_point_may_be_a_symbolic_link() {
+        let (etc, share) = machine("fstab", "nas:/b ETC/link nfs defaults 0 0\n");
+        let link = etc.path().join("link");
+        std::os::unix::fs::symlink(share, &link).unwrap();
+
+        check_with_settings(&link.join("b"), Opener::Member, etc.path()).unwrap_err();
+    }
+
+    #[test]
+    fn a_mounted_file_system_is_recognized() {
+        let root = Path::new("/dev/backups");
+        assert!(!Place::of(root).unwrap().is_below_bare(root, Path::new("/dev")));
     }
 }
