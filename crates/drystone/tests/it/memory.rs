@@ -3,7 +3,6 @@
 mod cgroup;
 mod crowds;
 mod flood;
-mod lasting;
 mod ordinary;
 mod overload;
 mod proxy;
