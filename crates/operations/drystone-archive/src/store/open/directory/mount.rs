@@ -32,7 +32,9 @@ fn check_with_settings(root: &Path, opener: Opener, etc: &Path) -> io::Result<()
     let declared = in_fstab(etc).into_iter().chain(in_systemd_units(etc));
     let place = Place::of(root);
     for mount in declared {
-        if place.as_ref().is_some_and(|it| it.is_below_bare(root, &mount.point)) {
+        if place.as_ref().is_some_and(|it| it.is_below_bare(root, &mount.point))
+            && !mount.binds_own_directory()
+        {
             return Err(io::Error::other(format!(
                 "{} is not mounted, although {} lists it. Mount it, or remove that entry",
                 mount.point.display(),
@@ -117,15 +119,16 @@ fn unescape(field: &str) -> PathBuf {
 
 /// A file system that this machine is set up to mount.
 struct DeclaredMount {
+    source: PathBuf,
     point: PathBuf,
     /// The file that says so.
     file: PathBuf,
 }
 
 impl DeclaredMount {
-    /// `None` for a directory that is bound to itself, which only changes its mount options.
-    fn new(source: &Path, point: PathBuf, file: PathBuf) -> Option<Self> {
-        (source != point).then_some(Self { point, file })
+    /// A bind mount of the mount point itself, or of a folder in it, leaves the archive where it would be anyway.
+    fn binds_own_directory(&self) -> bool {
+        self.source.is_absolute() && resolve(&self.source).starts_with(resolve(&self.point))
     }
 }
 
@@ -134,7 +137,11 @@ fn in_fstab(etc: &Path) -> Vec<DeclaredMount> {
     let declared = |line: &str| {
         let mut fields = line.split_whitespace();
         let source = fields.next().filter(|source| !source.starts_with('#'))?;
-        DeclaredMount::new(&unescape(source), unescape(fields.next()?), file.clone())
+        Some(DeclaredMount {
+            source: unescape(source),
+            point: unescape(fields.next()?),
+            file: file.clone(),
+        })
     };
     read(&file).lines().filter_map(declared).collect()
 }
@@ -146,7 +153,11 @@ fn in_systemd_units(etc: &Path) -> Vec<DeclaredMount> {
             let mut settings = unit.lines().filter_map(|line| line.split_once('='));
             settings.rfind(|(key, _)| key.trim() == name).map(|(_, value)| Path::new(value.trim()))
         };
-        DeclaredMount::new(setting("What")?, setting("Where")?.into(), file)
+        Some(DeclaredMount {
+            source: setting("What")?.into(),
+            point: setting("Where")?.into(),
+            file,
+        })
     };
     let units = entries(&etc.join("systemd/system"));
     units.filter(|it| it.extension().is_some_and(|it| it == "mount")).filter_map(declared).collect()
@@ -212,6 +223,7 @@ mod tests {
             "/dev/a / ext4 defaults 0 1\n/dev/b none swap sw 0 0\nincomplete\n",
             "  #nas:/b ETC/my\\040share nfs defaults 0 0\n",
             "ETC/my\\040share ETC/my\\040share none bind,noexec 0 0\n",
+            "ETC/my\\040share/inner ETC/my\\040share none bind 0 0\n",
         ] {
             let (etc, share) = machine("fstab", text);
             check_with_settings(&share, Opener::Member, etc.path()).unwrap();
