@@ -33,7 +33,7 @@ fn check_with_settings(root: &Path, opener: Opener, etc: &Path) -> io::Result<()
     let place = Place::of(root);
     for mount in declared {
         if place.as_ref().is_some_and(|it| it.is_below_bare(root, &mount.point))
-            && !mount.binds_own_directory()
+            && !mount.shows_own_directory()
         {
             return Err(io::Error::other(format!(
                 "{} is not mounted, although {} lists it. Mount it, or remove that entry",
@@ -126,9 +126,17 @@ struct DeclaredMount {
 }
 
 impl DeclaredMount {
-    /// A bind mount of the mount point itself, or of a folder in it, leaves the archive where it would be anyway.
-    fn binds_own_directory(&self) -> bool {
-        self.source.is_absolute() && resolve(&self.source).starts_with(resolve(&self.point))
+    /// Whether the mount point shows the source, although that is the mount point itself or a folder in it. The archive
+    /// is then stored below the bare mount point on purpose.
+    fn shows_own_directory(&self) -> bool {
+        let shows_source = || {
+            let point = resolve(&self.point);
+            let parent = point.parent()?;
+            let source = self.source.is_absolute().then(|| resolve(&self.source))?;
+            let stored = Place::of(parent)?.path.join(source.strip_prefix(parent).ok()?);
+            Some(source.starts_with(&point) && Place::of(&point)?.path == stored)
+        };
+        shows_source() == Some(true)
     }
 }
 
@@ -192,6 +200,8 @@ mod tests {
         for (file, text) in [
             ("fstab", "/dev/a / ext4 defaults 0 1\n\nnas:/b\tETC/my\\040share/ nfs nofail 0 0\n"),
             ("fstab", "ETC/systemd ETC/my\\040share none bind 0 0\n"),
+            // A source that is spelled like a folder in the mount point.
+            ("fstab", "/ETC/my\\040share/b ETC/my\\040share cifs nofail 0 0\n"),
             ("systemd/system/share.mount", "[Mount]\nWhat=nas:/b\nWhere = ETC/my share\n"),
         ] {
             let (etc, share) = machine(file, text);
@@ -223,7 +233,6 @@ mod tests {
             "/dev/a / ext4 defaults 0 1\n/dev/b none swap sw 0 0\nincomplete\n",
             "  #nas:/b ETC/my\\040share nfs defaults 0 0\n",
             "ETC/my\\040share ETC/my\\040share none bind,noexec 0 0\n",
-            "ETC/my\\040share/inner ETC/my\\040share none bind 0 0\n",
         ] {
             let (etc, share) = machine("fstab", text);
             check_with_settings(&share, Opener::Member, etc.path()).unwrap();
