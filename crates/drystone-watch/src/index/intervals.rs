@@ -4,12 +4,11 @@
 //! "Introduction to Algorithms", 14.3; Seidel and Aragon, "Randomized search trees"). One node
 //! holds all watchers of one interval, since many clients watch the same prefix.
 
-use super::Slot;
+use super::{Slot, insert_member, remove_member};
 use crate::random::Random;
 use bytes::Bytes;
 use slab::Slab;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 
 type Link = Option<Slot>;
 /// `None` is above every key.
@@ -32,7 +31,7 @@ struct Node {
     priority: u64,
     left: Link,
     right: Link,
-    members: BTreeSet<Slot>,
+    members: Vec<Slot>,
 }
 
 impl Intervals {
@@ -79,12 +78,12 @@ impl Intervals {
                 priority: self.random.next(),
                 left: None,
                 right: None,
-                members: BTreeSet::from([member]),
+                members: vec![member],
             });
         };
         match self.nodes[slot].order(start, end) {
             Ordering::Equal => {
-                self.nodes[slot].members.insert(member);
+                insert_member(&mut self.nodes[slot].members, member);
                 slot
             }
             Ordering::Less => {
@@ -121,7 +120,7 @@ impl Intervals {
         match self.nodes[slot].order(start, end) {
             Ordering::Equal => {
                 let node = &mut self.nodes[slot];
-                node.members.remove(&member);
+                remove_member(&mut node.members, member);
                 if !node.members.is_empty() {
                     return link;
                 }
