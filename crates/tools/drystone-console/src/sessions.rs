@@ -4,7 +4,6 @@ use crate::counters::Counters;
 use crate::guard::{is_secret, new_secret};
 use crate::password::{Owner, Password};
 use crate::permissions::Permissions;
-use crate::visit::Params;
 use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
 use bytes::Bytes;
@@ -12,7 +11,7 @@ use drystone_client::{Client, Config, Credentials};
 use drystone_inspect::{Cluster, Error, Inspector, LoadWindow, Progress, Result};
 use maud::Html;
 use parking_lot::Mutex;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,7 +27,7 @@ const QUORUM_WAIT: Duration = Duration::from_millis(700);
 pub(crate) struct RevertResult {
     pub(crate) id: String,
     /// What its form has said: the plan, and the keys to leave out.
-    pub(crate) plan: Params,
+    pub(crate) plan: BTreeMap<String, String>,
     pub(crate) unchecked: BTreeSet<Bytes>,
     pub(crate) page: Html,
     /// The keys that the page reports as not reverted.

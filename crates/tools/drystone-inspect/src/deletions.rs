@@ -2,7 +2,6 @@
 
 mod groups;
 mod namespace;
-mod thinning;
 
 pub use groups::{Deleted, Revisions};
 

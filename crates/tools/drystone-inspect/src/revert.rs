@@ -16,7 +16,7 @@ mod undo;
 
 pub use apply::{Outcome, Report};
 #[doc(hidden)]
-pub use deleted::DeletedNearby;
+pub use plan::DeletedNearby;
 pub use plan::{Options, Plan, Recreated};
 #[doc(hidden)]
 pub use record::{Header, RecordWriter};

@@ -3,8 +3,10 @@
 //! A group is one transaction, the transactions in one revert's record, or a routine: a run of single
 //! deletions in a folder. Its prefix and its [`Revisions`] name its keys exactly, however many it has.
 
+mod thinning;
+
+use self::thinning::thin_out;
 use super::namespace::{Object, likely_mark};
-use super::thinning::thin_out;
 use crate::authors::client_of;
 use crate::backup_log::Logged;
 use crate::revert::{Fingerprint, RecordedDeletions};

@@ -2,7 +2,7 @@
 
 use super::listed::Draft;
 use super::newer::KEYS_PER_READ;
-use super::plan::{Options, Plan};
+use super::plan::{DeletedNearby, Options, Plan};
 use super::recorded_deletions::RecordedDeletions;
 use crate::backup_log::{LogStart, Logged};
 use crate::deletions::{Revisions, earlier_version};
@@ -29,17 +29,6 @@ const NEARBY_REVISIONS_MAX: i64 = 1_000;
 const ONLY_A_PART: &str = "These keys are only part of a larger deletion. The other keys are outside the period or the \
      prefix that you chose, or their history has been compacted. If the Reverts page lists the \
      deletion, its Undo restores all of them.";
-
-/// Deleted keys that a restore leaves missing, and that may belong to the same deletion.
-#[derive(Debug)]
-pub struct DeletedNearby {
-    /// One of them.
-    pub key: Bytes,
-    /// Covers them, and the deletion to restore.
-    pub span: RangeInclusive<i64>,
-    /// The folder that they share with the selected one, if they are outside the selection.
-    pub parent: Option<Bytes>,
-}
 
 type PairWriter = TableWriter<&'static [u8], &'static [u8]>;
 

@@ -1,6 +1,5 @@
 //! The steps of a revert. They are kept with their values, so that a compaction cannot stop it.
 
-use super::deleted::DeletedNearby;
 use super::record::Header;
 use super::records::{ID_DIGITS, Records};
 use super::step::{Action, Step};
@@ -19,6 +18,7 @@ use prost::Message as _;
 use redb::ReadableTable as _;
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 /// A plan that deletes so many keys needs a typed confirmation.
 const MANY_DELETIONS: u64 = 20;
@@ -104,6 +104,17 @@ impl Recreated {
             }
         }
     }
+}
+
+/// Deleted keys that a restore leaves missing, and that may belong to the same deletion.
+#[derive(Debug)]
+pub struct DeletedNearby {
+    /// One of them.
+    pub key: Bytes,
+    /// Covers them, and the deletion to restore.
+    pub span: RangeInclusive<i64>,
+    /// The folder that they share with the selected one, if they are outside the selection.
+    pub parent: Option<Bytes>,
 }
 
 /// What a revert will do.

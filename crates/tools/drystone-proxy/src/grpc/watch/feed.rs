@@ -111,11 +111,6 @@ impl Feed {
     }
 }
 
-/// Whether a response only says how far the watch is.
-pub(crate) fn is_progress(response: &WatchResponse) -> bool {
-    response.events.is_empty() && !response.created && !response.canceled
-}
-
 /// Whether a lost stream may be opened again without telling the client.
 pub(crate) fn is_transient(status: &Status) -> bool {
     use tonic::Code::{Cancelled, Internal, Unavailable, Unknown};

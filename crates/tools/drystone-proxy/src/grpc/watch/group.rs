@@ -1,9 +1,10 @@
 //! A watch of the cluster that several watchers share.
 
 use super::broadcast::Broadcast;
-use super::feed::{Encoded, Feed, Subject, is_progress, is_transient, may_be_of_another};
+use super::feed::{Encoded, Feed, Subject, is_transient, may_be_of_another};
 use super::pool::{Pool, Sharing};
 use super::queue::{Queue, Room};
+use super::routes::is_progress;
 use super::subscriber::{Options, Subscriber};
 use crate::grpc::namespace::Namespace;
 use drystone_api::etcdserverpb::{ResponseHeader, WatchResponse};

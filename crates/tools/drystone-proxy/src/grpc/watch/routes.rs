@@ -1,6 +1,5 @@
 //! The watches on one stream to a server: which requests are sent, and who gets each response.
 
-use super::feed::is_progress;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::{
     WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
@@ -232,6 +231,11 @@ impl Routes {
         // The end of the stream shows in its responses.
         let _ = self.requests.try_send(WatchRequest { request_union: Some(request) });
     }
+}
+
+/// Whether a response only says how far the watch is.
+pub(crate) fn is_progress(response: &WatchResponse) -> bool {
+    response.events.is_empty() && !response.created && !response.canceled
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! One watcher: how it starts, and how it moves between the shared watch and one of its own.
 
-use super::feed::{Encoded, Feed, is_progress, is_transient, may_be_of_another, plain};
+use super::feed::{Encoded, Feed, is_transient, may_be_of_another, plain};
 use super::group::{Group, Membership};
 use super::pool::Sharing;
 use super::queue::{Queue, Room};
+use super::routes::is_progress;
 use super::slots::SlotUse;
 use super::subscriber::Options;
 use super::{Shared, broadcast::Dated as _};

@@ -1,6 +1,6 @@
 //! Chooses the groups that stay when there are too many, so that a busy folder pushes no other off the page.
 
-use super::groups::Deleted;
+use super::Deleted;
 use crate::authors::client_of;
 use bytes::Bytes;
 use std::cmp::Reverse;
