@@ -30,7 +30,7 @@ use drystone_types::{Applied, ConfState, Entry, HardState, LogIndex, MemberId, T
 use failover::RankedElection;
 use loss::AckedEntries;
 use raft::{RawNode, StateRole};
-use rand::RngCore;
+use rand::Rng;
 use slow_votes::VoteTiming;
 use std::collections::VecDeque;
 use std::fmt;
@@ -77,7 +77,7 @@ struct InFlight {
 pub struct Replica {
     raw: RawNode<Log>,
     config: Config,
-    rng: Box<dyn RngCore + Send>,
+    rng: Box<dyn Rng + Send>,
     /// The election timeout that was drawn, and the state for which it was drawn.
     timeout_ticks: usize,
     timeout_for: (u64, StateRole, u64),
@@ -120,7 +120,7 @@ impl Replica {
     pub fn new(
         config: Config,
         recovered: Recovered,
-        mut rng: Box<dyn RngCore + Send>,
+        mut rng: Box<dyn Rng + Send>,
     ) -> Result<Self, RecoverError> {
         config.check()?;
         let hard_state = check_recovered(&recovered)?;

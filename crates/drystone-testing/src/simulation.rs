@@ -10,7 +10,7 @@ use drystone_sim::plan::{Crash, Fault, Moment};
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::mem::DropGuard;
 use std::sync::Arc;
 use std::time::Duration;

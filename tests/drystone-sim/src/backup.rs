@@ -24,7 +24,7 @@ use drystone_machine::HistoryId;
 use drystone_machine::command::Command;
 use drystone_types::ClusterId;
 use futures::future::select;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::pin::pin;
 use std::time::Duration;

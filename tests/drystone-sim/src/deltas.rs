@@ -13,7 +13,7 @@ use drystone_delta::{Collection, Config, DeltaStore, Mode, Progress};
 use drystone_machine::FeatureLevel;
 use drystone_mvcc::{DeleteRange, NoLeases, PrefixQuota, Put, Store};
 use drystone_types::KeyRange;
-use rand::Rng;
+use rand::RngExt;
 use rand::distr::Alphanumeric;
 use rand::rngs::StdRng;
 use std::fmt;

@@ -6,7 +6,7 @@ use crate::plan::{
     Put, Range, Rev, Step, Txn, TxnOp, Watch, What, Who,
 };
 use crate::random::{Draw, Purpose, stream};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// Numbers of etcd's `AlarmAction`.

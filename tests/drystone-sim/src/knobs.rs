@@ -7,7 +7,7 @@
 use crate::network::HOSTS_MAX;
 use crate::random::{Draw, Purpose, stream};
 use crate::world::gray::GrayFailure;
-use rand::Rng;
+use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
 macro_rules! knobs {

@@ -3,7 +3,7 @@
 use crate::clock::Micros;
 use crate::knobs::Knobs;
 use crate::random::{Draw, Purpose, stream};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@
 
 pub(crate) use drystone_types::splitmix::mix;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// What a stream is for.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ pub(crate) fn stream(seed: u64, purpose: Purpose) -> StdRng {
 }
 
 /// Ways to draw settings and steps.
-pub(crate) trait Draw: Rng {
+pub(crate) trait Draw: RngExt {
     /// True so many times in a hundred.
     fn percent(&mut self, percent: u32) -> bool {
         self.random_range(0..100) < percent
@@ -61,4 +61,4 @@ pub(crate) trait Draw: Rng {
     }
 }
 
-impl<R: Rng> Draw for R {}
+impl<R: RngExt> Draw for R {}

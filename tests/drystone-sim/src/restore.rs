@@ -18,7 +18,7 @@ use drystone_judge::promises::ModRevisions;
 use drystone_machine::FeatureLevel;
 use drystone_machine::command::{ClusterChange, Command, Proposal};
 use futures::FutureExt as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use std::cell::RefCell;
 use std::collections::BTreeMap;

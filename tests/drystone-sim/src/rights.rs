@@ -7,7 +7,7 @@ use crate::requests::bounds;
 use drystone_api::authpb::{Permission, UserAddOptions};
 use drystone_api::etcdserverpb::{self as etcd, InternalRaftRequest};
 use drystone_judge::Request;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
 

@@ -23,7 +23,7 @@ use drystone_machine::tenancy;
 use drystone_machine::tenancy::Tenancy as _;
 use drystone_transfer::{Move, Snapshot, Transfer};
 use futures::FutureExt as _;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use site::{Saved, SimulatedSite};
 use std::cell::RefCell;

@@ -53,7 +53,7 @@ use drystone_member::Founding;
 use drystone_member::rejoin::Note;
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{LogIndex, MemberId};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Error};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 

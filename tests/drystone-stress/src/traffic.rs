@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 use futures::{FutureExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

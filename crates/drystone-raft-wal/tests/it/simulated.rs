@@ -6,7 +6,7 @@ use drystone_raft_wal::wal::Disk as _;
 use drystone_raft_wal::wal::testing::{CrashMode, Op, SimDisk};
 use drystone_raft_wal::{Config, DurableReplica, Error, MemberId, Message};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;

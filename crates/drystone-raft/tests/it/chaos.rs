@@ -6,7 +6,7 @@
 use crate::net::{Knobs, Net};
 use drystone_raft::{ConfChangeKind, Role};
 use drystone_types::{LogIndex, MemberId};
-use rand::Rng;
+use rand::RngExt;
 
 fn seeds(few: u64) -> std::ops::Range<u64> {
     let Ok(range) = std::env::var("DRYSTONE_RAFT_SEEDS") else { return 0..few };

@@ -1,7 +1,7 @@
 //! The same seed twice gives the same run.
 
 use crate::net::{Knobs, Net};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher};
 

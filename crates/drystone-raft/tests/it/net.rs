@@ -8,7 +8,7 @@ use drystone_raft::{
 };
 use drystone_types::{Applied, Entry, EntryKind, HardState, LogIndex, MemberId, Term};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash};
 

@@ -128,7 +128,7 @@ mod tests {
     use super::*;
     use drystone_api::etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op::Request};
     use prost::Message as _;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     fn cost(method: Method, message: &[u8], txn_ops_max: usize) -> Result<usize, Status> {
         of_message(method, message, txn_ops_max, 2 << 30)

@@ -9,7 +9,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_server::Server;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::time::Duration;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};

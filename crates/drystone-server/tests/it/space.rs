@@ -9,7 +9,7 @@ use drystone_api::etcdserverpb::{
     CompactionRequest, DefragmentRequest, DeleteRangeRequest, PutRequest, SnapshotRequest,
     StatusRequest,
 };
-use rand::RngCore as _;
+use rand::Rng as _;
 use std::time::Duration;
 use tonic::transport::Channel;
 

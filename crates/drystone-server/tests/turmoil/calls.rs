@@ -5,7 +5,7 @@
 use crate::rig::{Outcome, Rig, connect, connect_with, prefix, put, seeds, watch};
 use drystone_api::etcdserverpb::{self as pb, request_op::Request};
 use drystone_client::{Client, Code, WatchOptions};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};

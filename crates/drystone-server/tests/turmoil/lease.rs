@@ -5,7 +5,7 @@
 use crate::rig::{KEEPALIVE, Rig, connect, put, seeds};
 use crate::socket::Switch;
 use drystone_api::etcdserverpb as pb;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;

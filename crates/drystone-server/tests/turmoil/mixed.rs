@@ -8,7 +8,7 @@ use crate::socket::Switch;
 use drystone_api::etcdserverpb::{self as pb, request_op, watch_request::RequestUnion};
 use drystone_client::Client;
 use drystone_judge::{Outcome as CallOutcome, Request, Response, StreamEnd, StreamMessage, check};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -7,7 +7,7 @@ use crate::socket::Switch;
 use drystone_api::etcdserverpb::{self as pb, request_op::Request};
 use drystone_api::mvccpb;
 use drystone_client::{Client, Watch, WatchOptions};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;

@@ -7,7 +7,7 @@ use drystone_client::{Keys, Kv};
 use drystone_inspect::revert::{Options, Plan, Records, Report};
 use drystone_inspect::{Inspector, KeySelection, Point};
 use drystone_testing::Simulation;
-use rand::{Rng as _, SeedableRng as _, rngs::SmallRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

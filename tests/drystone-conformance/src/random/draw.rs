@@ -13,7 +13,7 @@ use super::rights::Rights;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::collections::VecDeque;
 
 /// The next request.

@@ -12,7 +12,7 @@ use drystone_archive::{Archive, Config, Error, Key, Listing, Reached, Replay, Ta
 use drystone_backend::MemBackend;
 use drystone_types::Applied;
 use object_store::path::Path;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use drystone_types::text::escape;
 use drystone_types::{LogIndex, RevisionEvents};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::ops::Range;

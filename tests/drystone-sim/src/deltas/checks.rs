@@ -10,7 +10,7 @@ use drystone_delta::{Collection, Config, DeltaStore, Mode, Progress, Report};
 use drystone_machine::FeatureLevel;
 use drystone_mvcc::Store;
 use drystone_types::Revision;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use std::ops::{Bound, ControlFlow};

@@ -7,7 +7,7 @@ use crate::world::World;
 use drystone_api::drystonepb::Quota;
 use drystone_api::etcdserverpb as pb;
 use drystone_machine::command::{AuthCommand, Command, TenancyChange};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 pub(super) const LOCK: &str = "lock/";

@@ -18,7 +18,7 @@ use drystone_member::{LazyHistory, watch_create, watch_response};
 use drystone_mvcc::{Snapshot, validate};
 use drystone_types::LeaseId;
 use drystone_watch::Hub;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -13,7 +13,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_machine::command::Command;
 use drystone_member::tenants::Reclaim;
 use drystone_types::Quota;
-use rand::Rng;
+use rand::RngExt;
 
 const QUOTAS: [u64; 3] = [1_200, 3_000, 20_000];
 

@@ -4,7 +4,7 @@ use crate::random::Draw;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::{self as pb, RequestOp, request_op::Request};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// The first and the last key that there can be, and one that looks like another tenant's.

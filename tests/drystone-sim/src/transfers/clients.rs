@@ -15,7 +15,7 @@ use drystone_judge::{Outcome, Request, Response};
 use drystone_machine::Call;
 use drystone_machine::command::Command;
 use drystone_machine::tenancy::ToStore as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IteratorRandom as _;
 use std::collections::BTreeMap;
 use std::time::Duration;

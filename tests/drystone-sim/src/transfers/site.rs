@@ -15,7 +15,7 @@ use drystone_mvcc::RangeQuery;
 use drystone_transfer::{Error, Keys, Page, Result, Site};
 use drystone_types::Quota;
 use prost::Message as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -16,7 +16,7 @@ use drystone_snapshot::RestoreOptions;
 use drystone_types::{Entry, LogIndex, MemberId, Term};
 use drystone_wal::{Recovered, Wal};
 use prost::Message as _;
-use rand::Rng;
+use rand::RngExt;
 use std::sync::Arc;
 use std::time::Duration;
 

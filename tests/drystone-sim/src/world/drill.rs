@@ -9,7 +9,7 @@ use crate::plan::Crash;
 use crate::random::Draw;
 use drystone_judge::liveness::{Call, Span};
 use drystone_types::Term;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use std::time::Duration;
 

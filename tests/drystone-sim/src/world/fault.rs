@@ -8,7 +8,7 @@ use crate::plan::{Crash, DiskOp, Fault, Incident, Misread, Moment, What};
 use drystone_types::LogIndex;
 use drystone_wal::testing::{Misread as LogMisread, Op};
 use drystone_wal::{Disk, Wal};
-use rand::Rng;
+use rand::RngExt;
 use std::path::Path;
 use std::sync::Arc;
 

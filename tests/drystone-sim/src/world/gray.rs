@@ -16,7 +16,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_judge::liveness::{Call, Conditions, Lease, Phase, Record, Slack, Span};
 use drystone_judge::{Outcome, Request, Response};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -24,7 +24,7 @@ use drystone_types::{Applied, Entry, HardState, LogIndex, MemberId};
 use drystone_wal::testing::{CrashMode, Op, Sector, SimDisk};
 use drystone_wal::{Identity, Wal};
 use drystone_watch::Hub;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;

@@ -13,7 +13,7 @@ use drystone_raft::{Message, MessageKind};
 use drystone_types::{LogIndex, MemberId};
 use drystone_wal::Wal;
 use drystone_wal::testing::CrashMode;
-use rand::Rng;
+use rand::RngExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;

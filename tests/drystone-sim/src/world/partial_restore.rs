@@ -16,7 +16,7 @@ use drystone_member::health::{Commit, History, Peer};
 use drystone_mvcc::HashKv;
 use drystone_types::{ConfState, Entry, MemberId};
 use prost::Message as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

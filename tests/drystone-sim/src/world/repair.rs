@@ -12,7 +12,7 @@ use drystone_member::health::{Commit, Findings, Health, Obstacle, Peer, Situatio
 use drystone_raft::hard_state_after_loss;
 use drystone_types::{MemberId, Term};
 use prost::Message as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -17,7 +17,7 @@ use drystone_machine::{Answer, Identity, NotPrimary, convert, header};
 use drystone_mvcc::{OpError, Snapshot, validate};
 use drystone_types::LeaseId;
 use prost::Message as _;
-use rand::Rng;
+use rand::RngExt;
 
 /// How long a member waits before it looks for the leader again, as the server's lease service.
 const FORWARD_PAUSE: u64 = 50 * MILLISECOND;

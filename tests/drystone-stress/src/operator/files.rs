@@ -3,7 +3,7 @@
 use super::plan::{Damage, File, FileFault};
 use crate::tools;
 use anyhow::Context as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rustix::fs::{XattrFlags, fsetxattr};

@@ -15,7 +15,7 @@ pub(super) use tasks::{Condition, Dropped, Move, Order, Overlap, Recovery, Task,
 use drystone_cluster::Stop;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::fmt;
 use std::time::Duration;
 

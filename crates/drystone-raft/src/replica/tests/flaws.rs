@@ -2,22 +2,26 @@
 
 use super::*;
 use crate::error::LeadError;
-use rand::RngCore;
+use rand::TryRng;
+use std::convert::Infallible;
 
 /// A generator that always returns the same number.
 struct Always(u64);
 
-impl RngCore for Always {
-    fn next_u32(&mut self) -> u32 {
-        u32::try_from(self.0).unwrap()
+impl TryRng for Always {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        Ok(u32::try_from(self.0).unwrap())
     }
 
-    fn next_u64(&mut self) -> u64 {
-        self.0
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        Ok(self.0)
     }
 
-    fn fill_bytes(&mut self, bytes: &mut [u8]) {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
         bytes.fill(0);
+        Ok(())
     }
 }
 

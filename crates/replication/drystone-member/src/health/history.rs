@@ -175,7 +175,7 @@ impl fmt::Display for History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     fn history(text: &str) -> History {
         History { has_run: text.contains("first") || text.contains("id"), ..parse(text) }

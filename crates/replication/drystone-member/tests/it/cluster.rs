@@ -15,7 +15,7 @@ use drystone_types::{Applied, LogIndex, MemberId};
 use drystone_wal::testing::{CrashMode, SimDisk};
 use drystone_wal::{Identity, Wal};
 use prost::Message as _;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;

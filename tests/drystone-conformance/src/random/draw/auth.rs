@@ -7,7 +7,7 @@ use bytes::Bytes;
 use drystone_api::authpb::{Permission, UserAddOptions};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// Users and roles beside root.
 const NAMES: u32 = 5;

@@ -4,7 +4,7 @@ use super::Draw;
 use crate::random::call::Call;
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// Larger than a request may be, and larger than a message of a connection may be.
 const TOO_LARGE: [usize; 2] = [1_600_000, 2_300_000];

@@ -5,7 +5,7 @@ use super::Draw;
 use crate::random::call::Call;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::v3lockpb as lpb;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// Leases that can be alive at once, and some with ids at the edges.
 const LEASES: i64 = 10;

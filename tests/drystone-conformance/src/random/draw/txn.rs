@@ -5,7 +5,7 @@ use crate::rows::{op, put, txn};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::compare::TargetUnion;
 use drystone_api::etcdserverpb::request_op::Request;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// How deep transactions nest.
 const DEPTH_MAX: u32 = 3;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use drystone_types::KeyRange;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// Ids that are requested; 0 lets the server choose.
 const IDS: i64 = 12;

@@ -6,7 +6,7 @@ use drystone_api::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use drystone_api::v3electionpb::LeaderRequest;
 use prost::Message as _;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use serde_json::json;
 
 pub(super) const SIZES: [(&str, usize); 3] =

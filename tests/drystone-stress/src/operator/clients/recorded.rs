@@ -15,7 +15,7 @@ use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_judge::{LeaseClock, Request, Response, StreamEnd};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use recorder::RecordedClient;
 use requests::{delete, guard, put, range};
 use std::collections::BTreeMap;

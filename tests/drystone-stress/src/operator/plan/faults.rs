@@ -4,7 +4,7 @@ use super::{Draw, Options, Step, Who};
 use crate::operator::network::Cut;
 use drystone_cluster::Stop;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::time::Duration;
 
 /// A fault that leaves a member's synced data intact. It lasts until [`Step::Resume`].

@@ -2,7 +2,7 @@
 
 use super::{Draw, Fault, Options, Plan, Step, Who};
 use crate::operator::network::Cut;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 use std::time::Duration;
 

@@ -5,7 +5,7 @@
 use super::tasks::{Condition, Dropped, Move, Order, Overlap, Recovery, Task, TenantSource};
 use super::{Draw, Options, Plan, Security, Source, Step, Who};
 use crate::operator::network::Cut;
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::time::Duration;
 
 /// How long each sync takes until the faults of an outage begin. It is below the election timeout.

@@ -89,7 +89,7 @@ async fn archive(
 
     let mut random = SmallRng::seed_from_u64(config.seed);
     let faults = &mut report.faults;
-    let mut chosen = hashes.iter().choose_multiple(&mut random, config.restores.max(1) - 1);
+    let mut chosen = hashes.iter().sample(&mut random, config.restores.max(1) - 1);
     chosen.extend(hashes.last_key_value());
     for (count, &(revision, expected)) in (1_usize..).zip(&chosen) {
         match restore(operator, &url, *revision).await {

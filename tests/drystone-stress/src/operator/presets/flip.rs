@@ -6,7 +6,7 @@ use crate::operator::node::Data;
 use crate::operator::plan::{Step, Who::Member};
 use anyhow::ensure;
 use drystone_cluster::Stop;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use super::EXITS_MAX;
 use crate::operator::cluster::Operator;
 use anyhow::ensure;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use drystone_client::Client;
 use drystone_cluster::{Program, Stop};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::time::Duration;
 use tokio::time::sleep;
 

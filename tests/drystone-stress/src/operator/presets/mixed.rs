@@ -16,7 +16,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, Stop};
 use drystone_judge::{History, Request};
 use fleet::{Fleet, LOG_ENTRIES, MEMBERS};
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 

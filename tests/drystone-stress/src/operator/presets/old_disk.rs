@@ -7,7 +7,7 @@ use crate::operator::plan::Who::Member;
 use crate::operator::plan::{Fault, Step};
 use anyhow::ensure;
 use drystone_cluster::Stop;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
 use std::time::Duration;

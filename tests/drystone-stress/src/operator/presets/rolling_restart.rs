@@ -4,7 +4,7 @@ use crate::operator::cluster::Operator;
 use crate::operator::plan::{Step, Who};
 use anyhow::{Context as _, ensure};
 use drystone_cluster::{Program, Stop};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;

@@ -10,7 +10,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Credentials};
 use drystone_cluster::{Member, Program, Stop};
 use load::RandomWorkload;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use std::path::Path;
 use tokio::process::Command;

@@ -6,7 +6,7 @@ use crate::operator::plan::Who::Member;
 use crate::operator::plan::{Fault, Step};
 use anyhow::{Context as _, ensure};
 use drystone_cluster::Stop;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use std::process::ExitStatus;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use crate::operator::plan::{Damage, Fault, File, FileFault, Step};
 use anyhow::ensure;
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Program, Stop};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
 use std::time::Duration;

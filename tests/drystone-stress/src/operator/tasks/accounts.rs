@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Keys;
 use drystone_judge::promises::{Access, Account, Census};
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::collections::BTreeSet;
 
 /// The last one is inside the first, so only a later tenant gets it.

@@ -2,7 +2,7 @@
 
 use crate::operator::catalog::Value;
 use crate::operator::cluster::Operator;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
 pub(super) const KEEP_USERS: &str = "--keep-users";

@@ -3,7 +3,7 @@
 use crate::operator::cluster::Operator;
 use anyhow::ensure;
 use drystone_client::Keys;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 const BATCH_KEYS: usize = 100;
 const BALLAST_BATCHES: usize = 60;

@@ -12,7 +12,7 @@ use drystone_api::v3lockpb::lock_client::LockClient;
 use drystone_api::v3lockpb::{LockRequest, UnlockRequest};
 use lease_client::LeaseClient;
 use maintenance_client::MaintenanceClient;
-use rand::Rng;
+use rand::RngExt;
 use tonic::Response;
 
 /// Requests before the client changes its user.

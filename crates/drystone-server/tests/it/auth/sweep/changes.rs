@@ -3,7 +3,7 @@
 use super::rights::{Model, ROLES, USERS, permission};
 use super::*;
 use drystone_api::authpb::permission::Type;
-use rand::Rng;
+use rand::RngExt;
 
 /// Maximum number of requests between two changes.
 const PACE: usize = 30;

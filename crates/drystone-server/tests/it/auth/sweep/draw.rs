@@ -2,7 +2,7 @@
 
 use super::marks::{AREAS, MARKED, Marks};
 use super::*;
-use rand::Rng;
+use rand::RngExt;
 
 /// Size of a large value.
 const PADDING: usize = 8_000;

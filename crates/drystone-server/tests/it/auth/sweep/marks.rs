@@ -1,6 +1,6 @@
 //! Marks: unique keys, values and passwords, which can be found in any bytes.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::HashSet;
 

@@ -7,7 +7,7 @@
 use super::marks::{AREAS, MARKED, Marks};
 use drystone_api::authpb::{Permission, permission::Type};
 use parking_lot::RwLock;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};

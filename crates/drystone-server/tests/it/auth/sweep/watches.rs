@@ -2,7 +2,7 @@
 
 use super::ask::someone;
 use super::*;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use watch_client::WatchClient;

@@ -2,7 +2,7 @@ use super::*;
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_types::HardState;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// A log with these terms and request ids.
 fn log(entries: &[(u64, u64)]) -> Vec<Entry> {

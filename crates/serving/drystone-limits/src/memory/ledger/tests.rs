@@ -4,7 +4,7 @@ use super::stalls::{STALL, TURN_MAX};
 use super::*;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;

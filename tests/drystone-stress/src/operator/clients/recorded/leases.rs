@@ -4,7 +4,7 @@ use super::recorder::RecordedClient;
 use super::requests::{Keyspace, put};
 use drystone_api::etcdserverpb as pb;
 use drystone_judge::{Request, Response};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -8,7 +8,7 @@ use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 use drystone_api::etcdserverpb::request_op::Request as OpRequest;
 use drystone_api::etcdserverpb::response_op::Response as OpResponse;
 use drystone_judge::Request;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 /// Keys of one ranged read.

@@ -7,7 +7,7 @@ use drystone_api::etcdserverpb::watch_create_request::FilterType;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_judge::{StreamEnd, StreamEvent, StreamMessage, WatchStream};
 use drystone_types::MemberId;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use std::time::Duration;
 use tokio::sync::mpsc;

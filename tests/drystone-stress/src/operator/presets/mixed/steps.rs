@@ -7,7 +7,7 @@ use crate::operator::node::WAIT_MAX;
 use crate::operator::plan::Fault;
 use anyhow::{Context as _, ensure};
 use drystone_cluster::Stop;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};

@@ -8,7 +8,7 @@ use drystone_api::mvccpb::KeyValue;
 use drystone_api::mvccpb::event::EventType;
 use drystone_api::{authpb, etcdserverpb as pb};
 use drystone_client::Client;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IteratorRandom as _;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ impl RandomWorkload {
     pub(super) fn sample_revisions(&mut self) -> Vec<i64> {
         let first = self.compacted + 1;
         let last = self.revision;
-        let mut revisions = (first..=last).choose_multiple(&mut self.churn.random, SAMPLES);
+        let mut revisions = (first..=last).sample(&mut self.churn.random, SAMPLES);
         revisions.extend([first, last]);
         revisions.sort_unstable();
         revisions.dedup();
