@@ -1,5 +1,6 @@
 //! The hub: streams, watchers, and the movement of events between them.
 
+mod backlog;
 mod catch_up;
 mod lag;
 mod meters;
@@ -17,10 +18,11 @@ use crate::encode::Encoder;
 use crate::index::{Index, Slot};
 use crate::random::Random;
 use crate::response::reason;
-use crate::share::{EVENT_COST, Shares};
+use crate::share::Shares;
 use crate::stream::Stream;
 use crate::watcher::{Pending, State, Watcher};
 use crate::{Config, Create, Response, ResponseKind, StreamId, WatchId};
+use backlog::Positions;
 use drystone_probe::{mark, mutant};
 use drystone_types::KeyRange;
 use slab::Slab;
@@ -41,37 +43,6 @@ pub struct Stats {
     pub queued_bytes: usize,
 }
 
-/// Watchers by their position, each as (revision, slot).
-#[derive(Debug, Default)]
-struct Positions {
-    /// All unsynced watchers, at their next revision.
-    unsynced: BTreeSet<(i64, Slot)>,
-    /// Those of them whose stream is not stalled and has no share.
-    runnable: BTreeSet<(i64, Slot)>,
-    /// Those that start above the hub's revision, at their start.
-    future: BTreeSet<(i64, Slot)>,
-}
-
-impl Positions {
-    /// Makes an unsynced watcher eligible for catch-up or not, in its share if it has one.
-    fn set_runnable(
-        &mut self,
-        shares: &mut Shares,
-        watcher: &Watcher,
-        slot: Slot,
-        is_runnable: bool,
-    ) {
-        let State::Unsynced { next } = watcher.state else { return };
-        if let Some(share) = watcher.share {
-            shares.set_runnable(share, slot, is_runnable);
-        } else if is_runnable {
-            self.runnable.insert((next, slot));
-        } else {
-            self.runnable.remove(&(next, slot));
-        }
-    }
-}
-
 #[expect(clippy::disallowed_types, reason = "never iterated, so its order has no effect")]
 type StreamSlots = std::collections::HashMap<StreamId, Slot>;
 
@@ -88,8 +59,8 @@ pub struct Hub {
     streams: Slab<Stream>,
     stream_slots: StreamSlots,
     next_stream: u64,
-    /// Open watchers are in the index, except those with a share that are unsynced or start in the future.
     watchers: Slab<Watcher>,
+    /// The synced watchers, except those with a share that start in the future.
     index: Index,
     positions: Positions,
     ready: Vec<StreamId>,
@@ -119,7 +90,7 @@ impl Hub {
     #[must_use]
     pub fn new(config: Config, seed: u64, revision: i64, compacted: i64) -> Self {
         let mut random = Random(seed);
-        let index = Index::new(Random(random.next()));
+        let index_seed = random.next();
         Self {
             config,
             revision,
@@ -130,8 +101,8 @@ impl Hub {
             stream_slots: StreamSlots::new(),
             next_stream: 0,
             watchers: Slab::new(),
-            index,
-            positions: Positions::default(),
+            index: Index::new(Random(index_seed)),
+            positions: Positions::new(Random(index_seed)),
             ready: Vec::new(),
             queued_bytes: 0,
             ticks: BTreeSet::new(),
@@ -210,7 +181,7 @@ impl Hub {
     pub fn accepts(&self, stream: StreamId) -> bool {
         self.stream_slots
             .get(&stream)
-            .is_some_and(|slot| !self.streams[*slot].queue.is_full(&self.config, self.queued_bytes))
+            .is_some_and(|slot| !self.streams[*slot].queue.is_full(&self.config))
     }
 
     /// Creates a watcher and queues one response: created (with its ID) or refused. As in etcd, a
@@ -298,13 +269,15 @@ impl Hub {
             share,
             free_revision: 0,
             is_indexed: false,
+            ticket: 0,
         });
         let stream = &mut self.streams[stream_slot];
         stream.watchers.insert(id, slot);
         if notify {
             stream.notified.insert(slot);
         }
-        self.watchers[slot].set_indexed(&mut self.index, slot, share.is_none() || start == 0);
+        let is_indexed = !past && (share.is_none() || start == 0);
+        self.watchers[slot].set_indexed(&mut self.index, slot, is_indexed);
         let created = Response::control(id, self.revision, ResponseKind::Created);
         self.push_control(stream_slot, created);
         if past {
@@ -386,7 +359,7 @@ impl Hub {
             stream.announced = stream.listed;
         }
         let was_full = stream.stalled && stream.refused_bytes == 0;
-        if was_full && stream.queue.has_room(&self.config, self.queued_bytes) {
+        if was_full && stream.queue.has_room(&self.config) {
             self.unstall(slot);
         }
         self.answer_progress(slot);
@@ -440,41 +413,6 @@ impl Hub {
         }
     }
 
-    /// Removes a watcher from the sets of unsynced and future ones.
-    fn leave_position(&mut self, slot: Slot) {
-        let watcher = &self.watchers[slot];
-        let stream = &mut self.streams[watcher.stream];
-        if let State::Unsynced { next } = watcher.state {
-            self.positions.unsynced.remove(&(next, slot));
-            self.positions.set_runnable(&mut self.shares, watcher, slot, false);
-            stream.unsynced.remove(&slot);
-        }
-        if self.positions.future.remove(&(watcher.revision_min, slot)) {
-            stream.future -= 1;
-        }
-    }
-
-    /// The watcher continues at `next`, from history, or ends when that is compacted.
-    fn set_unsynced(&mut self, slot: Slot, next: i64) {
-        if next < self.compacted {
-            mark!("watch.start_was_compacted");
-            self.end_by_compaction(slot, self.compacted);
-            return;
-        }
-        self.leave_position(slot);
-        let watcher = &mut self.watchers[slot];
-        watcher.state = State::Unsynced { next };
-        if watcher.share.is_some() {
-            watcher.set_indexed(&mut self.index, slot, false);
-        }
-        let stream = &mut self.streams[watcher.stream];
-        stream.unsynced.insert(slot);
-        self.positions.unsynced.insert((next, slot));
-        if !stream.stalled {
-            self.positions.set_runnable(&mut self.shares, watcher, slot, true);
-        }
-    }
-
     /// Everything before `next` is queued for the watcher.
     fn advance(&mut self, slot: Slot, next: i64) {
         if next <= self.revision {
@@ -502,30 +440,6 @@ impl Hub {
         self.streams[stream].notified.remove(&slot);
         let kind = ResponseKind::Canceled { compact_revision };
         self.push_control(stream, Response::control(id, 0, kind));
-    }
-
-    fn stall(&mut self, stream_slot: Slot) {
-        let stream = &mut self.streams[stream_slot];
-        if std::mem::replace(&mut stream.stalled, true) {
-            return;
-        }
-        mark!("watch.stream_stalled");
-        // Stalling and resuming visit each unsynced watcher, and a slow client can cause both in every turn.
-        if let Some(share) = stream.share {
-            self.shares.all[share].charge(stream.unsynced.len() * EVENT_COST, self.now);
-        }
-        for slot in &stream.unsynced {
-            self.positions.set_runnable(&mut self.shares, &self.watchers[*slot], *slot, false);
-        }
-    }
-
-    fn unstall(&mut self, stream_slot: Slot) {
-        let stream = &mut self.streams[stream_slot];
-        (stream.stalled, stream.refused_bytes) = (false, 0);
-        mark!("watch.stream_went_on");
-        for slot in &stream.unsynced {
-            self.positions.set_runnable(&mut self.shares, &self.watchers[*slot], *slot, true);
-        }
     }
 
     /// Moves a watcher's pending events to its stream's queue. False when there is no room; the

@@ -6,12 +6,13 @@ use crate::random::Random;
 use bytes::Bytes;
 use drystone_types::{KeyRange, RangeEnd};
 use intervals::Intervals;
+use std::collections::BTreeSet;
 
 /// The key of a watcher or a stream in its slab.
 pub(crate) type Slot = usize;
 
 #[expect(clippy::disallowed_types, reason = "never iterated, so its order has no effect")]
-type Keys = std::collections::HashMap<Bytes, Vec<Slot>>;
+type Keys = std::collections::HashMap<Bytes, BTreeSet<Slot>>;
 
 /// Watchers by what they watch: single keys in a map, ranges in a tree. The cost of a look-up grows
 /// with the watchers found (and the logarithm of the ranges), not with all watchers.
@@ -29,7 +30,7 @@ impl Index {
     pub(crate) fn insert(&mut self, range: &KeyRange, slot: Slot) {
         match &range.end {
             RangeEnd::Single => {
-                insert_member(self.keys.entry(range.start.clone()).or_default(), slot);
+                self.keys.entry(range.start.clone()).or_default().insert(slot);
             }
             RangeEnd::Unbounded => self.ranges.insert(&range.start, None, slot),
             RangeEnd::Before(end) => self.ranges.insert(&range.start, Some(end), slot),
@@ -40,7 +41,7 @@ impl Index {
         match &range.end {
             RangeEnd::Single => {
                 if let Some(members) = self.keys.get_mut(&range.start) {
-                    remove_member(members, slot);
+                    members.remove(&slot);
                     if members.is_empty() {
                         self.keys.remove(&range.start);
                     }
@@ -58,19 +59,6 @@ impl Index {
             visit(*slot);
         }
         self.ranges.visit(key, &mut visit);
-    }
-}
-
-/// Members are kept ascending, so that finding one to remove is cheap.
-fn insert_member(members: &mut Vec<Slot>, slot: Slot) {
-    if let Err(place) = members.binary_search(&slot) {
-        members.insert(place, slot);
-    }
-}
-
-fn remove_member(members: &mut Vec<Slot>, slot: Slot) {
-    if let Ok(place) = members.binary_search(&slot) {
-        members.remove(place);
     }
 }
 

@@ -22,6 +22,7 @@
 //! unsynced instead of buffering events, and catches up after the stream is drained. A slow reader
 //! therefore uses bounded memory and never slows down the publisher. It misses no events unless
 //! they are compacted first, in which case the watcher is canceled with the compacted revision.
+//! No stream's queue limits another's. To bound all of them together, limit the number of streams.
 //!
 //! # Example
 //! ```

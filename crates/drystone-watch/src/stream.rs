@@ -28,7 +28,7 @@ pub(crate) struct Stream {
     pub(crate) watchers: BTreeMap<WatchId, Slot>,
     next_auto_id: i64,
     /// Watchers with history to catch up on.
-    pub(crate) unsynced: BTreeSet<Slot>,
+    pub(crate) backlog: Backlog,
     /// Watchers that requested progress notifications.
     pub(crate) notified: BTreeSet<Slot>,
     /// Watchers that start in the future.
@@ -58,7 +58,7 @@ impl Stream {
             id,
             watchers: BTreeMap::new(),
             next_auto_id: 0,
-            unsynced: BTreeSet::new(),
+            backlog: Backlog::default(),
             notified: BTreeSet::new(),
             future: 0,
             compacted: 0,
@@ -85,7 +85,26 @@ impl Stream {
 
     /// True when all events up to the hub's revision are queued for every watcher.
     pub(crate) fn complete(&self) -> bool {
-        self.unsynced.is_empty() && self.future == 0 && self.compacted == 0
+        self.backlog.is_empty() && self.future == 0 && self.compacted == 0
+    }
+}
+
+/// A stream's unsynced watchers, each as (ticket, slot). Those that wait go in the order of their tickets.
+#[derive(Debug, Default)]
+pub(crate) struct Backlog {
+    /// Those that may read history now.
+    pub(crate) runnable: BTreeSet<(u64, Slot)>,
+    pub(crate) waiting: BTreeSet<(u64, Slot)>,
+    pub(crate) next_ticket: u64,
+}
+
+impl Backlog {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.runnable.is_empty() && self.waiting.is_empty()
+    }
+
+    pub(crate) fn slots(&self) -> impl Iterator<Item = Slot> {
+        self.runnable.iter().chain(&self.waiting).map(|(_, slot)| *slot)
     }
 }
 
@@ -130,22 +149,16 @@ impl Queue {
         self.waiting.front().map(|waiting| &waiting.response)
     }
 
-    /// True when no further events may be queued; `total` is the sum over all streams.
-    pub(crate) fn is_full(&self, config: &Config, total: usize) -> bool {
-        // An empty queue always takes one response, so that streams that nobody reads cannot starve the others.
-        let over_all = total >= config.queues_bytes_max && !self.is_empty();
-        over_all
-            || self.len() >= config.queue_responses_max.max(1)
+    /// True when no further events may be queued.
+    pub(crate) fn is_full(&self, config: &Config) -> bool {
+        self.len() >= config.queue_responses_max.max(1)
             || self.bytes >= config.queue_bytes_max.max(1)
     }
 
     /// True when a stalled stream may continue.
-    pub(crate) fn has_room(&self, config: &Config, total: usize) -> bool {
+    pub(crate) fn has_room(&self, config: &Config) -> bool {
         // Waiting for half of the room lets the next read from history fill many responses instead of one.
-        self.is_empty()
-            || (total < config.queues_bytes_max
-                && self.len() <= config.queue_responses_max / 2
-                && self.bytes <= config.queue_bytes_max / 2)
+        self.len() <= config.queue_responses_max / 2 && self.bytes <= config.queue_bytes_max / 2
     }
 
     /// Reports the queue's size, as it would be with events of this [`Pending::size`]. False if there is no memory for
@@ -177,7 +190,7 @@ impl Queue {
     ) -> bool {
         debug_assert!(watcher.state != State::Compacted, "no event follows `canceled`");
         watcher.is_busy = watcher.pending.events.len() > 1;
-        if let Some(last) = self.joinable(config, *total, watcher, bytes) {
+        if let Some(last) = self.joinable(config, watcher, bytes) {
             mark!("watch.events_joined_a_response");
             let Pending { mut events, revisions, .. } = std::mem::take(&mut watcher.pending);
             let own_bytes = last.response.own_bytes();
@@ -197,7 +210,7 @@ impl Queue {
             *total += bytes;
             return true;
         }
-        if self.is_full(config, *total) {
+        if self.is_full(config) {
             return false;
         }
 
@@ -251,7 +264,6 @@ impl Queue {
     fn joinable(
         &mut self,
         config: &Config,
-        total: usize,
         watcher: &Watcher,
         bytes: usize,
     ) -> Option<&mut Waiting> {
@@ -260,8 +272,7 @@ impl Queue {
             true => config.response_bytes_max.min(config.fragment_bytes),
             false => config.response_bytes_max,
         };
-        let room = self.bytes + bytes <= config.queue_bytes_max
-            && total + bytes <= config.queues_bytes_max;
+        let room = self.bytes + bytes <= config.queue_bytes_max;
         let place = usize::try_from(number.checked_sub(self.first)?).ok()?;
         self.waiting.get_mut(place).filter(|last| {
             room && last.bytes + bytes < bytes_max

@@ -80,7 +80,10 @@ pub(crate) struct Watcher {
     pub(crate) share: Option<Slot>,
     /// The latest revision that it received without a charge to that share.
     pub(crate) free_revision: i64,
+    /// It is in the index of synced watchers.
     pub(crate) is_indexed: bool,
+    /// While it is unsynced, its place in its stream's backlog.
+    pub(crate) ticket: u64,
 }
 
 /// Events that will become one response.

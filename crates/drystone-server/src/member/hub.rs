@@ -40,8 +40,6 @@ const COMMANDS_MAX: usize = 1_024;
 const PIECES_MAX: usize = 4;
 /// Approximate size of a piece.
 const PIECE_BYTES: usize = 1 << 20;
-/// Bytes that all streams' queues may refer to. Above this, only an empty queue accepts events.
-const QUEUES_BYTES_MAX: usize = 256 << 20;
 /// Revisions of history that are read before new commands and events are handled again. History is
 /// read in pieces of up to 1,000 revisions and a few MiB, and a piece is always completed. So this
 /// is one piece of small values, and a few of large ones.
@@ -231,12 +229,15 @@ impl HubThread {
         hub: HubHandle,
         queue: Receiver<Command>,
     ) -> Self {
+        let usual = drystone_watch::Config::default();
         let config = drystone_watch::Config {
             fragment_bytes: cluster.message_bytes_max(),
             response_bytes_max: scaled(RESPONSE_BYTES_MAX),
             progress_interval: cluster.config.watch_progress_interval,
-            queues_bytes_max: scaled(QUEUES_BYTES_MAX),
-            ..drystone_watch::Config::default()
+            // Only the ledger bounds all queues together, and a few paused clients should not fill it.
+            queue_bytes_max: scaled(usual.queue_bytes_max),
+            pending_events_max: scaled(usual.pending_events_max),
+            ..usual
         };
         let view = cluster.view.clone();
         let metrics = cluster.metrics.clone();

@@ -72,7 +72,9 @@ impl Authorizer {
             EtcdError::TenantHeld | EtcdError::TenantImporting => {}
             // This member may not have applied the end of a move yet.
             EtcdError::TenantElsewhere => Box::pin(self.try_to_catch_up()).await,
-            error => Box::pin(self.await_token(caller, error)).await?,
+            // The login may have been applied since the check, so even a token that is not newer is checked again.
+            EtcdError::InvalidAuthToken => Box::pin(self.await_token(caller)).await?,
+            error => return Err(error),
         }
         Box::pin(self.check_after_hold(caller, request)).await
     }
@@ -212,15 +214,12 @@ impl Authorizer {
         self.tokens.read(token, self.cluster.now()).map(|owner| owner.user)
     }
 
-    /// If the token is unknown because this member may not have applied its login yet, waits for
-    /// that. Otherwise returns `error`.
-    async fn await_token(&self, caller: &Caller, error: EtcdError) -> Result<(), EtcdError> {
-        if error != EtcdError::InvalidAuthToken
-            || !caller.token().is_some_and(|it| self.is_newer(it))
-        {
-            return Err(error);
+    /// Waits for the login of the caller's token, if this member may not have applied it yet.
+    async fn await_token(&self, caller: &Caller) -> Result<(), EtcdError> {
+        if caller.token().is_some_and(|token| self.is_newer(token)) {
+            self.reader.confirm_read().await?;
         }
-        self.reader.confirm_read().await
+        Ok(())
     }
 
     /// Checks that the caller may read or change the keys of a lease.

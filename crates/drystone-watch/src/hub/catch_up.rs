@@ -153,12 +153,11 @@ impl Hub {
     fn same_range(&self, from: i64, first: Slot) -> Vec<(i64, Slot)> {
         let range = &self.watchers[first].wants.range;
         let mut found = vec![(from, first)];
-        self.index.visit(&range.start, |slot| {
+        self.positions.runnable_index.visit(&range.start, |slot| {
             let watcher = &self.watchers[slot];
             if let State::Unsynced { next } = watcher.state
                 && next >= from
                 && slot != first
-                && !self.streams[watcher.stream].stalled
                 && watcher.wants.range == *range
             {
                 found.push((next, slot));
@@ -189,7 +188,7 @@ impl Hub {
         }
         // One watcher always fits.
         let first_events = piece.batches.first().map_or(0, |batch| batch.events.len());
-        let events_max = self.config.pending_events_max().max(first_events);
+        let events_max = self.config.pending_events_max.max(first_events);
         let mut batches = &piece.batches[..];
         let mut sums = self.sum_matches(&watchers, batches);
         while batches.len() > 1 && sums[watchers.len()] > events_max {
@@ -208,7 +207,8 @@ impl Hub {
         self.encoder.begin(first_events);
         while start < watchers.len() && outcome.is_ok() {
             assert!(start == 0 || batches.len() == 1, "the encoder keeps one revision");
-            let end = sums.partition_point(|sum| *sum <= sums[start] + events_max) - 1;
+            let end =
+                sums.partition_point(|sum| *sum <= sums[start].saturating_add(events_max)) - 1;
             outcome = self.deliver_to(&watchers[start..end], batches, uses_index, next, history);
             start = end;
         }
@@ -237,6 +237,10 @@ impl Hub {
         next: i64,
         history: &dyn History,
     ) -> Result<(), HistoryError> {
+        // An earlier group may have stalled a stream. The index no longer finds its watchers, so they must not advance.
+        let is_runnable = |slot: &Slot| !self.streams[self.watchers[*slot].stream].stalled;
+        let watchers = &Vec::from_iter(watchers.iter().copied().filter(is_runnable));
+
         for slot in watchers {
             self.watchers[*slot].catching_up = true;
         }
@@ -280,7 +284,7 @@ impl Hub {
         history: &dyn History,
     ) -> Result<Option<i64>, HistoryError> {
         let bytes_max = self.piece_bytes_max();
-        let Self { watchers, index, encoder, compacted, .. } = self;
+        let Self { watchers, positions, encoder, compacted, .. } = self;
         let mut outcome = Ok(None);
         // No watcher has collected more.
         let mut bytes = 0;
@@ -320,7 +324,7 @@ impl Hub {
                 };
                 if uses_index {
                     mark!("watch.history_matched_by_index");
-                    index.visit(&event.key, |slot| take(slot, true));
+                    positions.runnable_index.visit(&event.key, |slot| take(slot, true));
                 } else {
                     slots.iter().for_each(|slot| take(*slot, false));
                 }
@@ -392,7 +396,7 @@ mod tests {
         let put = |key: usize| Op::Put { key: key.to_string().into(), value: "v".into() };
         (0..50).for_each(|_| _ = store.0.apply((0..100).map(put)));
         let limits = Config {
-            queues_bytes_max: 1 << 20,
+            pending_events_max: 8_192,
             catch_up_deliveries_max: 5_000,
             ..Config::default()
         };

@@ -28,19 +28,19 @@ impl Hub {
     }
 
     fn lag(&self, stream: &Stream) -> Option<Lag<'_>> {
-        let unsynced = stream.unsynced.iter().filter_map(|slot| match self.watchers[*slot].state {
+        let unsynced = stream.backlog.slots().filter_map(|slot| match self.watchers[slot].state {
             State::Unsynced { next } => Some((next, slot)),
             State::Synced | State::Compacted => None,
         });
         let queued = stream.queue.oldest().filter(|response| !response.events.is_empty());
         let queued =
-            queued.and_then(|it| Some((it.header_revision, stream.watchers.get(&it.watch_id)?)));
-        let synced = stream.watchers.values().next().map(|slot| (self.revision + 1, slot));
+            queued.and_then(|it| Some((it.header_revision, *stream.watchers.get(&it.watch_id)?)));
+        let synced = stream.watchers.values().next().map(|slot| (self.revision + 1, *slot));
         let (next, slot) = unsynced.chain(queued).chain(synced).min()?;
         Some(Lag {
             stream: stream.id,
             watchers: stream.watchers.len(),
-            key: &self.watchers[*slot].wants.range.start,
+            key: &self.watchers[slot].wants.range.start,
             revisions: self.revision + 1 - next,
             queued_bytes: stream.queue.bytes(),
         })

@@ -5,6 +5,8 @@ use crate::{EventMeter, QueueMeter, StreamId};
 use std::time::Duration;
 
 const RETRY: Duration = Duration::from_millis(50);
+/// The events that the streams of one retry read again.
+const RESUMED_BYTES_MAX: usize = 8 << 20;
 
 #[doc(hidden)]
 impl Hub {
@@ -38,7 +40,7 @@ impl Hub {
 
             // It will read and encode the events again, so they count as its own.
             let (bytes, queue) = (self.streams[slot].refused_bytes, &mut self.streams[slot].queue);
-            let has_room = queue.has_room(&self.config, self.queued_bytes)
+            let has_room = queue.has_room(&self.config)
                 && queue.report([0, bytes], Some(&mut Default::default()));
             queue.report([0; 2], None);
             if has_room {
@@ -47,7 +49,7 @@ impl Hub {
             } else {
                 self.starved.push_back(stream);
             }
-            if resumed_bytes >= self.config.queue_bytes_max {
+            if resumed_bytes >= RESUMED_BYTES_MAX {
                 break;
             }
         }

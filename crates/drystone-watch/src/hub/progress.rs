@@ -36,7 +36,7 @@ impl Hub {
         if !(stream.complete() || early) {
             mark!("watch.progress_waits_for_history");
         }
-        if !(stream.complete() || early) || stream.queue.is_full(&self.config, self.queued_bytes) {
+        if !(stream.complete() || early) || stream.queue.is_full(&self.config) {
             return;
         }
         debug_assert!(
@@ -82,7 +82,7 @@ impl Hub {
             let future = future && !mutant!("watch.future_watcher_gets_progress");
             let current = watcher.state == State::Synced && !future;
             let stream = &self.streams[stream_slot];
-            if !quiet || !current || stream.queue.is_full(&self.config, self.queued_bytes) {
+            if !quiet || !current || stream.queue.is_full(&self.config) {
                 continue;
             }
             debug_assert!(watcher.pending.events.is_empty(), "progress overtakes no event");

@@ -152,7 +152,7 @@ impl Hub {
         // The revisions that may follow in the run.
         let expected = (batches.len() - 1).min(RUN_REVISIONS_MAX - 1 - run.revisions);
         let Self { watchers, index, encoder, compacted, touched, shares, now, .. } = self;
-        let deliveries_max = self.config.pending_events_max();
+        let deliveries_max = self.config.pending_events_max;
         let mut deferred = Vec::new();
         encoder.begin(batch.events.len());
         for (place, event) in batch.events.iter().enumerate() {
@@ -180,7 +180,7 @@ impl Hub {
                 }
                 run.deliveries += 1;
                 // Reading the events again would cost more than references that are smaller than they are.
-                if run.deliveries > deliveries_max + run.bytes / size_of::<Bytes>() {
+                if run.deliveries > deliveries_max.saturating_add(run.bytes / size_of::<Bytes>()) {
                     watcher.pending.failed = true;
                     return;
                 }
@@ -236,7 +236,7 @@ impl Hub {
             } else if mutant!("watch.event_twice_after_overflow") {
                 // The fault: the queue is checked only after the events were added.
                 let stream = &self.streams[self.watchers[slot].stream];
-                if stream.queue.is_full(&self.config, self.queued_bytes) {
+                if stream.queue.is_full(&self.config) {
                     self.set_unsynced(slot, first);
                 }
             }

@@ -22,16 +22,27 @@ impl Hub {
                 unsynced += 1;
                 assert!(next <= self.revision && next >= self.compacted);
                 assert!(self.positions.unsynced.contains(&(next, slot)));
-                assert!(stream.unsynced.contains(&slot));
+                let place = (watcher.ticket, slot);
+                let is_runnable = stream.backlog.runnable.contains(&place);
+                assert_ne!(is_runnable, stream.backlog.waiting.contains(&place));
                 let runnable = match watcher.share {
                     Some(share) => self.shares.all[share].waiting().any(|it| it == slot),
                     None => self.positions.runnable.contains(&(next, slot)),
                 };
-                assert_eq!(watcher.is_indexed, watcher.share.is_none());
-                assert_eq!(runnable, !stream.stalled);
+                assert_eq!(runnable, is_runnable);
+                assert!(!watcher.is_indexed);
             }
         }
         assert_eq!(unsynced, self.positions.unsynced.len());
+        let backlogs = self.streams.iter().map(|(_, stream)| stream.backlog.slots().count());
+        assert_eq!(unsynced, backlogs.sum::<usize>());
+        for key in [b"a", b"b", b"c", b"d"] {
+            let mut found = BTreeSet::new();
+            self.positions.runnable_index.visit(key, |slot| assert!(found.insert(slot)));
+            let runnable = self.positions.runnable.iter().map(|(_, slot)| *slot);
+            let matching = runnable.filter(|slot| self.watchers[*slot].wants.range.contains(key));
+            assert_eq!(found, BTreeSet::from_iter(matching));
+        }
         let bytes: usize = self.streams.iter().map(|(_, stream)| stream.queue.bytes()).sum();
         assert_eq!(bytes, self.queued_bytes);
         for (slot, share) in &self.shares.all {
@@ -40,6 +51,9 @@ impl Hub {
         }
         assert_eq!(self.ticks.len(), self.streams.len());
         for (_, stream) in &self.streams {
+            let runnable_max = if stream.stalled { 0 } else { self.config.queue_responses_max };
+            let runnable = stream.backlog.slots().count().min(runnable_max);
+            assert_eq!(stream.backlog.runnable.len(), runnable);
             assert!(!stream.stalled || !stream.queue.is_empty(), "stalled for ever");
             assert!(stream.announced || stream.queue.is_empty(), "never woken");
             assert!(stream.queue.is_empty() || stream.queue.bytes() > 0);
@@ -201,7 +215,7 @@ prop_compose! {
     fn config()(
         queue_responses_max in 1_usize..6,
         queue_bytes_max in 100_usize..2000,
-        queues_bytes_max in 100_usize..4000,
+        pending_events_max in prop_oneof![1_usize..32, Just(1_000)],
         response_revisions_max in 1_usize..5,
         response_bytes_max in 50_usize..600,
         fragment_bytes in 80_usize..300,
@@ -211,7 +225,7 @@ prop_compose! {
         Config {
             queue_responses_max,
             queue_bytes_max,
-            queues_bytes_max,
+            pending_events_max,
             response_revisions_max,
             response_bytes_max,
             fragment_bytes,

@@ -1,6 +1,7 @@
 use super::*;
 use crate::{History, MemoryHistory, Op};
 use drystone_types::{KeyRange, RevisionEvents};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -454,8 +455,11 @@ impl crate::EventMeter for Encoded {
 fn many_watchers_of_many_events_collect_a_few_at_a_time_and_share_them() {
     // One large revision, and watchers that are spread over many small ones.
     for (revisions, events, stagger) in [(1, 500, 0), (1, 3_000, 0), (200, 2, 1)] {
-        let (queues_bytes_max, catch_up_deliveries_max) = (128 * 2_000, 2_000);
-        let config = Config { queues_bytes_max, catch_up_deliveries_max, ..Config::default() };
+        let config = Config {
+            pending_events_max: 2_000,
+            catch_up_deliveries_max: 2_000,
+            ..Config::default()
+        };
         let mut fixture = Fixture::new(config);
         let encoded = Arc::<AtomicUsize>::default();
         fixture.hub.meter_events(Box::new(Encoded(encoded.clone())));
@@ -491,4 +495,102 @@ fn many_watchers_of_many_events_collect_a_few_at_a_time_and_share_them() {
         assert!(revisions > 1 || encoded.load(Ordering::Relaxed) == events);
         fixture.hub.check();
     }
+}
+
+/// Reads until the stream has caught up, and returns the number of events of each watcher that got any.
+fn read_all(fixture: &mut Fixture, stream: StreamId) -> Vec<usize> {
+    let mut events = BTreeMap::<WatchId, usize>::new();
+    while fixture.hub.has_output(stream) || fixture.hub.wants_catch_up() {
+        fixture.catch_up();
+        for response in fixture.drain(stream).iter().filter(|it| !it.events.is_empty()) {
+            *events.entry(response.watch_id).or_default() += response.events.len();
+        }
+        fixture.hub.check();
+    }
+    events.into_values().collect()
+}
+
+/// Regression: once all queues together referred to 256 MiB, each of them took only one response.
+#[test]
+fn paused_streams_do_not_shorten_the_queue_of_another() {
+    let (mut fixture, healthy) = fixture();
+    for _ in 0..45 {
+        let paused = fixture.hub.open_stream(Duration::ZERO);
+        fixture.hub.create(paused, Create::new(KeyRange::key("busy")));
+    }
+    for _ in 0..1_000 {
+        fixture.hub.create(healthy, Create::new(KeyRange::key("k")));
+    }
+    fixture.drain(healthy);
+    for _ in 0..10 {
+        fixture.put("busy", vec![0; 1 << 20]);
+    }
+    assert!(fixture.hub.stats().queued_bytes > 45 * (8 << 20));
+
+    fixture.put("k", "v");
+    assert_eq!(counts(&fixture.drain(healthy)), [1; 1_000]);
+}
+
+#[test]
+fn an_event_visits_no_more_watchers_than_its_stream_has_room_for() {
+    let visits = |index: &Index| {
+        let mut visits = 0;
+        index.visit(b"k", |_| visits += 1);
+        visits
+    };
+    for (watchers, create) in [(100, all()), (1_000, Create::new(KeyRange::key("k")))] {
+        let mut fixture = Fixture::new(Config { queue_responses_max: 16, ..Config::default() });
+        let stream = fixture.hub.open_stream(Duration::ZERO);
+        for _ in 0..watchers {
+            fixture.hub.create(stream, create.clone());
+        }
+        fixture.drain(stream);
+
+        fixture.put("k", "1");
+        assert_eq!(visits(&fixture.hub.index), 16, "new events skip the watchers that are behind");
+        assert_eq!(visits(&fixture.hub.positions.runnable_index), 0);
+
+        assert_eq!(fixture.drain(stream).len(), 16);
+        assert_eq!(visits(&fixture.hub.positions.runnable_index), 16, "history skips all others");
+        assert_eq!(read_all(&mut fixture, stream), vec![1; watchers - 16]);
+        assert_eq!(visits(&fixture.hub.index), watchers);
+    }
+}
+
+#[test]
+fn watchers_with_a_long_history_take_turns_with_the_others_of_their_stream() {
+    let config = Config { queue_responses_max: 2, response_revisions_max: 1, ..Config::default() };
+    let mut fixture = Fixture::new(config);
+    for _ in 0..100 {
+        fixture.put("k", "v");
+    }
+    let stream = fixture.hub.open_stream(Duration::ZERO);
+    for _ in 0..7 {
+        fixture.hub.create(stream, from(2));
+    }
+    fixture.drain(stream);
+
+    let mut served = BTreeSet::new();
+    for _ in 0..7 {
+        fixture.catch_up();
+        served.extend(fixture.drain(stream).iter().map(|response| response.watch_id));
+    }
+    assert_eq!(served.len(), 7);
+}
+
+#[test]
+fn a_stream_that_stalls_between_two_groups_of_a_revision_loses_no_event() {
+    // The revision goes to four groups of 20 watchers, through the index. The first group fills the queue.
+    let config = Config { pending_events_max: 20, queue_bytes_max: 1_000, ..Config::default() };
+    let mut fixture = Fixture::new(config);
+    let put = |key: usize| Op::Put { key: key.to_string().into(), value: vec![0; 100].into() };
+    let batch = fixture.store.apply((0..20).map(put)).unwrap();
+    let start_revision = fixture.publish(&batch);
+
+    let stream = fixture.hub.open_stream(Duration::ZERO);
+    for number in 0..80 {
+        let range = KeyRange::key((number % 20).to_string());
+        fixture.hub.create(stream, Create { start_revision, ..Create::new(range) });
+    }
+    assert_eq!(read_all(&mut fixture, stream), [1; 80]);
 }

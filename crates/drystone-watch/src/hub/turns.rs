@@ -1,7 +1,7 @@
 //! Tenants take turns at catching up, in short steps and at the rates of their shares.
 //!
 //! A watcher that exceeds its share is treated like one whose queue is full: it keeps its position and reads the
-//! events from history, so it loses none. It also leaves the index until then, so new events cost it nothing.
+//! events from history, so it loses none. New events cost it nothing until then.
 
 use super::Hub;
 use super::catch_up::TRY_EACH_MAX;
@@ -111,7 +111,7 @@ impl Hub {
     /// The positions of a share's next watcher, and of those right after it that can use the same piece.
     fn next_group(&self, share: Slot) -> Vec<(i64, Slot)> {
         let mut group: Vec<(i64, Slot)> = Vec::new();
-        // A larger group would be matched through the index, which these watchers have left.
+        // A larger group would be matched through the index of runnable watchers, which has none with a share.
         for slot in self.shares.all[share].waiting().take(TRY_EACH_MAX) {
             let watcher = &self.watchers[slot];
             let State::Unsynced { next } = watcher.state else { break };

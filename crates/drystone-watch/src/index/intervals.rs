@@ -4,11 +4,12 @@
 //! "Introduction to Algorithms", 14.3; Seidel and Aragon, "Randomized search trees"). One node
 //! holds all watchers of one interval, since many clients watch the same prefix.
 
-use super::{Slot, insert_member, remove_member};
+use super::Slot;
 use crate::random::Random;
 use bytes::Bytes;
 use slab::Slab;
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 type Link = Option<Slot>;
 /// `None` is above every key.
@@ -31,7 +32,7 @@ struct Node {
     priority: u64,
     left: Link,
     right: Link,
-    members: Vec<Slot>,
+    members: BTreeSet<Slot>,
 }
 
 impl Intervals {
@@ -78,12 +79,12 @@ impl Intervals {
                 priority: self.random.next(),
                 left: None,
                 right: None,
-                members: vec![member],
+                members: BTreeSet::from([member]),
             });
         };
         match self.nodes[slot].order(start, end) {
             Ordering::Equal => {
-                insert_member(&mut self.nodes[slot].members, member);
+                self.nodes[slot].members.insert(member);
                 slot
             }
             Ordering::Less => {
@@ -120,7 +121,7 @@ impl Intervals {
         match self.nodes[slot].order(start, end) {
             Ordering::Equal => {
                 let node = &mut self.nodes[slot];
-                remove_member(&mut node.members, member);
+                node.members.remove(&member);
                 if !node.members.is_empty() {
                     return link;
                 }

@@ -29,8 +29,7 @@ impl Bounds {
         }
         let stats = process.watches.hub().stats();
         let one = knobs.queue_bytes_max.max(knobs.response_bytes_max) + 2 * REVISION_BYTES_MAX;
-        let all = knobs.queues_bytes_max + stats.streams * 2 * REVISION_BYTES_MAX;
-        if stats.queued_bytes > (one * stats.streams).min(all) {
+        if stats.queued_bytes > one * stats.streams {
             self.verdict.add(
                 CHECKER,
                 "the streams' queues",

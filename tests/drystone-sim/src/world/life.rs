@@ -386,7 +386,7 @@ impl World {
         drystone_watch::Config {
             queue_responses_max: knobs.queue_responses_max,
             queue_bytes_max: knobs.queue_bytes_max,
-            queues_bytes_max: knobs.queues_bytes_max,
+            pending_events_max: knobs.pending_events_max,
             response_revisions_max: knobs.response_revisions_max,
             response_bytes_max: knobs.response_bytes_max,
             fragment_bytes: knobs.fragment_bytes,

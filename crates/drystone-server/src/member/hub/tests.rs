@@ -106,6 +106,29 @@ fn watcher(thread: &mut HubThread, memory: &Arc<Memory>, key: bytes::Bytes) -> P
     receiver
 }
 
+/// Regression: the hub slept for a tick after each queue of responses, although passing them on had made room.
+#[test]
+fn the_hub_sleeps_only_if_no_watcher_can_catch_up() {
+    const WATCHERS: usize = 3_000;
+    let (mut thread, handle) = hub();
+    let (responses, mut receiver) = pieces(None, None);
+    let stream = thread.watches.open(responses, Duration::ZERO);
+    for _ in 0..WATCHERS {
+        let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
+        thread.watches.create(&mut thread.driver, stream, None, request);
+    }
+    thread.round();
+    while receiver.pieces.try_recv().is_ok() {}
+
+    handle.publish(vec![put(2)], 2, -1);
+    assert_eq!(thread.round(), None);
+    assert_eq!(receiver.pieces.try_recv().unwrap().responses.len(), 1_024);
+
+    // The store of this test lacks the revision. A hub that cannot read it yet must sleep instead of spinning.
+    assert!(thread.round().is_some());
+    assert_eq!(thread.watches.hub().stats().unsynced, WATCHERS - 1_024);
+}
+
 #[test]
 fn an_event_counts_once_however_many_streams_have_it() {
     let (mut thread, handle) = hub();

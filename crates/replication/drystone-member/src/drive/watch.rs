@@ -307,12 +307,14 @@ impl<O> WatchLoop<O> {
         self.hub.set_time(now);
         self.publish(driver);
         self.hub.tick(now);
-        let is_busy = self.catch_up(driver, now);
+        let can_continue = self.catch_up(driver, now);
         self.end_cut_off(driver);
         for stream in self.hub.ready_streams() {
             self.pump(driver, stream);
         }
-        is_busy
+
+        // Pumping makes room, so only now is it known whether any watcher can go on.
+        Ok(can_continue? && self.has_history_to_read(now))
     }
 
     /// Takes in what was published. Where events are missing, the hub reads them from the store.
@@ -381,18 +383,29 @@ impl<O> WatchLoop<O> {
         self.close(stream);
     }
 
+    fn has_history_to_read(&self, now: Duration) -> bool {
+        self.hub.wants_catch_up() || self.is_turn_due(now)
+    }
+
+    fn is_turn_due(&self, now: Duration) -> bool {
+        self.hub.next_turn().is_some_and(|turn| turn <= now)
+    }
+
+    /// Returns false if watchers must wait for the store, so that trying again at once would not help.
     fn catch_up(
         &mut self,
         driver: &impl WatchDriver<Outlet = O>,
         now: Duration,
     ) -> Result<bool, HistoryError> {
-        let is_turn_due = |hub: &Hub| hub.next_turn().is_some_and(|turn| turn <= now);
-        if !self.hub.wants_catch_up() && !is_turn_due(&self.hub) {
-            return Ok(false);
+        if !self.has_history_to_read(now) {
+            return Ok(true);
         }
         let Some(history) = driver.history() else { return Ok(false) };
+
         self.hub.take_turn(&history)?;
-        Ok(self.hub.catch_up(&history, self.catch_up_revisions)? || is_turn_due(&self.hub))
+        let has_more = self.hub.catch_up(&history, self.catch_up_revisions)?;
+        let is_history_old = !has_more && self.hub.wants_catch_up();
+        Ok(!is_history_old || self.is_turn_due(now))
     }
 
     /// Passes a stream's responses on, as far as it has room. Called also when a stream that was

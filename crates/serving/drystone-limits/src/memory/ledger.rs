@@ -2,53 +2,52 @@
 //!
 //! Each connection and each call has one entry. An entry belongs to a holder: a user, or else its connection.
 //!
+//! * [`rooms`] decides who gets memory, and [`oversized`] adds the exception for huge revisions.
+//! * [`lines`] decides who is next among those that wait. Only requests and responses wait. All else is refused.
+//! * [`stalls`] decides who is ended.
+//!
 //! # Invariants
 //! * A request for memory that fits below the limit is granted at once. Only two things come before that rule:
 //!   the cap for anonymous callers, and the order of one holder's requests that are already waiting.
-//! * Above the limit, the holders that have the most are stopped first. Nobody waits forever: see [`lines`].
-//! * Granted memory exceeds the limit by no more than the reserves and the two calls that have the overdrafts.
+//! * Above the limit, the holders that have the most are stopped first. Nobody waits forever.
+//! * Granted memory exceeds the limit by no more than the headroom, the reserves and the two calls that have the
+//!   overdrafts.
 //! * Connections fill their buffers without asking, and count them at once. At the limit, they fill them only as far
 //!   as [`Ledger::write_bytes_max`] allows, and to the end of that HTTP/2 frame.
+//! * The usage of a holder is the sum of its entries, and the total is the sum of the holders.
 
 mod lines;
+mod oversized;
+mod rooms;
 mod stalls;
+mod usage;
 
 pub use stalls::Direction;
+pub(super) use usage::SMALL_BYTES_MAX;
+pub use usage::{Kind, Usage};
 
 use drystone_api::errors::EtcdError;
-use lines::{Place, Ticket, Waiter};
+use lines::{Line, Place, Ticket, Waiter};
+use rooms::PARTS;
 use slab::Slab;
 use stalls::Progress;
-use std::array::from_fn;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
+use usage::{BySize, Loans, Reserve, Size};
 
-/// A call that holds more than this is large.
-pub(super) const SMALL_BYTES_MAX: usize = 64 << 10;
-/// What a watch stream's fixed cost covers of all that it pins. So it can always take one short event.
-const PREPAID_PIN_BYTES: usize = 1_536;
-/// The reserves are measured in these parts of the limit.
-const PARTS: usize = 40;
-/// How far the total may be above the limit and the separate reserves for each of these to grow. Large calls stop
-/// first, so whatever they release goes to events, watchers and connections before it goes to the next call.
-const LARGE_PARTS: usize = 4;
-const LASTING_PARTS: usize = 6;
-/// Separate reserves for small requests, small responses, small events, state, renewals and connections, so that
-/// no amount of one kind can stop the others.
-const RESERVE_PARTS: [usize; 6] = [6, 4, 2, 2, 1, 2];
-/// An oversized revision is borrowed too, but from no reserve. So others lose no room to it.
-const OVERSIZED: usize = RESERVE_PARTS.len();
 /// What the buffers of all connections share at the limit. Each write may take a sixteenth of what is left of it.
 const BUFFER_PARTS: usize = 2;
 /// A connection's fixed cost covers a write of this size.
 const WRITE_BYTES_MIN: usize = 1 << 10;
-/// The cap for all anonymous callers together: a sixteenth of the limit, and at most this.
+/// Anonymous callers only need to log in. Together they get a sixteenth of the limit, and at most this.
 const ANONYMOUS_BYTES_MAX: usize = 32 << 20;
 /// What a connection may hold beyond that cap, so that a flood cannot prevent a login.
 const LOGIN_BYTES: usize = 32 << 10;
 
+/// The key of an entry.
 pub(super) type Id = usize;
+type HolderId = usize;
 
 /// Who pays for a call.
 #[derive(Clone, Debug, Default)]
@@ -61,99 +60,6 @@ pub enum Payer {
     User(Arc<str>),
 }
 
-/// What memory is used for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// A call and its request, which are released when the call ends.
-    Call,
-    /// What an upload cannot wait for, such as data that was already sent. It counts as small, whatever its call holds.
-    InFlight,
-    /// A response, or a stream's own copy of events.
-    Response,
-    /// What a write's response needs beyond its estimate. It cannot wait, so it may use the room for watchers.
-    Applied,
-    /// Shared watch events. They count against each stream that pins them, but not toward the total.
-    Pinned,
-    /// The part of a stream's pins that had no room, usually one huge revision. It takes the large overdraft.
-    Oversized,
-    /// Watchers and waiting locks, which last for as long as the client wants.
-    State,
-    /// A stream of lease renewals.
-    Renewal,
-    Connection,
-    /// What a connection could not write or decode yet, and a stream's references to its events.
-    Buffer,
-}
-
-impl Kind {
-    /// The index in [`RESERVE_PARTS`].
-    fn reserve(self) -> Option<usize> {
-        match self {
-            Self::Call | Self::InFlight => Some(0),
-            Self::Response | Self::Applied => Some(1),
-            Self::Pinned => Some(2),
-            Self::State => Some(3),
-            Self::Renewal => Some(4),
-            Self::Connection => Some(5),
-            Self::Buffer | Self::Oversized => None,
-        }
-    }
-}
-
-/// The bytes of an entry, of a holder, or of everyone.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Usage {
-    /// Requests and responses.
-    pub calls: usize,
-    /// Connections, watchers, waiting locks and open streams.
-    pub lasting: usize,
-    buffers: usize,
-    pinned: usize,
-    oversized: usize,
-    /// The part of the above that belongs to anonymous calls, with what they wait for.
-    anonymous: usize,
-    /// What small and large calls have, unless they are waiting. A call that waits cannot release anything.
-    busy: [usize; 2],
-    /// What was taken from each reserve. Only the entry that took it repays it, or a holder could keep its small
-    /// calls and borrow again whenever a large one ends.
-    borrowed: [usize; 7],
-}
-
-impl Usage {
-    /// The memory that is really held.
-    pub fn bytes(&self) -> usize {
-        self.calls + self.lasting + self.buffers
-    }
-
-    /// What makes a call large. An oversized revision and its copy do not, so that the stream's other watchers go on.
-    fn weight(&self) -> usize {
-        self.pinned.saturating_sub(self.oversized) + if self.oversized > 0 { 0 } else { self.calls }
-    }
-
-    fn of(&mut self, kind: Kind) -> &mut usize {
-        match kind {
-            Kind::Call | Kind::InFlight | Kind::Response | Kind::Applied => &mut self.calls,
-            Kind::Buffer => &mut self.buffers,
-            Kind::Pinned => &mut self.pinned,
-            Kind::Oversized => &mut self.oversized,
-            Kind::State | Kind::Renewal | Kind::Connection => &mut self.lasting,
-        }
-    }
-
-    fn replace(&mut self, old: &Self, new: &Self) {
-        // A sum includes its old part, so it needs no check for overflow.
-        let sum = |sum: usize, old, new| sum.wrapping_sub(old).wrapping_add(new);
-        self.calls = sum(self.calls, old.calls, new.calls);
-        self.lasting = sum(self.lasting, old.lasting, new.lasting);
-        self.buffers = sum(self.buffers, old.buffers, new.buffers);
-        self.pinned = sum(self.pinned, old.pinned, new.pinned);
-        self.oversized = sum(self.oversized, old.oversized, new.oversized);
-        self.anonymous = sum(self.anonymous, old.anonymous, new.anonymous);
-        self.busy = from_fn(|line| sum(self.busy[line], old.busy[line], new.busy[line]));
-        self.borrowed = from_fn(|it| sum(self.borrowed[it], old.borrowed[it], new.borrowed[it]));
-    }
-}
-
 #[derive(Debug, Default)]
 struct Holder {
     /// A user's name, or a connection's address for the log.
@@ -162,16 +68,17 @@ struct Holder {
     entries: usize,
     usage: Usage,
     /// Where it stands in each line.
-    places: [Option<Place>; 2],
+    places: BySize<Option<Place>>,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
-    holder: usize,
+    holder: HolderId,
     /// The entry of its connection, which outlives it.
     connection: Id,
     is_anonymous: bool,
     usage: Usage,
+    /// The bytes of its waiters.
     waiting: usize,
     progress: Progress,
 }
@@ -186,17 +93,15 @@ pub(super) struct Ledger {
     limit: usize,
     pub(super) usage: Usage,
     /// What occupies each reserve.
-    borrowed: [usize; 7],
+    lent: Loans,
     entries: Slab<Entry>,
     holders: Slab<Holder>,
-    users: BTreeMap<Arc<str>, usize>,
+    users: BTreeMap<Arc<str>, HolderId>,
     waiters: BTreeMap<Ticket, Waiter>,
-    lines: [BTreeSet<Place>; 2],
+    lines: BySize<Line>,
     arrivals: usize,
-    /// How many each line has served, which is its clock.
-    served: [usize; 2],
     /// One small and one large call that may grow whatever the total is, usually until they end.
-    overdrafts: [Option<Id>; 2],
+    overdrafts: BySize<Option<Id>>,
     /// The largest refusal since the last sweep, and whether the anonymous callers' cap caused one.
     refused_bytes: usize,
     has_refused_anonymous: bool,
@@ -216,9 +121,13 @@ impl Ledger {
     }
 
     pub(super) fn largest_holder(&self) -> Option<(Arc<str>, usize)> {
-        let held = |it: &Holder| it.usage.bytes() + it.usage.pinned;
-        let (_, holder) = self.holders.iter().max_by_key(|(_, it)| held(it))?;
-        Some((holder.name.clone(), held(holder)))
+        let (_, holder) = self.holders.iter().max_by_key(|(_, it)| it.usage.bytes_with_pins())?;
+        Some((holder.name.clone(), holder.usage.bytes_with_pins()))
+    }
+
+    /// How far the total is above the limit.
+    fn excess(&self) -> usize {
+        self.usage.bytes().saturating_sub(self.limit)
     }
 
     pub(super) fn write_bytes_max(&self) -> usize {
@@ -243,7 +152,7 @@ impl Ledger {
         self.entries.insert(Entry { holder, connection, is_anonymous, ..Entry::default() })
     }
 
-    fn holder_of(&mut self, user: &Arc<str>) -> usize {
+    fn holder_of(&mut self, user: &Arc<str>) -> HolderId {
         *self.users.entry(user.clone()).or_insert_with(|| {
             self.holders.insert(Holder { name: user.clone(), is_user: true, ..Holder::default() })
         })
@@ -266,19 +175,23 @@ impl Ledger {
         let Entry { holder, usage, waiting, .. } = self.entries[id];
         assert_eq!((waiting, usage.pinned), (0, 0), "waits and pins keep their entry open");
         self.update(id, |entry| entry.usage = Usage::default());
-        self.repay(usage.borrowed);
+        self.repay(&usage.loans);
 
         self.entries.remove(id);
         self.leave(holder);
-        self.overdrafts = self.overdrafts.map(|it| it.filter(|it| *it != id));
+        self.end_overdrafts(id);
         self.serve_lines();
     }
 
-    fn leave(&mut self, holder: usize) {
+    fn leave(&mut self, holder: HolderId) {
         self.holders[holder].entries -= 1;
-        if self.holders[holder].entries == 0
-            && let Holder { name, is_user: true, .. } = self.holders.remove(holder)
-        {
+        if self.holders[holder].entries > 0 {
+            return;
+        }
+
+        let Holder { name, is_user, usage, .. } = self.holders.remove(holder);
+        debug_assert_eq!(usage, Usage::default(), "a holder has only what its entries have");
+        if is_user {
             self.users.remove(&name);
         }
     }
@@ -286,47 +199,14 @@ impl Ledger {
     /// Grants memory to a caller that cannot wait.
     pub(super) fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
         self.check_anonymous(id, bytes)?;
-        if self.grant(id, kind, bytes) || kind == Kind::Oversized && self.oversize(id, bytes) {
+        let claim = self.claim(id, kind, bytes);
+        if self.grant(id, &claim) || kind == Kind::Oversized && self.oversize(id, bytes) {
             return Ok(());
         }
 
         self.refused_bytes = self.refused_bytes.max(bytes);
         self.is_short = true;
         Err(Refused)
-    }
-
-    /// Gives a stream the large overdraft for events without room. Nothing else could deliver a huge revision.
-    fn oversize(&mut self, id: Id, bytes: usize) -> bool {
-        // Others wait until the events are sent, so no long backlog may be ahead of them.
-        let Usage { pinned, oversized, .. } = self.entries[id].usage;
-        if oversized > 0 || pinned > bytes || !self.is_large(id, Kind::Pinned, bytes) {
-            return false;
-        }
-
-        // If these events alone exceed the limit, others have needed the overdraft only since they were encoded.
-        // Two huge revisions at once would take too much memory, though.
-        let excess = self.usage.bytes().saturating_sub(self.limit);
-        // What does not fit twice into the room for events would wait for as long as other calls keep the reserves full.
-        let part = self.limit / PARTS;
-        let reserves = LASTING_PARTS * part + self.borrowed[..OVERSIZED].iter().sum::<usize>();
-        let is_too_large = 2 * bytes > (LASTING_PARTS - LARGE_PARTS) * part;
-        let excused = if is_too_large && self.events_go_first() { reserves } else { 0 };
-        let is_cause = excess <= bytes + excused && self.usage.oversized <= self.limit / 4;
-        self.overdrafts[1].take_if(|_| is_cause);
-
-        let is_next = is_cause || self.waiters.is_empty();
-        let is_granted = is_next && self.overdraw(id, Kind::Oversized, bytes, 1);
-        if is_granted {
-            self.lend(id, OVERSIZED, bytes.min(excess));
-            self.serve_out_of_turn(id);
-            self.serve_lines();
-        }
-        is_granted
-    }
-
-    /// Whether calls hold more than events, which count among them. Otherwise slow watchers would crowd out all calls.
-    fn events_go_first(&self) -> bool {
-        2 * self.usage.pinned <= self.usage.calls
     }
 
     /// Counts memory that is already in use, and cannot be given up.
@@ -336,50 +216,49 @@ impl Ledger {
     }
 
     pub(super) fn release(&mut self, id: Id, kind: Kind, bytes: usize) {
-        let debts = self.entries[id].usage.borrowed;
+        let debts = self.entries[id].usage.loans;
         self.update(id, |Entry { usage, .. }| {
             *usage.of(kind) -= bytes;
-            // Calls and events repay last, because they change their form and their size while they are sent.
-            usage.borrowed = from_fn(|reserve| match reserve {
-                ..=2 => debts[reserve].min(usage.calls + usage.pinned),
-                OVERSIZED => debts[reserve].min(usage.oversized),
+            usage.loans = Loans::from_fn(|reserve| match reserve {
+                // Calls and events repay last, because they change their form and their size while they are sent.
+                Reserve::Requests | Reserve::Responses | Reserve::Events => {
+                    debts[reserve].min(usage.calls + usage.pinned)
+                }
+                Reserve::Oversized => debts[reserve].min(usage.oversized),
                 _ if kind.reserve() == Some(reserve) => debts[reserve].saturating_sub(bytes),
                 _ => debts[reserve],
             });
         });
-        let Usage { lasting, calls, oversized, borrowed, .. } = self.entries[id].usage;
-        self.repay(from_fn(|reserve| debts[reserve] - borrowed[reserve]));
+        let Usage { lasting, calls, oversized, loans, .. } = self.entries[id].usage;
+        self.repay(&Loans::from_fn(|reserve| debts[reserve] - loans[reserve]));
 
         // A stream keeps its overdraft until it has sent the revision or the response that it got with it.
         let is_sent = matches!(kind, Kind::Response | Kind::Oversized) && calls <= SMALL_BYTES_MAX;
-        if lasting > 0 && oversized == 0 && (is_sent || calls == 0) {
-            self.overdrafts = self.overdrafts.map(|it| it.filter(|it| *it != id));
+        let is_stream = lasting > 0;
+        if is_stream && oversized == 0 && (is_sent || calls == 0) {
+            self.end_overdrafts(id);
         }
         self.serve_lines();
     }
 
+    /// The only place where an entry's usage changes, so that the sums and the lines follow it.
     fn update(&mut self, id: Id, change: impl FnOnce(&mut Entry)) {
         let entry = &mut self.entries[id];
         let old = entry.usage;
         change(entry);
 
         let weight = entry.usage.weight();
-        let busy = if weight > SMALL_BYTES_MAX { [0, weight] } else { [weight, 0] };
-        entry.usage.busy = if entry.waiting == 0 { busy } else { [0; 2] };
+        entry.usage.busy = BySize::default();
+        entry.usage.busy[Size::of(weight)] = if entry.waiting == 0 { weight } else { 0 };
         entry.usage.anonymous =
             if entry.is_anonymous { entry.usage.bytes() + entry.waiting } else { 0 };
+
         let holder = entry.holder;
         self.holders[holder].usage.replace(&old, &entry.usage);
         self.usage.replace(&old, &entry.usage);
         if self.is_short {
             self.rank(holder);
         }
-    }
-
-    /// Whether a request counts as large, which is also the index of its line and its overdraft.
-    fn is_large(&self, id: Id, kind: Kind, more: usize) -> bool {
-        matches!(kind, Kind::Call | Kind::Response | Kind::Pinned)
-            && self.entries[id].usage.weight() + more > SMALL_BYTES_MAX
     }
 
     fn check_anonymous(&mut self, id: Id, bytes: usize) -> Result<(), Refused> {
@@ -391,88 +270,20 @@ impl Ledger {
         if is_refused { Err(Refused) } else { Ok(()) }
     }
 
-    fn grant(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
-        let added = if kind == Kind::Pinned { 0 } else { bytes };
-        let has_room = self.usage.bytes() + added <= self.limit
-            || kind == Kind::Pinned && self.entries[id].usage.pinned + bytes <= PREPAID_PIN_BYTES
-            || self.has_overdraft(id, kind, bytes)
-            || self.borrow(id, kind, bytes, added);
-        if has_room {
-            self.add(id, kind, bytes);
-        }
-        has_room
-    }
-
-    fn has_overdraft(&self, id: Id, kind: Kind, bytes: usize) -> bool {
-        matches!(kind, Kind::Call | Kind::Response | Kind::Applied)
-            && self.overdrafts[self.is_large(id, kind, bytes).into()..].contains(&Some(id))
-    }
-
-    /// A holder may go above the limit until it holds as much as is left there. So the largest holders are
-    /// stopped first, and each leaves room for smaller ones. `added` is the part that is not in the total yet.
-    fn borrow(&mut self, id: Id, kind: Kind, bytes: usize, added: usize) -> bool {
-        let is_large = self.is_large(id, kind, bytes);
-        let overdrawn = self.overdrafts[1].map_or(0, |it| self.entries[it].usage.calls);
-        let covered = self.limit + overdrawn + self.borrowed.iter().sum::<usize>();
-        let excess = self.usage.bytes().saturating_sub(covered);
-        // A call leaves room for two more of its size, and a pin for none: its event is counted already.
-        let needed = bytes + 2 * added;
-        let fits = |held, used, parts| held + used + needed <= self.limit / PARTS * parts;
-
-        // Lasting memory counts against a holder only if that alone has reached the limit.
-        let holder = &self.holders[self.entries[id].holder];
-        let is_open_ended = matches!(kind, Kind::State | Kind::Renewal);
-        let is_cause = is_open_ended && self.usage.lasting > self.limit;
-        let lasting = if is_cause { holder.usage.lasting } else { 0 };
-        if is_large {
-            // Events have no place in the line, whose calls would take all of their room as soon as it is free.
-            let is_behind_oversized = kind == Kind::Pinned && self.entries[id].usage.oversized > 0;
-            let goes_first = kind == Kind::Pinned && !is_behind_oversized && self.events_go_first();
-            let parts = if goes_first { LASTING_PARTS } else { LARGE_PARTS };
-            let has_room = fits(holder.usage.busy[1], excess, parts);
-            // What queues behind an oversized revision stays for long, and must not take the room of others.
-            if has_room && is_behind_oversized {
-                self.lend(id, OVERSIZED, bytes);
-            }
-            return has_room;
-        }
-        let goes_first = is_open_ended || matches!(kind, Kind::Connection | Kind::Applied);
-        if goes_first && fits(lasting, excess, LASTING_PARTS) {
-            return true;
+    /// Visits every entry, so it is for debug builds.
+    fn assert_sums(&self) {
+        let mut total = Usage::default();
+        let mut by_holder = BTreeMap::<HolderId, Usage>::new();
+        for (_, entry) in &self.entries {
+            by_holder.entry(entry.holder).or_default().add(&entry.usage);
+            total.add(&entry.usage);
         }
 
-        let Some(reserve) = kind.reserve() else { return false };
-        // Too many watchers and locks must not cost a holder its leases.
-        let lasting = if kind == Kind::State { lasting } else { 0 };
-        let held = holder.usage.borrowed[reserve].min(self.borrowed[reserve]).max(lasting);
-        // Slow receivers collect responses and events. They leave half of those reserves to holders that have hardly any.
-        let is_busy = matches!(kind, Kind::Response | Kind::Pinned)
-            && holder.usage.busy[0] > SMALL_BYTES_MAX / 2;
-        let parts = RESERVE_PARTS[reserve] / if is_busy { 2 } else { 1 };
-        let has_room = fits(held, self.borrowed[reserve], parts);
-        if has_room {
-            self.lend(id, reserve, bytes);
+        assert_eq!(self.usage, total);
+        assert!(self.holders.iter().map(|(id, it)| (id, it.usage)).eq(by_holder));
+        for reserve in Reserve::ALL {
+            assert!(self.lent[reserve] <= total.loans[reserve], "{reserve:?} lent to nobody");
         }
-        has_room
-    }
-
-    fn lend(&mut self, id: Id, reserve: usize, bytes: usize) {
-        self.update(id, |entry| entry.usage.borrowed[reserve] += bytes);
-        self.borrowed[reserve] += bytes;
-    }
-
-    fn repay(&mut self, repaid: [usize; 7]) {
-        // What has found room below the limit no longer occupies a reserve.
-        let excess = self.usage.bytes().saturating_sub(self.limit);
-        self.borrowed = from_fn(|it| self.borrowed[it].saturating_sub(repaid[it]).min(excess));
-    }
-
-    fn overdraw(&mut self, id: Id, kind: Kind, bytes: usize, line: usize) -> bool {
-        let is_free = *self.overdrafts[line].get_or_insert(id) == id;
-        if is_free {
-            self.add(id, kind, bytes);
-        }
-        is_free
     }
 }
 

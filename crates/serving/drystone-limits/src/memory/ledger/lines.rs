@@ -1,10 +1,13 @@
 //! The requests and responses that wait for memory. The holder that is using the least is served first.
 //!
-//! Small and large calls have different rooms, and so a line and an overdraft each. A line moves whenever its
-//! overdraft is free. The call that has the large overdraft never waits, and the one that has the small overdraft waits
-//! only in the large line. So calls that hold memory while they wait for more cannot deadlock.
+//! Small and large calls have a line and an overdraft each. The head of a line that has no room gets the overdraft as
+//! soon as it is free, and may then grow whatever the total is. The call that has the large overdraft never waits, and
+//! the one that has the small overdraft waits only in the large line. So calls that hold memory while they wait for more
+//! cannot deadlock.
 
-use super::{Holder, Id, Kind, Ledger, Refused};
+use super::usage::{Kind, Size};
+use super::{Holder, HolderId, Id, Ledger, Refused};
+use std::collections::BTreeSet;
 use std::task::{Poll, Waker};
 
 /// A request lets one later request pass for each so many bytes of its size. So small ones go first, and none starves.
@@ -12,15 +15,36 @@ const TURN_BYTES: usize = 1 << 10;
 /// The memory that it is using counts so many times, so that an idle holder's largest put goes before a busy holder.
 const BUSY_WEIGHT: usize = 32;
 
-/// A holder, a line (1 for large calls), and the order of arrival.
-pub(crate) type Ticket = (usize, usize, usize);
-/// The turn of a holder's oldest request, its ticket, and how many the line had served when it became the oldest.
-pub(super) type Place = (usize, Ticket, usize);
+/// Identifies a waiter. The order of the fields puts a holder's waiters of one line side by side, the oldest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Ticket {
+    pub(super) holder: HolderId,
+    pub(super) line: Size,
+    pub(super) arrival: usize,
+}
+
+/// Where a holder stands in a line. The lowest turn is served first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place {
+    turn: usize,
+    /// The holder's oldest waiter in this line.
+    pub(super) ticket: Ticket,
+    /// How many the line had served when that waiter became the oldest.
+    since: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Line {
+    /// One for each holder that waits.
+    pub(super) places: BTreeSet<Place>,
+    /// How many it has served, which is its clock.
+    served: usize,
+}
 
 #[derive(Debug)]
 pub(super) struct Waiter {
-    entry: Id,
-    kind: Kind,
+    pub(super) entry: Id,
+    pub(super) kind: Kind,
     pub(super) bytes: usize,
     waker: Option<Waker>,
 }
@@ -34,19 +58,18 @@ impl Ledger {
         bytes: usize,
     ) -> Result<Option<Ticket>, Refused> {
         self.check_anonymous(id, bytes)?;
-        let holder = self.entries[id].holder;
-        let line = usize::from(self.is_large(id, kind, bytes));
+        let claim = self.claim(id, kind, bytes);
         // A holder's later requests would take all room that becomes free. So only a much smaller one may pass.
-        let oldest = self.holders[holder].places[line].map(|place| self.waiters[&place.1].bytes);
-        let may_pass =
-            oldest.is_none_or(|it| bytes <= it / 4) || self.has_overdraft(id, kind, bytes);
-        if may_pass && self.grant(id, kind, bytes) {
+        let place = self.holders[claim.holder].places[claim.size];
+        let may_pass = place.is_none_or(|oldest| bytes <= self.waiters[&oldest.ticket].bytes / 4)
+            || self.has_overdraft(id, &claim);
+        if may_pass && self.grant(id, &claim) {
             return Ok(None);
         }
 
         self.is_short = true;
         self.arrivals += 1;
-        let ticket = (holder, line, self.arrivals);
+        let ticket = Ticket { holder: claim.holder, line: claim.size, arrival: self.arrivals };
         self.waiters.insert(ticket, Waiter { entry: id, kind, bytes, waker: None });
         self.update(id, |entry| entry.waiting += bytes);
 
@@ -68,12 +91,13 @@ impl Ledger {
     }
 
     pub(super) fn serve_lines(&mut self) {
-        for line in 0..2 {
-            while let Some(&(_, ticket, _)) = self.lines[line].first()
+        for line in Size::ALL {
+            while let Some(&Place { ticket, .. }) = self.lines[line].places.first()
                 && let Waiter { entry, kind, bytes, .. } = self.waiters[&ticket]
-                && (self.grant(entry, kind, bytes) || self.overdraw(entry, kind, bytes, line))
+                && let claim = self.claim(entry, kind, bytes)
+                && (self.grant(entry, &claim) || self.overdraw(entry, kind, bytes, line))
             {
-                self.served[line] += 1;
+                self.lines[line].served += 1;
                 let waker = self.end_wait(ticket).and_then(|waiter| waiter.waker);
                 self.woken.extend(waker);
             }
@@ -97,21 +121,23 @@ impl Ledger {
         // The time spent waiting for memory is not the client's fault.
         self.entries[waiter.entry].progress.advanced_at = None;
         // The call may have been identified since it got its ticket.
-        self.rank(ticket.0);
+        self.rank(ticket.holder);
         Some(waiter)
     }
 
     /// Moves a holder to its places.
-    pub(super) fn rank(&mut self, holder: usize) {
+    pub(super) fn rank(&mut self, holder: HolderId) {
         let Holder { usage, places, .. } = &mut self.holders[holder];
-        for (line, place) in places.iter_mut().enumerate() {
-            let old = place.take().inspect(|old| _ = self.lines[line].remove(old));
-            let oldest = self.waiters.range((holder, line, 0)..(holder, line + 1, 0)).next();
-            let Some((&ticket, waiter)) = oldest else { continue };
+        for size in Size::ALL {
+            let line = &mut self.lines[size];
+            let old = places[size].take().inspect(|old| _ = line.places.remove(old));
+            let [first, last] =
+                [0, usize::MAX].map(|arrival| Ticket { holder, line: size, arrival });
+            let Some((&ticket, oldest)) = self.waiters.range(first..=last).next() else { continue };
 
-            let since = old.filter(|old| old.1 == ticket).map_or(self.served[line], |old| old.2);
-            let turn = since + (BUSY_WEIGHT * usage.busy[line] + waiter.bytes) / TURN_BYTES;
-            self.lines[line].insert(*place.insert((turn, ticket, since)));
+            let since = old.filter(|old| old.ticket == ticket).map_or(line.served, |old| old.since);
+            let turn = since + (BUSY_WEIGHT * usage.busy[size] + oldest.bytes) / TURN_BYTES;
+            line.places.insert(*places[size].insert(Place { turn, ticket, since }));
         }
     }
 }

@@ -10,7 +10,8 @@ use std::task::Waker;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A transfer that has not advanced for this long has stalled.
+/// A transfer that has not advanced for this long has stalled. It outlasts a few retransmissions, and is shorter
+/// than the timeout of a request that waits for the memory.
 pub(super) const STALL: Duration = Duration::from_secs(5);
 /// The same for an upload whose connection advances: on a slow link, its turn may be far off.
 pub(super) const TURN_MAX: Duration = Duration::from_secs(60);
@@ -24,14 +25,22 @@ pub enum Direction {
 /// The transfers of one entry.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    /// By [`Direction`]: the task that is blocked on the client.
-    blocked: [Option<Waker>; 2],
+    /// The tasks that are blocked on the client.
+    upload: Option<Waker>,
+    download: Option<Waker>,
     /// When it last advanced or became blocked. `None` restarts the clock at the next sweep.
     pub(super) advanced_at: Option<Instant>,
     is_ended: bool,
 }
 
 impl Progress {
+    fn blocked(&mut self, direction: Direction) -> &mut Option<Waker> {
+        match direction {
+            Direction::Upload => &mut self.upload,
+            Direction::Download => &mut self.download,
+        }
+    }
+
     fn age(&self, now: Instant) -> Duration {
         self.advanced_at.map_or(Duration::ZERO, |at| now.saturating_duration_since(at))
     }
@@ -56,7 +65,7 @@ impl Ledger {
         now: Instant,
     ) -> bool {
         let progress = &mut self.entries[id].progress;
-        if progress.blocked[direction as usize].replace(waker.clone()).is_none() {
+        if progress.blocked(direction).replace(waker.clone()).is_none() {
             progress.advanced_at = Some(now);
         }
         progress.is_ended
@@ -64,7 +73,7 @@ impl Ledger {
 
     pub(crate) fn unblock(&mut self, id: Id, direction: Direction) {
         let progress = &mut self.entries[id].progress;
-        progress.blocked[direction as usize] = None;
+        *progress.blocked(direction) = None;
         progress.is_ended = false;
     }
 
@@ -80,6 +89,10 @@ impl Ledger {
 
     /// Ends stalled transfers, the largest holder's first, until there is room for those who wait or were refused.
     pub(crate) fn sweep(&mut self, now: Instant) -> Option<Ended> {
+        if cfg!(debug_assertions) {
+            self.assert_sums();
+        }
+
         let waiting: usize = self.waiters.values().map(|waiter| waiter.bytes).sum();
         let refused = std::mem::take(&mut self.refused_bytes);
         let shortfall = (self.usage.bytes() + waiting + refused).saturating_sub(self.limit);
@@ -97,7 +110,7 @@ impl Ledger {
         stalled.sort_by_key(|(id, _)| {
             let entry = &self.entries[*id];
             let weights = [self.holders[entry.holder].usage, entry.usage];
-            Reverse(weights.map(|usage| usage.bytes() + usage.pinned))
+            Reverse(weights.map(|usage| usage.bytes_with_pins()))
         });
 
         let mut ended = None::<Ended>;
@@ -116,7 +129,7 @@ impl Ledger {
             let progress = &mut self.entries[transfer].progress;
             if !std::mem::replace(&mut progress.is_ended, true) {
                 ended.transfers += 1;
-                self.woken.extend(progress.blocked.iter().flatten().cloned());
+                self.woken.extend(progress.upload.iter().chain(&progress.download).cloned());
             }
         }
         ended.filter(|it| it.transfers > 0)
@@ -124,12 +137,13 @@ impl Ledger {
 
     fn is_stalled(&self, entry: &Entry, now: Instant) -> bool {
         let is_connection_idle = self.entries[entry.connection].progress.age(now) >= STALL;
-        let patience = match entry.progress.blocked {
-            [_, Some(_)] => STALL,
-            [Some(_), None] if entry.waiting > 0 => return false,
-            [Some(_), None] if is_connection_idle => STALL,
-            [Some(_), None] => TURN_MAX,
-            [None, None] => return false,
+        let patience = match (&entry.progress.upload, &entry.progress.download) {
+            (_, Some(_)) => STALL,
+            (None, None) => return false,
+            // The member is holding this upload back.
+            (Some(_), None) if entry.waiting > 0 => return false,
+            (Some(_), None) if is_connection_idle => STALL,
+            (Some(_), None) => TURN_MAX,
         };
         entry.progress.age(now) >= patience
     }

@@ -1,17 +1,18 @@
 //! Drives the ledger with arbitrary callers, and checks its rules after every step.
 
+use super::rooms::{HEADROOM_PARTS, LARGE_CALL_PARTS, PREPAID_PIN_BYTES};
 use super::stalls::{STALL, TURN_MAX};
 use super::*;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{RngExt as _, SeedableRng as _};
-use std::collections::VecDeque;
+use rand::{Rng as _, SeedableRng as _};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use tokio::time::Instant;
 
 const MIB: usize = 1 << 20;
 const LIMIT: usize = 40 * MIB;
-const RESERVES: usize = LIMIT / PARTS * (LASTING_PARTS + 17);
+const RESERVES: usize = LIMIT / PARTS * (HEADROOM_PARTS + 17);
 const STEP: Duration = Duration::from_millis(250);
 
 /// What a call does next.
@@ -104,7 +105,8 @@ impl World {
         let holder = &self.ledger.holders[self.ledger.entries[id].holder];
         let is_modest_renewal = kind == Kind::Renewal
             && !self.ledger.entries[id].is_anonymous
-            && holder.usage.borrowed[4] + self.ledger.borrowed[4] < LIMIT / PARTS / 2;
+            && holder.usage.loans[Reserve::Renewals] + self.ledger.lent[Reserve::Renewals]
+                < LIMIT / PARTS / 2;
         let must_be_granted = self.must_be_granted(id, bytes) || is_modest_renewal;
 
         let is_granted = self.ledger.try_add(id, kind, bytes).is_ok();
@@ -142,14 +144,14 @@ impl World {
             }
             Some(Action::Take(kind, bytes)) => {
                 let is_next =
-                    self.ledger.holders[self.ledger.entries[id].holder].places == [None; 2];
+                    self.ledger.holders[self.ledger.entries[id].holder].places == BySize::default();
                 let must_be_granted = is_next && self.must_be_granted(id, bytes);
                 let Ok(ticket) = self.ledger.add_or_wait(id, kind, bytes) else {
                     assert!(self.ledger.entries[id].is_anonymous, "others wait");
                     return false;
                 };
                 assert!(ticket.is_none() || !must_be_granted);
-                ticket.inspect(|(_, line, _)| self.seen[*line] += 1);
+                ticket.inspect(|it| self.seen[it.line as usize] += 1);
                 call.ticket = ticket.map(|ticket| (ticket, kind, bytes));
             }
             Some(Action::Transfer(direction, Some(0))) => self.ledger.unblock(id, direction),
@@ -228,30 +230,25 @@ impl World {
 
     fn check_bound(&self) {
         let Ledger { usage, overdrafts, entries, .. } = &self.ledger;
-        let overdrawn = overdrafts[1].map_or(0, |id| entries[id].usage.calls);
+        let overdrawn = overdrafts.large.map_or(0, |id| entries[id].usage.calls);
         assert!(usage.bytes() - overdrawn <= LIMIT + RESERVES + SMALL_BYTES_MAX, "{usage:?}");
-        let on_overdraft = overdrafts[1].map_or(0, |id| entries[id].usage.oversized);
+        let on_overdraft = overdrafts.large.map_or(0, |id| entries[id].usage.oversized);
         assert!(usage.oversized - on_overdraft <= LIMIT / 4);
         assert!(usage.anonymous <= LIMIT / 16 + self.connections.len() * LOGIN_BYTES);
-        assert!(overdrafts[1].is_none_or(|id| entries[id].waiting == 0), "it never waits");
-        for (line, overdraft) in self.ledger.lines.iter().zip(overdrafts) {
-            assert!(line.is_empty() || overdraft.is_some() && self.ledger.is_short);
+        assert!(overdrafts.large.is_none_or(|id| entries[id].waiting == 0), "it never waits");
+        for size in Size::ALL {
+            let is_empty = self.ledger.lines[size].places.is_empty();
+            assert!(is_empty || overdrafts[size].is_some() && self.ledger.is_short);
         }
     }
 
     fn check_sums(&self) {
-        let mut total = Usage::default();
-        let mut by_holder = BTreeMap::<usize, Usage>::new();
-        for (_, entry) in &self.ledger.entries {
-            by_holder.entry(entry.holder).or_default().replace(&Usage::default(), &entry.usage);
-            total.replace(&Usage::default(), &entry.usage);
-        }
-        let holders = self.ledger.holders.iter().map(|(id, it)| (id, it.usage));
-        assert_eq!((self.ledger.usage, holders.collect()), (total, by_holder));
+        self.ledger.assert_sums();
 
-        let waiting = BTreeSet::from_iter(self.ledger.waiters.keys().map(|it| (it.0, it.1)));
-        let places = self.ledger.lines.iter().flatten().map(|(_, it, _)| (it.0, it.1));
-        let mut places = Vec::from_iter(places);
+        let waiting =
+            BTreeSet::from_iter(self.ledger.waiters.keys().map(|it| (it.holder, it.line)));
+        let places = Size::ALL.into_iter().flat_map(|size| &self.ledger.lines[size].places);
+        let mut places = Vec::from_iter(places.map(|it| (it.ticket.holder, it.ticket.line)));
         places.sort_unstable();
         assert_eq!(places, Vec::from_iter(waiting), "each holder that waits stands in line once");
     }
@@ -289,8 +286,9 @@ fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
         let mut served_at = world.now;
         while world.calls.iter().any(|call| call.ticket.is_some()) {
             let last_arrival = world.ledger.arrivals;
-            let earlier =
-                |ledger: &Ledger| ledger.waiters.keys().filter(|it| it.2 <= last_arrival).count();
+            let earlier = |ledger: &Ledger| {
+                ledger.waiters.keys().filter(|it| it.arrival <= last_arrival).count()
+            };
             let before = earlier(&world.ledger);
             world.pass(false);
             if earlier(&world.ledger) < before.max(1) {
@@ -301,8 +299,8 @@ fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
 
         std::mem::take(&mut world.calls).iter().for_each(|call| world.close(call));
         world.connections.iter().for_each(|id| world.ledger.close(*id));
-        let Ledger { usage, holders, users, borrowed, .. } = &world.ledger;
-        assert_eq!((*usage, holders.len(), users.len(), *borrowed), Default::default());
+        let Ledger { usage, holders, users, lent, .. } = &world.ledger;
+        assert_eq!((*usage, holders.len(), users.len(), *lent), Default::default());
         seen = world.seen;
     }
     assert!(seen.iter().all(|count| *count as u64 > seeds), "{seen:?}");
@@ -342,7 +340,7 @@ fn renewals_have_as_much_room_above_the_limit_as_the_locks_that_depend_on_them()
         (0..).take_while(|user| is_granted(ledger, &user.to_string(), kind, 20_000)).count()
     });
     let [lock_reserve, renewal_reserve] =
-        [3, 4].map(|it| LIMIT / PARTS * RESERVE_PARTS[it] / 20_000);
+        [Reserve::State, Reserve::Renewals].map(|it| LIMIT / PARTS * it.parts() / 20_000);
     assert!((locks - lock_reserve).abs_diff(renewals - renewal_reserve) <= 1, "{locks} {renewals}");
 }
 
@@ -426,7 +424,7 @@ fn revisions_that_keep_taking_the_overdraft_do_not_pile_up_the_calls_that_had_it
         }
         ledger.release(events, Kind::Call, 3 * MIB);
     }
-    assert!(ledger.usage.bytes() <= LIMIT + LIMIT / PARTS * LASTING_PARTS + 2 * MIB);
+    assert!(ledger.usage.bytes() <= LIMIT + LIMIT / PARTS * HEADROOM_PARTS + 2 * MIB);
 }
 
 #[test]
@@ -507,7 +505,7 @@ fn a_client_that_takes_its_responses_at_once_does_not_wait_behind_slow_ones() {
 }
 
 /// So many fit at once. One of them has the overdraft.
-const CALLS_OF_1_MIB: usize = LIMIT / MIB + LARGE_PARTS;
+const CALLS_OF_1_MIB: usize = LIMIT / MIB + LARGE_CALL_PARTS;
 
 /// How many responses a flood gets before `join`'s ticket is served. Each of its holders keeps `pending` calls open.
 fn served_before(
@@ -629,7 +627,7 @@ fn a_stream_that_is_slow_to_send_a_huge_revision_leaves_others_their_room() {
         assert!(is_granted(ledger, "watcher", Kind::Pinned, MIB));
         (0..100).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::Call, 100_000));
         assert!(flood(ledger, "new", Kind::Connection, 16 << 10) > 200);
-        assert!(ledger.usage.bytes() - before <= LIMIT / PARTS * (LASTING_PARTS + 2));
+        assert!(ledger.usage.bytes() - before <= LIMIT / PARTS * (HEADROOM_PARTS + 2));
         assert!(ask(ledger, "lister", LIMIT / 4).1.is_some(), "one overdraft serves both");
     }
 }
@@ -760,7 +758,7 @@ fn an_oversized_revision_excuses_only_its_own_events_and_only_while_they_exist()
             flood(ledger, &user.to_string(), Kind::Call, 100_000);
         }
     };
-    let room = LIMIT / PARTS * LARGE_PARTS;
+    let room = LIMIT / PARTS * LARGE_CALL_PARTS;
 
     pin_and_flood(ledger, 2 * LIMIT, 0);
     (1..10).for_each(|round| pin_and_flood(ledger, 100, round));
@@ -787,7 +785,7 @@ fn events_that_move_from_a_queue_to_its_stream_stay_in_their_reserve() {
             ledger.release(stream, Kind::Pinned, 40_000);
         }
     }
-    let reserve = LIMIT / PARTS * RESERVE_PARTS[2];
+    let reserve = LIMIT / PARTS * Reserve::Events.parts();
     assert!(ledger.usage.bytes() < LIMIT + reserve + 2 * SMALL_BYTES_MAX, "{:?}", ledger.usage);
     assert!(flood(ledger, "writer", Kind::Call, 30_000) > 50);
 }
