@@ -99,15 +99,15 @@ async fn accept_all<C: Connection>(
         };
 
         // The few connections for probes must work even when clients have taken all memory.
-        let name = address.map_or_else(|| "a Unix socket".to_owned(), |it| it.to_string());
         let memory = match endpoint.traffic {
-            Traffic::Probes => Some(endpoint.services.memory.open(&name)),
-            _ => endpoint.services.memory.connect(&name),
+            Traffic::Probes => Some(endpoint.services.memory.open("a probe")),
+            _ => endpoint.services.memory.connect(address),
         };
         let Some(memory) = memory else {
             warn(
-                "rejected connection: clients have reached their memory limit; give the member \
-                 more memory, or spread the clients over more members",
+                "rejected connection: no memory for more connections from this address; look for a \
+                 client that leaks connections or watchers, give the member more memory, or \
+                 spread the clients over more members",
             );
             endpoint.ended("memory");
             continue;

@@ -195,7 +195,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         self.backpressure.adjust(&mut self.protocol);
 
         let is_written = self.poll_write(cx)?.is_ready();
-        if is_written && self.protocol.is_finished() {
+        if is_written && self.is_finished() {
             return Poll::Ready(Ok(ControlFlow::Break(())));
         }
         self.end_turn(cx, is_written)?;
@@ -204,6 +204,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             return Poll::Ready(Ok(ControlFlow::Continue(())));
         }
         Poll::Pending
+    }
+
+    /// Whether the connection can be closed once its output is written.
+    fn is_finished(&self) -> bool {
+        self.protocol.is_finished()
+            || self.calls.is_empty() && self.router.tenants().must_not_idle()
     }
 
     fn begin_turn(&mut self) {
@@ -245,7 +251,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
         let was_full = !self.protocol.wants_input();
         let is_written = self.poll_write(cx)?.is_ready();
-        let is_finished = is_written && self.protocol.is_finished();
+        let is_finished = is_written && self.is_finished();
         let has_work = was_full || is_finished || self.protocol.has_writable();
         if has_work || !self.ready.suspend(cx.waker()) {
             cx.waker().wake_by_ref();
@@ -464,6 +470,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         match outcome {
             Err(Error::Io(_) | Error::Keepalive) => return Ok(()),
             Err(Error::Protocol(error)) => self.protocol.fail(*error),
+            // This names the last request that was read, so that the client repeats later ones on a new connection.
+            Ok(()) if self.router.tenants().must_not_idle() => {
+                self.protocol.fail(ErrorCode::NoError.because(""));
+            }
             Ok(()) => {}
         }
         poll_fn(|cx| self.poll_write(cx)).await?;

@@ -1,6 +1,6 @@
 //! HTTP on one connection, with all limits set explicitly.
 
-use super::endpoint::{Calls, Endpoint};
+use super::endpoint::{Calls, Endpoint, Traffic};
 use super::http2::{self, Router};
 use super::socket::Upgraded;
 use super::tenants::ConnectionTenants;
@@ -10,7 +10,7 @@ use drystone_limits::admission::Admission;
 use drystone_limits::connection::{
     CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
 };
-use drystone_limits::memory::{Kind, Reservation};
+use drystone_limits::memory::Reservation;
 use drystone_net::Progress;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -30,8 +30,6 @@ use tokio::time::{Instant, sleep_until, timeout};
 const OPENING_MAX: Duration = Duration::from_secs(10);
 /// Buffer size for HTTP/1, and so the maximum size of a request's headers.
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// The two buffers that hyper keeps for each connection.
-const HTTP1_BYTES: usize = 16 << 10;
 /// Timeout for the headers of an HTTP/1 request, from its first byte (etcd: 5 min).
 const HEAD_MAX: Duration = Duration::from_secs(300);
 /// Maximum number of headers of an HTTP/1 request.
@@ -96,10 +94,15 @@ async fn start<C: Connection>(
         );
         return Ok(None);
     }
+    if endpoint.traffic != Traffic::Probes {
+        memory.settle(info.peer.is_secure, first.is_http2()).or(Err("memory"))?;
+    }
+
     let guarded = Guarded::new(stream, first, silence_max(&endpoint));
     let guarded = guarded.counted(&memory, info.peer.is_secure);
+    let services = endpoint.services.clone();
     let tenants =
-        Arc::new(ConnectionTenants::new(endpoint.services.clone(), admission, info.clone()));
+        Arc::new(ConnectionTenants::new(services, admission, info.clone(), memory.clone()));
     let service =
         Calls { endpoint: endpoint.clone(), info, memory, tenants, upgraded: Upgraded::default() };
     if !first.is_http2() {
@@ -133,7 +136,6 @@ async fn serve_http1<C: Connection>(
     address: Option<SocketAddr>,
     stop: watch::Receiver<bool>,
 ) -> Ended {
-    let _buffers = service.memory.charge(Kind::Connection).of(HTTP1_BYTES);
     let tenants = service.tenants.clone();
     let serving = async {
         let upgraded = service.upgraded.clone();

@@ -29,8 +29,12 @@ pub(super) struct ConnectionTenants {
     services: Arc<Services>,
     admission: Arc<Admission>,
     info: ConnectionInfo,
+    memory: Arc<Reservation>,
     signal: Arc<CloseSignal>,
-    has_groups: AtomicBool,
+    /// Whether anything can use the signal.
+    may_be_closed: AtomicBool,
+    /// Whether its first user had no memory for another connection.
+    is_over_share: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -50,13 +54,16 @@ impl ConnectionTenants {
         services: Arc<Services>,
         admission: Arc<Admission>,
         info: ConnectionInfo,
+        memory: Arc<Reservation>,
     ) -> Self {
         Self {
             services,
             admission,
             info,
+            memory,
             signal: Arc::default(),
-            has_groups: AtomicBool::new(false),
+            may_be_closed: AtomicBool::new(false),
+            is_over_share: AtomicBool::new(false),
             state: Mutex::default(),
         }
     }
@@ -110,11 +117,24 @@ impl ConnectionTenants {
             return Identity { payer: Payer::Anonymous(refusal), group: None };
         };
 
+        let is_first_call = state.first_user.is_none();
+        state.first_user.get_or_insert_with(|| user.clone());
         let group = if auth.has_tenants() {
             self.group_of(&auth, &user, headers, &mut state)
         } else {
             None
         };
+
+        // A proxy's connection is no single user's. A connection beyond the share still serves its call, so that an
+        // operator who has the same user can act.
+        if is_first_call
+            && self.info.peer.origin(headers).proxy.is_none()
+            && !self.memory.assign_to(&user)
+        {
+            self.is_over_share.store(true, Ordering::Relaxed);
+            self.may_be_closed.store(true, Ordering::Relaxed);
+            self.signal.drain();
+        }
         Identity { payer: Payer::User(user), group }
     }
 
@@ -125,7 +145,7 @@ impl ConnectionTenants {
         headers: &HeaderMap,
         state: &mut State,
     ) -> Option<Arc<CallGroup>> {
-        let is_first_user = *state.first_user.get_or_insert_with(|| user.clone()) == *user;
+        let is_first_user = state.first_user.as_ref() == Some(user);
         if !is_first_user || self.info.peer.origin(headers).proxy.is_some() {
             self.signal.set_shared();
         }
@@ -143,7 +163,7 @@ impl ConnectionTenants {
         let group = self.services.accounts.join(tenant, self.signal.clone(), share);
         state.groups.retain(|_, group| !group.is_canceled());
         state.groups.insert(tenant.id, group.clone());
-        self.has_groups.store(true, Ordering::Relaxed);
+        self.may_be_closed.store(true, Ordering::Relaxed);
         Some(group)
     }
 
@@ -155,10 +175,10 @@ impl ConnectionTenants {
         state.login.as_ref().map(|(_, user)| user.clone())
     }
 
-    /// The signal, which will wake this task. `None` if no tenant has used the connection.
+    /// The signal, which will wake this task. `None` if nothing can use it yet.
     #[inline]
     pub(super) fn subscribe(&self, cx: &Context<'_>) -> Option<&CloseSignal> {
-        if !self.has_groups.load(Ordering::Relaxed) {
+        if !self.may_be_closed.load(Ordering::Relaxed) {
             return None;
         }
         self.signal.waker.register(cx.waker());
@@ -167,6 +187,11 @@ impl ConnectionTenants {
 
     pub(super) fn is_draining(&self) -> bool {
         self.signal.is_draining()
+    }
+
+    /// Whether the connection must close as soon as it has no calls. A client that has leaked it may never confirm that.
+    pub(super) fn must_not_idle(&self) -> bool {
+        self.is_over_share.load(Ordering::Relaxed) && self.is_draining()
     }
 
     pub(super) fn set_current(&self, group: Option<Arc<CallGroup>>) {
@@ -197,7 +222,8 @@ fn token<'a>(uri: &Uri, headers: &'a HeaderMap) -> Option<&'a str> {
 impl Drop for ConnectionTenants {
     fn drop(&mut self) {
         if self.is_draining() {
-            self.services.cluster.metrics.connection_ended("tenant").increment(1);
+            let reason = if self.must_not_idle() { "memory" } else { "tenant" };
+            self.services.cluster.metrics.connection_ended(reason).increment(1);
         }
     }
 }

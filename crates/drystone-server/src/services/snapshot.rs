@@ -60,6 +60,7 @@ impl Downloads {
     ) -> Result<ReceiverStream<Item>, Status> {
         let authorize = || authorizer.authorize(caller, SnapshotRequest {});
         let (_, authority) = authorize().await?.into_parts();
+        caller.memory().inspect(|memory| memory.allow_pauses());
         if let Some(tenant) = authority.tenant() {
             let slots = self.tenants.admit(tenant.id).await?;
             // The tenant may have been moved or removed during the wait.

@@ -18,7 +18,7 @@ impl Surveyor {
         let backup = cluster.backup.lock().clone();
         let backup_age = backup.report.lag + cluster.now().saturating_sub(backup.reported_at);
         let recent = &cluster.metrics.calls.recent;
-        let holder = self.memory.is_short().then(|| self.memory.largest_holder()).flatten();
+        let holder = self.memory.largest_holder_at_limit();
         let is_mixed = cluster.is_open_to_etcd();
         // The audit log and the migration publish their state only as gauges.
         let gauge = |name| whole(cluster.metrics.registry.value(name));

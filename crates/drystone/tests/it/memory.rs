@@ -3,6 +3,7 @@
 mod cgroup;
 mod crowds;
 mod flood;
+mod lasting;
 mod ordinary;
 mod overload;
 mod proxy;

@@ -173,7 +173,7 @@ impl Drop for ConnectionSlot {
 }
 
 /// The address by which connections are counted.
-fn network(address: IpAddr) -> IpAddr {
+pub(crate) fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
             let kept = u128::MAX << (Ipv6Addr::BITS - NETWORK_BITS);

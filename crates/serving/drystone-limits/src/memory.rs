@@ -22,10 +22,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// The limit is no higher than this, because members share machines. It is enough for two million watchers.
+/// The limit is no higher than this, because members share machines. It is enough for three million watchers.
 const BYTES_MAX: usize = 2 << 30;
-/// The sixteenths of the member's memory that clients may use. The rest is for the reserves, caches and the index.
-const MEMORY_SIXTEENTHS: usize = 7;
+/// A sweep visits every entry, so it is rare, but several fit into the time after which a stream has stalled.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The ledger that all listeners of a member share.
@@ -39,9 +38,9 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// For a member with this much memory.
+    /// For a member with this much memory. The limit is half of it. The rest is for the reserves, caches and the index.
     pub fn of_member(memory_bytes: Option<usize>) -> Arc<Self> {
-        let share = memory_bytes.map_or(BYTES_MAX, |bytes| bytes / 16 * MEMORY_SIXTEENTHS);
+        let share = memory_bytes.map_or(BYTES_MAX, |bytes| bytes / 2);
         let limit = share.min(BYTES_MAX);
         let ledger = Mutex::new(Ledger::new(limit));
         Arc::new(Self {
@@ -64,9 +63,11 @@ impl Memory {
         self.ledger.lock().usage_of(user)
     }
 
-    /// The user or connection that holds the most, and its bytes.
-    pub fn largest_holder(&self) -> Option<(Arc<str>, usize)> {
-        self.ledger.lock().largest_holder()
+    /// The user, address or connection that holds the most, and its bytes. `None` while everyone has room.
+    pub fn largest_holder_at_limit(&self) -> Option<(Arc<str>, usize)> {
+        let ledger = self.ledger.lock();
+        let is_at_limit = ledger.is_short || ledger.is_lasting_room_scarce();
+        is_at_limit.then(|| ledger.largest_holder()).flatten()
     }
 
     /// Whether the limit was reached in about the last second.
@@ -79,7 +80,7 @@ impl Memory {
         self.write_bytes_max.load(Ordering::Relaxed)
     }
 
-    /// Ends stalled transfers while memory is short, and sleeps otherwise.
+    /// Ends stalled transfers whose memory others need, and sleeps while memory is not short.
     pub async fn sweep_when_short(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
         let sweeping = async {
             loop {

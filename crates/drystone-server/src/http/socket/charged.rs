@@ -25,7 +25,7 @@ pub(super) struct ChargedReader<C> {
 
 impl<C> ChargedReader<C> {
     pub(super) fn new(connection: C, call: &Arc<Reservation>) -> Self {
-        let memory = call.charge(Kind::State);
+        let memory = call.charge(Kind::Input);
         let transfer = Transfer::new(call.clone(), Direction::Upload);
         Self { connection, memory, transfer, unparsed: Arc::default(), largest: 0 }
     }

@@ -128,7 +128,7 @@ mod tests {
         let frames = frames_of(long(600), false).await;
         assert_eq!(frames.iter().map(|(bytes, ..)| bytes).sum::<usize>(), 600 * PIECE_BYTES);
         for (n, (bytes, is_first, is_last)) in frames.iter().enumerate() {
-            assert!(*bytes < 8 << 20);
+            assert!(*bytes <= (128 << 20) / COLLECTED_SHARE + PIECE_BYTES);
             assert_eq!((*is_first, *is_last), (n == 0, n == frames.len() - 1));
         }
     }

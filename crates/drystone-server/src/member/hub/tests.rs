@@ -190,7 +190,7 @@ fn references_to_the_events_of_a_large_revision_leave_room_for_connections() {
 
     let served = thread.watches.hub().stats().watchers - thread.watches.hub().stats().unsynced;
     assert!((100..300).contains(&served), "{served}");
-    assert!(memory.connect("client").is_some(), "{:?}", memory.usage());
+    assert!(memory.connect(None).is_some(), "{:?}", memory.usage());
 }
 
 #[test]

@@ -7,8 +7,8 @@ use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_limits::memory::{Kind, Reservation};
 use drystone_watch::Response;
 
-/// What the hub keeps for a watcher beside its keys.
-const WATCHER_BYTES: usize = 900;
+/// What the hub was measured to keep for a watcher beside its keys.
+const WATCHER_BYTES: usize = 560;
 
 /// Short responses are copied together, about so many bytes at a time.
 const COPIED_BYTES_MAX: usize = 32 << 10;
@@ -31,7 +31,7 @@ pub(super) async fn charged(
     let key: &[u8] = if request.key.is_empty() { b"\0" } else { &request.key };
 
     let mut charge = memory.charge(Kind::State);
-    charge.resize_when_free(WATCHER_BYTES + key.len() + request.range_end.len()).await.ok()?;
+    charge.grow_when_free(WATCHER_BYTES + key.len() + request.range_end.len()).await.ok()?;
     let keys = charge.owning([key, &request.range_end].concat());
 
     let (key, range_end) = (keys.slice(..key.len()), keys.slice(key.len()..));

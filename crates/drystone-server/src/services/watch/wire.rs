@@ -273,7 +273,7 @@ mod tests {
     #[tokio::test]
     async fn at_the_limit_only_short_pieces_are_copied() {
         let memory = drystone_limits::memory::Memory::of_member(Some(0));
-        assert!(memory.connect("client").is_none() && memory.is_short());
+        assert!(memory.open("other").begin(0).is_err() && memory.is_short());
         let sizes = [&[20][..], &[90; 3], &[20; 500], &[900], &[7_000; 3], &[20, 40_000]];
         let all = Vec::from_iter(sizes.repeat(20).iter().map(|events| response(1, events)));
         let responses = Box::pin(tokio_stream::iter(all.clone()).map(Ok));

@@ -11,14 +11,14 @@ const FRAME_BYTES: usize = 16 << 10;
 /// The member's window for a new stream. This client ignores requests to send less.
 const STREAM_WINDOW_BYTES: usize = 1 << 20;
 
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
-const SETTINGS: u8 = 4;
+pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(super) const DATA: u8 = 0;
+pub(super) const HEADERS: u8 = 1;
+pub(super) const RST_STREAM: u8 = 3;
+pub(super) const SETTINGS: u8 = 4;
 const WINDOW_UPDATE: u8 = 8;
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
+pub(super) const END_STREAM: u8 = 1;
+pub(super) const END_HEADERS: u8 = 4;
 
 fn connect(address: &str) -> TcpStream {
     let socket = TcpStream::connect(address).unwrap();
@@ -44,7 +44,7 @@ pub(super) fn open_windows(mut socket: &TcpStream) {
     socket.write_all(&large_windows()).unwrap();
 }
 
-fn large_windows() -> Vec<u8> {
+pub(super) fn large_windows() -> Vec<u8> {
     let initial = frame(SETTINGS, 0, 0, &[0, 4, 0x40, 0, 0, 0]);
     [initial, frame(WINDOW_UPDATE, 0, 0, &[0x40, 0, 0, 0])].concat()
 }
@@ -55,12 +55,12 @@ pub(super) fn http2_bytes(headers: &[(&str, &str)], body: &[u8]) -> Vec<u8> {
     [PREFACE.into(), large_windows(), head, frame(DATA, 0, 1, body)].concat()
 }
 
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-fn header_block(headers: &[(&str, &str)]) -> Vec<u8> {
+pub(super) fn header_block(headers: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     for (name, value) in headers {
         block.push(0);

@@ -19,7 +19,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-const LIMIT_BYTES: usize = 256 << 20;
+pub(super) const LIMIT_BYTES: usize = 256 << 20;
 const REQUEST_BYTES: usize = 1_400_000;
 /// So many large requests, or so many short ones, exceed the limit.
 const LARGE_REQUESTS: u32 = 200;

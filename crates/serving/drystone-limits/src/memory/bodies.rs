@@ -221,13 +221,19 @@ pub fn counted_response(response: Response<Body>, call: Arc<Reservation>) -> Res
     if let Ok(ready @ 1..) = usize::try_from(response.body().size_hint().lower()) {
         call.update_response(0, |response| response.expected = ready);
     }
-    response.map(|body| Body::new(CountedResponse { body, call }))
+    response.map(|body| Body::new(CountedResponse { body, call, frames_in_turn: 0 }))
 }
 
 struct CountedResponse {
     body: Body,
     call: Arc<Reservation>,
+    /// Converted frames since the stream last let other tasks run.
+    frames_in_turn: usize,
 }
+
+/// Converting a frame is slow, and one request body can ask for thousands. Tokio's own budget would let each of many
+/// such streams keep a worker for so long that other clients' renewals are late.
+const CONVERTED_FRAMES_PER_TURN: usize = 4;
 
 impl HttpBody for CountedResponse {
     type Data = Bytes;
@@ -237,7 +243,13 @@ impl HttpBody for CountedResponse {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Self { body, call } = self.get_mut();
+        let Self { body, call, frames_in_turn } = self.get_mut();
+        let frames = std::mem::take(frames_in_turn);
+        if frames == CONVERTED_FRAMES_PER_TURN {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+
         if call.memory.is_short()
             && let response = &mut *call.response.lock()
             && response.sending > 0
@@ -247,6 +259,8 @@ impl HttpBody for CountedResponse {
         }
 
         let frame = ready!(Pin::new(body).poll_frame(context));
+        *frames_in_turn = frames + usize::from(call.demand.is_converted);
+
         let count = |data: Bytes| {
             // Plain gRPC sends one frame at a time. A shared event was counted when it was encoded.
             let is_paid = data.len() <= PREPAID_BYTES || call.demand.is_watch && !data.is_unique();

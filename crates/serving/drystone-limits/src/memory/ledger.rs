@@ -2,20 +2,23 @@
 //!
 //! Each connection and each call has one entry. An entry belongs to a holder: a user, or else its connection.
 //!
+//! * [`lasting`] keeps connections, watchers and locks below the limit.
 //! * [`rooms`] decides who gets memory, and [`oversized`] adds the exception for huge revisions.
 //! * [`lines`] decides who is next among those that wait. Only requests and responses wait. All else is refused.
 //! * [`stalls`] decides who is ended.
 //!
 //! # Invariants
-//! * A request for memory that fits below the limit is granted at once. Only two things come before that rule:
-//!   the cap for anonymous callers, and the order of one holder's requests that are already waiting.
+//! * A request for memory that fits below the limit is granted at once. Only three things come before that rule:
+//!   the cap for anonymous callers, the shares of lasting memory, and the order of one holder's requests that are already waiting.
 //! * Above the limit, the holders that have the most are stopped first. Nobody waits forever.
+//! * A stream is ended only if it has stalled, and another call is waiting for its memory or was just refused.
 //! * Granted memory exceeds the limit by no more than the headroom, the reserves and the two calls that have the
 //!   overdrafts.
 //! * Connections fill their buffers without asking, and count them at once. At the limit, they fill them only as far
 //!   as [`Ledger::write_bytes_max`] allows, and to the end of that HTTP/2 frame.
 //! * The usage of a holder is the sum of its entries, and the total is the sum of the holders.
 
+mod lasting;
 mod lines;
 mod oversized;
 mod rooms;
@@ -28,13 +31,13 @@ pub use usage::{Kind, Usage};
 
 use drystone_api::errors::EtcdError;
 use lines::{Line, Place, Ticket, Waiter};
-use rooms::PARTS;
+use rooms::{Claim, PARTS};
 use slab::Slab;
 use stalls::Progress;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
-use usage::{BySize, Loans, Reserve, Size};
+use usage::{BySize, Lasting, Loans, Reserve, Size};
 
 /// What the buffers of all connections share at the limit. Each write may take a sixteenth of what is left of it.
 const BUFFER_PARTS: usize = 2;
@@ -60,15 +63,41 @@ pub enum Payer {
     User(Arc<str>),
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Name {
+    /// The client's address and port, for the log. It need not be unique.
+    Connection(Arc<str>),
+    /// An address has no entries. It only owns connections.
+    Address(Arc<str>),
+    User(Arc<str>),
+}
+
+impl Name {
+    fn text(&self) -> Arc<str> {
+        let (Self::Connection(text) | Self::Address(text) | Self::User(text)) = self;
+        text.clone()
+    }
+}
+
+#[derive(Debug)]
 struct Holder {
-    /// A user's name, or a connection's address for the log.
-    name: Arc<str>,
-    is_user: bool,
-    entries: usize,
+    name: Name,
+    /// Its entries and the connections that it owns. It is removed with the last one.
+    references: usize,
     usage: Usage,
+    /// For a connection: the address or user for whom its lasting memory also counts.
+    owner: Option<HolderId>,
+    /// The lasting memory of the connections that it owns.
+    owned: Lasting,
     /// Where it stands in each line.
     places: BySize<Option<Place>>,
+}
+
+impl Holder {
+    fn new(name: Name) -> Self {
+        let (usage, owned, places) = Default::default();
+        Self { name, references: 0, usage, owner: None, owned, places }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -83,9 +112,16 @@ struct Entry {
     progress: Progress,
 }
 
-/// There is no room, and the caller cannot wait.
+/// Why a claim was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Refused;
+pub(super) enum Refused {
+    /// Calls take the room, and they will end.
+    Busy,
+    /// The holder has its share of lasting memory.
+    Share,
+    /// The anonymous callers have reached their cap.
+    Anonymous,
+}
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -96,14 +132,15 @@ pub(super) struct Ledger {
     lent: Loans,
     entries: Slab<Entry>,
     holders: Slab<Holder>,
-    users: BTreeMap<Arc<str>, HolderId>,
+    /// The holders that are users or addresses.
+    named: BTreeMap<Name, HolderId>,
     waiters: BTreeMap<Ticket, Waiter>,
     lines: BySize<Line>,
     arrivals: usize,
     /// One small and one large call that may grow whatever the total is, usually until they end.
     overdrafts: BySize<Option<Id>>,
-    /// The largest refusal since the last sweep, and whether the anonymous callers' cap caused one.
-    refused_bytes: usize,
+    /// Since the last sweep: each holder's latest claim that had no room, and whether the anonymous cap refused any.
+    refusals: BTreeMap<HolderId, Claim>,
     has_refused_anonymous: bool,
     /// Set at the limit. Only a sweep clears it, so that it does not flap.
     pub(super) is_short: bool,
@@ -117,12 +154,19 @@ impl Ledger {
     }
 
     pub(super) fn usage_of(&self, user: &str) -> Usage {
-        self.users.get(user).map(|holder| self.holders[*holder].usage).unwrap_or_default()
+        let holder = self.named.get(&Name::User(user.into()));
+        holder.map(|holder| self.holders[*holder].usage).unwrap_or_default()
     }
 
+    /// An address counts only if it holds twice as much as any of its connections, which would tell more.
     pub(super) fn largest_holder(&self) -> Option<(Arc<str>, usize)> {
-        let (_, holder) = self.holders.iter().max_by_key(|(_, it)| it.usage.bytes_with_pins())?;
-        Some((holder.name.clone(), holder.usage.bytes_with_pins()))
+        let held = |it: &Holder| it.usage.bytes_with_pins() + it.owned.sum();
+        let rank = |it: &Holder| match it.name {
+            Name::Address(_) => held(it) / 2,
+            Name::Connection(_) | Name::User(_) => held(it),
+        };
+        let (_, holder) = self.holders.iter().max_by_key(|(_, it)| rank(it))?;
+        Some((holder.name.text(), held(holder)))
     }
 
     /// How far the total is above the limit.
@@ -137,33 +181,39 @@ impl Ledger {
 
     /// An empty entry that is its own holder.
     pub(super) fn open_connection(&mut self, name: Arc<str>) -> Id {
-        let holder = self.holders.insert(Holder { name, entries: 1, ..Holder::default() });
+        let holder =
+            self.holders.insert(Holder { references: 1, ..Holder::new(Name::Connection(name)) });
         let connection = self.entries.vacant_key();
         self.entries.insert(Entry { holder, connection, ..Entry::default() })
     }
 
     pub(super) fn open_call(&mut self, connection: Id, payer: &Payer) -> Id {
         let holder = match payer {
-            Payer::User(user) => self.holder_of(user),
-            Payer::Connection | Payer::Anonymous(_) => self.entries[connection].holder,
+            Payer::User(user) => self.join(Name::User(user.clone())),
+            Payer::Connection | Payer::Anonymous(_) => {
+                let holder = self.entries[connection].holder;
+                self.holders[holder].references += 1;
+                holder
+            }
         };
-        self.holders[holder].entries += 1;
         let is_anonymous = matches!(payer, Payer::Anonymous(_));
         self.entries.insert(Entry { holder, connection, is_anonymous, ..Entry::default() })
     }
 
-    fn holder_of(&mut self, user: &Arc<str>) -> HolderId {
-        *self.users.entry(user.clone()).or_insert_with(|| {
-            self.holders.insert(Holder { name: user.clone(), is_user: true, ..Holder::default() })
-        })
+    /// Adds a reference to a user or an address.
+    fn join(&mut self, name: Name) -> HolderId {
+        let insert = |name: &Name| self.holders.insert(Holder::new(name.clone()));
+        let holder = *self.named.entry(name).or_insert_with_key(insert);
+        self.holders[holder].references += 1;
+        holder
     }
 
     /// Moves a call and all that it holds from its connection to a user. If it is waiting, it keeps its ticket.
     pub(super) fn identify(&mut self, id: Id, user: &Arc<str>) {
         let Entry { holder: former, usage, .. } = self.entries[id];
-        assert!(!self.holders[former].is_user, "a caller is identified once");
-        let holder = self.holder_of(user);
-        self.holders[holder].entries += 1;
+        let is_unknown = matches!(self.holders[former].name, Name::Connection(_));
+        assert!(is_unknown, "a caller is identified once");
+        let holder = self.join(Name::User(user.clone()));
 
         self.update(id, |entry| (entry.usage, entry.is_anonymous) = Default::default());
         self.leave(former);
@@ -184,29 +234,34 @@ impl Ledger {
     }
 
     fn leave(&mut self, holder: HolderId) {
-        self.holders[holder].entries -= 1;
-        if self.holders[holder].entries > 0 {
+        self.holders[holder].references -= 1;
+        if self.holders[holder].references > 0 {
             return;
         }
 
-        let Holder { name, is_user, usage, .. } = self.holders.remove(holder);
-        debug_assert_eq!(usage, Usage::default(), "a holder has only what its entries have");
-        if is_user {
-            self.users.remove(&name);
-        }
+        self.set_owner(holder, None);
+        let Holder { name, usage, owned, .. } = self.holders.remove(holder);
+        debug_assert_eq!((usage, owned), Default::default(), "it has only what refers to it");
+        self.named.remove(&name);
     }
 
     /// Grants memory to a caller that cannot wait.
     pub(super) fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
-        self.check_anonymous(id, bytes)?;
+        self.check_anonymous(id, kind, bytes)?;
         let claim = self.claim(id, kind, bytes);
+        if !self.is_within_share(claim.holder, kind, bytes) {
+            return Err(Refused::Share);
+        }
         if self.grant(id, &claim) || kind == Kind::Oversized && self.oversize(id, bytes) {
             return Ok(());
         }
 
-        self.refused_bytes = self.refused_bytes.max(bytes);
+        // Oversized events were refused as pins just before.
+        if kind != Kind::Oversized && !self.is_held_up_by_client(id, kind) {
+            self.refusals.insert(claim.holder, claim);
+        }
         self.is_short = true;
-        Err(Refused)
+        Err(Refused::Busy)
     }
 
     /// Counts memory that is already in use, and cannot be given up.
@@ -234,7 +289,7 @@ impl Ledger {
 
         // A stream keeps its overdraft until it has sent the revision or the response that it got with it.
         let is_sent = matches!(kind, Kind::Response | Kind::Oversized) && calls <= SMALL_BYTES_MAX;
-        let is_stream = lasting > 0;
+        let is_stream = lasting.sum() > 0;
         if is_stream && oversized == 0 && (is_sent || calls == 0) {
             self.end_overdrafts(id);
         }
@@ -256,18 +311,23 @@ impl Ledger {
         let holder = entry.holder;
         self.holders[holder].usage.replace(&old, &entry.usage);
         self.usage.replace(&old, &entry.usage);
+        if old.lasting != entry.usage.lasting
+            && let Some(owner) = self.holders[holder].owner
+        {
+            self.holders[owner].owned.replace(&old.lasting, &entry.usage.lasting);
+        }
         if self.is_short {
             self.rank(holder);
         }
     }
 
-    fn check_anonymous(&mut self, id: Id, bytes: usize) -> Result<(), Refused> {
+    fn check_anonymous(&mut self, id: Id, kind: Kind, bytes: usize) -> Result<(), Refused> {
         let entry = &self.entries[id];
         let is_refused = entry.is_anonymous
             && self.usage.anonymous + bytes > ANONYMOUS_BYTES_MAX.min(self.limit / 16)
             && self.holders[entry.holder].usage.anonymous + bytes > LOGIN_BYTES;
-        self.has_refused_anonymous |= is_refused;
-        if is_refused { Err(Refused) } else { Ok(()) }
+        self.has_refused_anonymous |= is_refused && !self.is_held_up_by_client(id, kind);
+        if is_refused { Err(Refused::Anonymous) } else { Ok(()) }
     }
 
     /// Visits every entry, so it is for debug builds.
@@ -280,7 +340,17 @@ impl Ledger {
         }
 
         assert_eq!(self.usage, total);
-        assert!(self.holders.iter().map(|(id, it)| (id, it.usage)).eq(by_holder));
+        let mut by_owner = BTreeMap::<Option<HolderId>, Lasting>::new();
+        for (_, holder) in &self.holders {
+            by_owner
+                .entry(holder.owner)
+                .or_default()
+                .replace(&Lasting::default(), &holder.usage.lasting);
+        }
+        for (id, holder) in &self.holders {
+            assert_eq!(holder.usage, by_holder.remove(&id).unwrap_or_default());
+            assert_eq!(holder.owned, by_owner.remove(&Some(id)).unwrap_or_default());
+        }
         for reserve in Reserve::ALL {
             assert!(self.lent[reserve] <= total.loans[reserve], "{reserve:?} lent to nobody");
         }

@@ -1,20 +1,26 @@
 //! The memory of one connection or call.
 
-use super::ledger::{Id, SMALL_BYTES_MAX};
+use super::ledger::{Id, Refused, SMALL_BYTES_MAX};
 use super::{Demand, Kind, Memory, Payer};
+use crate::admission::network;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use std::future::poll_fn;
 use std::mem::DropGuard;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::Duration;
 
-/// An idle connection: its task, its TLS session and its tables.
-const CONNECTION_BYTES: usize = 16 << 10;
+/// What an idle connection was measured to take: its task and its tables.
+const CONNECTION_BYTES: usize = 9 << 10;
+/// Its TLS session.
+const TLS_BYTES: usize = 7 << 10;
+/// The two buffers that hyper keeps for each HTTP/1 connection.
+const HTTP1_BYTES: usize = 16 << 10;
 /// How often a watcher that is waiting for memory tries again.
 const RETRY: Duration = Duration::from_millis(50);
 /// The part of each buffer that a call's fixed cost covers. So an open stream can always receive and send a short
@@ -66,10 +72,16 @@ pub(super) struct Response {
 }
 
 impl Memory {
-    /// The reservation of a new connection, or `None` if there is no room. `name` is for the log.
-    pub fn connect(self: &Arc<Self>, name: &str) -> Option<Arc<Reservation>> {
-        let connection = self.open(name);
-        connection.try_add(Kind::Connection, CONNECTION_BYTES).ok().map(|()| connection)
+    /// The reservation of a new connection, or `None` if there is no room. It counts with TLS until
+    /// [`Reservation::settle`]. A Unix socket has no `address`.
+    pub fn connect(self: &Arc<Self>, address: Option<SocketAddr>) -> Option<Arc<Reservation>> {
+        let (name, network) = match address {
+            Some(address) => (address.to_string(), network(address.ip()).to_string()),
+            None => ("a Unix socket".to_owned(), "Unix sockets".to_owned()),
+        };
+        let connection = self.open(&name);
+        self.with(|ledger| ledger.assign_to_address(connection.id, network.into()));
+        connection.try_add(Kind::Connection, CONNECTION_BYTES + TLS_BYTES).ok().map(|()| connection)
     }
 
     /// An empty reservation that is its own holder.
@@ -103,6 +115,21 @@ impl Reservation {
         })
     }
 
+    /// Charges a connection from [`Memory::connect`] for the protocols that it turned out to use.
+    pub fn settle(&self, is_secure: bool, is_http2: bool) -> Result<(), EtcdError> {
+        if !is_secure {
+            self.replace(Kind::Connection, TLS_BYTES, 0);
+        }
+        if is_http2 { Ok(()) } else { self.try_add(Kind::Connection, HTTP1_BYTES) }
+    }
+
+    /// Makes a connection count for its user instead of its address. False if the user has its share already, so that
+    /// the connection must not stay open.
+    #[must_use]
+    pub fn assign_to(&self, user: &Arc<str>) -> bool {
+        self.memory.with(|ledger| ledger.assign_to_user(self.id, user))
+    }
+
     /// Opens a call on this connection. It holds nothing until [`Self::begin`].
     pub fn call(self: &Arc<Self>, payer: &Payer, demand: Demand) -> Arc<Self> {
         let id = self.memory.with(|ledger| ledger.open_call(self.id, payer));
@@ -112,6 +139,11 @@ impl Reservation {
     /// Charges for the call itself, and for what it already has of its request.
     pub fn begin(&self, body_bytes: usize) -> Result<(), EtcdError> {
         self.try_add(self.demand.kind, self.demand.head_bytes + body_bytes)
+    }
+
+    /// For a download that has its own rule for slow clients, and cannot be resumed. It counts as stalled much later.
+    pub fn allow_pauses(&self) {
+        self.memory.with(|ledger| ledger.allow_pauses(self.id));
     }
 
     pub fn upload(&self) -> Upload {
@@ -186,7 +218,8 @@ impl Reservation {
 
     /// An empty charge for one layer's view of the request.
     pub fn buffer(self: &Arc<Self>) -> Charge {
-        Charge { call: self.clone(), kind: self.demand.kind, bytes: 0, is_buffer: true }
+        let kind = if self.demand.is_watch { Kind::Input } else { self.demand.kind };
+        Charge { call: self.clone(), kind, bytes: 0, is_buffer: true }
     }
 
     /// Waits until there is room for the whole of an upload.
@@ -325,19 +358,19 @@ impl Charge {
         Ok(())
     }
 
-    /// [`Self::resize`], but waits while the shortage is due to requests and responses, which end. It takes no
-    /// place in their line, where it would stay forever if lasting memory grew meanwhile. An anonymous call does not
-    /// wait, because its own watchers may be what fills the cap.
-    pub async fn resize_when_free(&mut self, bytes: usize) -> Result<(), EtcdError> {
-        loop {
-            let outcome = self.resize(bytes);
-            let memory = &self.call.memory;
-            let is_anonymous = self.call.refusal.is_some() && !self.call.is_identified();
-            if outcome.is_ok() || is_anonymous || memory.usage().lasting + bytes > memory.limit {
-                return outcome;
+    /// Grows, and waits while the shortage is due to requests and responses, which end. It takes no place in their
+    /// line, where it would stay forever if lasting memory grew meanwhile.
+    pub async fn grow_when_free(&mut self, bytes: usize) -> Result<(), EtcdError> {
+        assert!(!self.is_buffer, "a buffer cannot wait");
+        let Self { call, kind, .. } = self;
+        while let Err(refused) = call.memory.with(|ledger| ledger.try_add(call.id, *kind, bytes)) {
+            if refused != Refused::Busy {
+                return Err(call.refusal());
             }
             tokio::time::sleep(RETRY).await;
         }
+        self.bytes += bytes;
+        Ok(())
     }
 
     /// Grows a refused pin on the large overdraft, if the stream can get it. That ends when `last_event` is dropped.

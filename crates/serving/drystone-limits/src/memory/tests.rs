@@ -51,7 +51,7 @@ async fn read_header(body: &mut Body) {
 #[test]
 fn the_limit_follows_the_memory_up_to_2_gib() {
     let limits = [Some(256 * MIB), Some(64 << 30), None].map(|it| Memory::of_member(it).limit());
-    assert_eq!(limits, [112 * MIB, 2 << 30, 2 << 30]);
+    assert_eq!(limits, [128 * MIB, 2 << 30, 2 << 30]);
 }
 
 #[tokio::test]
@@ -115,13 +115,13 @@ async fn connections_that_are_not_read_hold_what_is_counted_and_little_at_the_li
 #[test]
 fn calls_on_which_nothing_is_sent_count_with_their_heads() {
     let memory = member();
-    let connection = memory.connect("client").unwrap();
+    let connection = memory.connect(None).unwrap();
     let headers =
         HeaderMap::from_iter([(http::header::COOKIE, "x".repeat(14_000).parse().unwrap())]);
     let calls =
         std::iter::repeat_with(|| connection.call(&Payer::Connection, Demand::of(PUT, &headers)));
     let calls = Vec::from_iter(calls.take_while(|call| call.begin(0).is_ok()));
-    assert!((7_000..8_000).contains(&calls.len()), "{}", calls.len());
+    assert!((8_000..9_000).contains(&calls.len()), "{}", calls.len());
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn anonymous_callers_share_a_cap_that_stops_neither_users_nor_logins() {
     let anonymous = || call_of(&memory, Payer::Anonymous(EtcdError::InvalidAuthToken));
     let held =
         Vec::from_iter(std::iter::repeat_with(anonymous).take_while(|it| it.begin(MIB).is_ok()));
-    assert_eq!(held.len(), 6);
+    assert_eq!(held.len(), 7);
     let late = anonymous();
     assert_eq!(late.begin(MIB), Err(EtcdError::InvalidAuthToken));
     assert!(!memory.is_short());
@@ -159,7 +159,7 @@ fn a_watcher_beyond_the_anonymous_cap_is_refused_without_a_wait() {
     let memory = member();
     let demand = Demand::of("/etcdserverpb.Watch/Watch", &HeaderMap::new());
     let stream = memory.open("client").call(&Payer::Anonymous(EtcdError::UserEmpty), demand);
-    let refusal = stream.charge(Kind::State).resize_when_free(10 * MIB).now_or_never();
+    let refusal = stream.charge(Kind::State).grow_when_free(10 * MIB).now_or_never();
     assert_eq!(refusal, Some(Err(EtcdError::Busy)));
 }
 
@@ -200,8 +200,8 @@ async fn an_upload_is_admitted_for_its_whole_length_or_not_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_upload_is_canceled_only_while_memory_is_short() {
-    for (is_short, bytes_per_second, is_canceled) in
+async fn a_slow_upload_is_canceled_only_while_another_call_waits_for_its_memory() {
+    for (is_awaited, bytes_per_second, is_canceled) in
         [(false, 1, false), (true, 5_000, false), (true, 1, true)]
     {
         let memory = member();
@@ -209,10 +209,13 @@ async fn a_slow_upload_is_canceled_only_while_memory_is_short() {
         tokio::spawn(memory.clone().sweep_when_short(stop));
         let mut body = upload(call(&memory, "a"), bytes_per_second);
         read_header(&mut body).await;
-        let _others = is_short.then(|| fill(&memory, "b"));
+        let _others = fill(&memory, "b");
+        let read = call(&memory, "b");
+        let mut waiting = read.expect(100_000).boxed();
+        assert!(!is_awaited || waiting.as_mut().now_or_never().is_none());
 
         let error = body.collect().await.err();
-        assert_eq!(error.is_some(), is_canceled, "{is_short} {bytes_per_second}");
+        assert_eq!(error.is_some(), is_canceled, "{is_awaited} {bytes_per_second}");
         assert!(error.is_none_or(|error| error.message() == EtcdError::Busy.message()));
     }
 }
@@ -223,13 +226,13 @@ async fn a_watcher_waits_for_calls_to_end_and_is_refused_only_for_other_watchers
     let calls = fill(&memory, "a");
     let stream = call(&memory, "b");
     let mut watchers = stream.charge(Kind::State);
-    let mut growing = watchers.resize_when_free(100 * MIB).boxed();
+    let mut growing = watchers.grow_when_free(100 * MIB).boxed();
     assert!(tokio::time::timeout(Duration::from_secs(100), &mut growing).await.is_err());
 
     drop(calls);
     assert_eq!(growing.await, Ok(()));
     let mut more = stream.charge(Kind::State);
-    assert_eq!(more.resize_when_free(20 * MIB).await, Err(EtcdError::Busy));
+    assert_eq!(more.grow_when_free(20 * MIB).await, Err(EtcdError::Busy));
 }
 
 #[test]

@@ -57,7 +57,7 @@ impl Ledger {
         kind: Kind,
         bytes: usize,
     ) -> Result<Option<Ticket>, Refused> {
-        self.check_anonymous(id, bytes)?;
+        self.check_anonymous(id, kind, bytes)?;
         let claim = self.claim(id, kind, bytes);
         // A holder's later requests would take all room that becomes free. So only a much smaller one may pass.
         let place = self.holders[claim.holder].places[claim.size];

@@ -10,9 +10,10 @@
 
 use super::usage::{Kind, Loans, Reserve, SMALL_BYTES_MAX, Size, Usage};
 use super::{HolderId, Id, Ledger};
+use std::collections::BTreeMap;
 
 /// The rooms above the limit are measured in these parts of it.
-pub(super) const PARTS: usize = 40;
+pub(super) const PARTS: usize = 50;
 /// The headroom, which lets a small holder's large call pass slow clients that fill the limit.
 pub(super) const HEADROOM_PARTS: usize = 6;
 /// Large calls stop here, so whatever they release goes to events, watchers and connections before the next call.
@@ -26,7 +27,8 @@ impl Reserve {
         match self {
             Self::Requests => 6,
             Self::Responses => 4,
-            Self::Events | Self::State | Self::Connections => 2,
+            Self::State => 3,
+            Self::Events => 2,
             Self::Renewals => 1,
             Self::Oversized => 0,
         }
@@ -59,6 +61,14 @@ enum Room {
     Loan(Reserve),
 }
 
+/// What some entries hold together.
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    total: Usage,
+    by_holder: BTreeMap<HolderId, Usage>,
+    has_large_overdraft: bool,
+}
+
 /// The sums that decide a claim above the limit.
 #[derive(Debug)]
 struct Balance {
@@ -85,7 +95,10 @@ impl Balance {
             && !claim.is_behind_oversized
             && events_go_first(&self.total);
         let parts = if goes_first { HEADROOM_PARTS } else { LARGE_CALL_PARTS };
-        if !self.fits(claim, self.holder.busy.large + self.used_headroom(), parts) {
+        // The events behind all oversized revisions share one room, even those of streams that wait and so are not busy.
+        let queued = self.total.loans[Reserve::Oversized].saturating_sub(self.total.oversized);
+        let held = self.holder.busy.large.max(if claim.is_behind_oversized { queued } else { 0 });
+        if !self.fits(claim, held + self.used_headroom(), parts) {
             return None;
         }
 
@@ -98,19 +111,13 @@ impl Balance {
     }
 
     fn room_for_small(&self, claim: &Claim) -> Option<Room> {
-        // Lasting memory counts against a holder only if that alone has reached the limit.
-        let is_open_ended = matches!(claim.kind, Kind::State | Kind::Renewal);
-        let is_cause = is_open_ended && self.total.lasting > self.limit;
-        let lasting = if is_cause { self.holder.lasting } else { 0 };
-        let goes_first = is_open_ended || matches!(claim.kind, Kind::Connection | Kind::Applied);
-        if goes_first && self.fits(claim, lasting + self.used_headroom(), HEADROOM_PARTS) {
+        let goes_first = claim.kind.is_lasting() || claim.kind == Kind::Applied;
+        if goes_first && self.fits(claim, self.used_headroom(), HEADROOM_PARTS) {
             return Some(Room::Headroom);
         }
 
         let reserve = claim.kind.reserve()?;
-        // Too many watchers and locks must not cost a holder its leases.
-        let lasting = if claim.kind == Kind::State { lasting } else { 0 };
-        let held = self.holder.loans[reserve].min(self.lent[reserve]).max(lasting);
+        let held = self.holder.loans[reserve].min(self.lent[reserve]);
         // Slow receivers collect responses and events. They leave half of those reserves to holders that have hardly any.
         let is_busy = matches!(claim.kind, Kind::Response | Kind::Pinned)
             && self.holder.busy.small > SMALL_BYTES_MAX / 2;
@@ -177,11 +184,37 @@ impl Ledger {
         room.is_some()
     }
 
+    /// Whether a claim would have room once these entries have ended. Their events are taken to be freed too, although
+    /// another stream may pin them.
+    pub(super) fn has_room_without(&self, claim: &Claim, ended: &Group) -> bool {
+        let none = Usage::default();
+        let mut after = self.balance(claim);
+        after.holder.replace(ended.by_holder.get(&claim.holder).unwrap_or(&none), &none);
+        after.total.replace(&ended.total, &none);
+        after.total.calls = after.total.calls.saturating_sub(ended.total.pinned);
+        after.lent = Loans::from_fn(|it| self.lent[it].saturating_sub(ended.total.loans[it]));
+        after.overdrawn = if ended.has_large_overdraft { 0 } else { after.overdrawn };
+
+        after.total.bytes() + claim.added_bytes() <= self.limit || after.room_for(claim).is_some()
+    }
+
+    pub(super) fn group(&self, entries: impl Iterator<Item = Id>) -> Group {
+        let mut group = Group::default();
+        for id in entries {
+            let entry = &self.entries[id];
+            group.total.add(&entry.usage);
+            group.by_holder.entry(entry.holder).or_default().add(&entry.usage);
+            group.has_large_overdraft |= self.overdrafts.large == Some(id);
+        }
+        group
+    }
+
     fn balance(&self, claim: &Claim) -> Balance {
         Balance {
             limit: self.limit,
             total: self.usage,
-            holder: self.holders[claim.holder].usage,
+            // The holder of a refused claim may have left.
+            holder: self.holders.get(claim.holder).map(|it| it.usage).unwrap_or_default(),
             lent: self.lent,
             overdrawn: self.overdrafts.large.map_or(0, |id| self.entries[id].usage.calls),
         }

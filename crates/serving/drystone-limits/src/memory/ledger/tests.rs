@@ -1,310 +1,16 @@
-//! Drives the ledger with arbitrary callers, and checks its rules after every step.
+//! One rule of the ledger at a time.
 
+mod random;
+mod victims;
+
+use super::lasting::LASTING_PARTS;
 use super::rooms::{HEADROOM_PARTS, LARGE_CALL_PARTS, PREPAID_PIN_BYTES};
-use super::stalls::{STALL, TURN_MAX};
 use super::*;
-use rand::rngs::StdRng;
-use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
-use std::collections::{BTreeSet, VecDeque};
-use std::time::Duration;
-use tokio::time::Instant;
+use std::collections::VecDeque;
 
 const MIB: usize = 1 << 20;
-const LIMIT: usize = 40 * MIB;
-const RESERVES: usize = LIMIT / PARTS * (HEADROOM_PARTS + 17);
-const STEP: Duration = Duration::from_millis(250);
-
-/// What a call does next.
-#[derive(Clone, Copy, Debug)]
-enum Action {
-    /// Waits for memory for its request or its response.
-    Take(Kind, usize),
-    /// The response is a little shorter than its estimate.
-    Shrink,
-    Try(Kind, usize),
-    /// Transfers for so many steps. `None` is a client that has stopped.
-    Transfer(Direction, Option<u32>),
-    /// An idle watch or a waiting lock.
-    Idle,
-}
-
-struct Call {
-    id: Id,
-    /// In reverse order.
-    actions: Vec<Action>,
-    ticket: Option<(Ticket, Kind, usize)>,
-    /// Since when its client has not moved.
-    stopped_at: Option<Instant>,
-}
-
-struct World {
-    ledger: Ledger,
-    random: StdRng,
-    now: Instant,
-    connections: Vec<Id>,
-    calls: Vec<Call>,
-    /// The upper bounds from which a size is drawn.
-    sizes: &'static [usize],
-    /// How often something waited in each line, was refused, and was ended.
-    seen: [usize; 4],
-}
-
-impl World {
-    fn size(&mut self) -> usize {
-        let most = *self.sizes.choose(&mut self.random).unwrap();
-        self.random.random_range(1..most)
-    }
-
-    fn transfer(&mut self, direction: Direction) -> Action {
-        let steps = self.random.random_range(0..40);
-        Action::Transfer(direction, self.random.random_bool(0.8).then_some(steps))
-    }
-
-    fn arrive(&mut self) {
-        if self.connections.is_empty() || self.random.random_bool(0.05) {
-            let id = self.ledger.open_connection("connection".into());
-            match self.try_add(id, Kind::Connection, 24 << 10) {
-                true => self.connections.push(id),
-                false => return self.ledger.close(id),
-            }
-        }
-
-        let connection = *self.connections.choose(&mut self.random).unwrap();
-        let payer = match self.random.random_range(0..6) {
-            0 => Payer::Anonymous(EtcdError::UserEmpty),
-            user @ 1..=3 => Payer::User(user.to_string().into()),
-            _ => Payer::Connection,
-        };
-        let upload = [Action::Take(Kind::Call, self.size()), self.transfer(Direction::Upload)];
-        let download = [
-            Action::Take(Kind::Response, self.size()),
-            Action::Shrink,
-            self.transfer(Direction::Download),
-        ];
-        let (kind, rest) = match self.random.random_range(0..12) {
-            0 => (Kind::Renewal, vec![Action::Idle]),
-            1 => (Kind::State, vec![Action::Try(Kind::State, self.size()), Action::Idle]),
-            2 => (Kind::State, [&[Action::Try(Kind::Pinned, self.size())], &download[..]].concat()),
-            3 => (Kind::Call, [&[Action::Try(Kind::InFlight, 1 << 14)], &upload[..]].concat()),
-            4 => (Kind::Call, vec![Action::Try(Kind::Applied, self.size()), download[2]]),
-            5..9 => (Kind::Call, download.into()),
-            _ => (Kind::Call, [&upload[..], &download].concat()),
-        };
-
-        let actions = rest.into_iter().rev().chain([Action::Try(kind, 10_000)]).collect();
-        let id = self.ledger.open_call(connection, &payer);
-        self.calls.push(Call { id, actions, ticket: None, stopped_at: None });
-    }
-
-    fn must_be_granted(&self, id: Id, bytes: usize) -> bool {
-        !self.ledger.entries[id].is_anonymous && self.ledger.usage.bytes() + bytes <= LIMIT
-    }
-
-    fn try_add(&mut self, id: Id, kind: Kind, bytes: usize) -> bool {
-        let holder = &self.ledger.holders[self.ledger.entries[id].holder];
-        let is_modest_renewal = kind == Kind::Renewal
-            && !self.ledger.entries[id].is_anonymous
-            && holder.usage.loans[Reserve::Renewals] + self.ledger.lent[Reserve::Renewals]
-                < LIMIT / PARTS / 2;
-        let must_be_granted = self.must_be_granted(id, bytes) || is_modest_renewal;
-
-        let is_granted = self.ledger.try_add(id, kind, bytes).is_ok();
-        assert!(is_granted || !must_be_granted, "{kind:?} of {bytes} bytes");
-        self.seen[2] += usize::from(!is_granted);
-        is_granted
-    }
-
-    /// Returns whether the call continues.
-    fn step(&mut self, call: &mut Call) -> bool {
-        let id = call.id;
-        if call
-            .ticket
-            .is_some_and(|(ticket, ..)| !self.ledger.poll_served(ticket, Waker::noop()).is_ready())
-        {
-            // Events arrive whatever their stream is waiting for.
-            if self.ledger.entries[id].usage.pinned > 0 {
-                let bytes = self.size();
-                pin(&mut self.ledger, id, bytes);
-            }
-            return true;
-        }
-        call.ticket = None;
-
-        match call.actions.pop() {
-            None => return false,
-            Some(Action::Idle) => call.actions.push(Action::Idle),
-            Some(Action::Try(Kind::Pinned, bytes)) => {
-                return self.try_add(id, Kind::Pinned, bytes)
-                    || pin(&mut self.ledger, id, bytes).is_some();
-            }
-            Some(Action::Try(kind, bytes)) => return self.try_add(id, kind, bytes),
-            Some(Action::Shrink) => {
-                self.ledger.release(id, Kind::Response, 1);
-            }
-            Some(Action::Take(kind, bytes)) => {
-                let is_next =
-                    self.ledger.holders[self.ledger.entries[id].holder].places == BySize::default();
-                let must_be_granted = is_next && self.must_be_granted(id, bytes);
-                let Ok(ticket) = self.ledger.add_or_wait(id, kind, bytes) else {
-                    assert!(self.ledger.entries[id].is_anonymous, "others wait");
-                    return false;
-                };
-                assert!(ticket.is_none() || !must_be_granted);
-                ticket.inspect(|it| self.seen[it.line as usize] += 1);
-                call.ticket = ticket.map(|ticket| (ticket, kind, bytes));
-            }
-            Some(Action::Transfer(direction, Some(0))) => self.ledger.unblock(id, direction),
-            Some(Action::Transfer(direction, steps)) => {
-                if self.ledger.block(id, direction, Waker::noop(), self.now) {
-                    let stopped_at = call.stopped_at.expect("a client that moves is never ended");
-                    assert!(self.now - stopped_at >= STALL);
-                    self.seen[3] += 1;
-                    return false;
-                }
-                match steps {
-                    Some(_) => self.ledger.advance(id, self.now),
-                    None => _ = call.stopped_at.get_or_insert(self.now),
-                }
-                call.actions.push(Action::Transfer(direction, steps.map(|steps| steps - 1)));
-            }
-        }
-        true
-    }
-
-    fn close(&mut self, call: &Call) {
-        if let Some((ticket, kind, bytes)) = call.ticket {
-            self.ledger.cancel(call.id, ticket, kind, bytes);
-        }
-        self.ledger.release(call.id, Kind::Pinned, self.ledger.entries[call.id].usage.pinned);
-        self.ledger.close(call.id);
-    }
-
-    /// With `has_churn`, calls also give up and are identified at any moment.
-    fn pass(&mut self, has_churn: bool) {
-        self.now += STEP;
-        for mut call in std::mem::take(&mut self.calls) {
-            let is_user = self.ledger.holders[self.ledger.entries[call.id].holder].is_user;
-            if has_churn && !is_user && self.random.random_bool(0.002) {
-                self.ledger.identify(call.id, &"1".into());
-            }
-            let gives_up = has_churn && self.random.random_bool(0.005);
-            match !gives_up && self.step(&mut call) {
-                true => self.calls.push(call),
-                false => self.close(&call),
-            }
-            self.check_bound();
-        }
-        self.ledger.woken.clear();
-        if self.ledger.needs_sweep() && self.random.random_bool(0.25) {
-            self.sweep();
-        }
-        self.check_sums();
-    }
-
-    fn sweep(&mut self) {
-        let is_short = self.ledger.is_short;
-        let ended = self.ledger.sweep(self.now);
-
-        // The holders of the downloads that have stalled, and whether each was ended.
-        let mut stalled = Vec::new();
-        for call in &self.calls {
-            let entry = &self.ledger.entries[call.id];
-            let usage = self.ledger.holders[entry.holder].usage;
-            if let Some(Action::Transfer(Direction::Download, _)) = call.actions.last()
-                && call.stopped_at.is_some_and(|at| self.now - at >= STALL)
-                && !entry.is_anonymous
-            {
-                let is_ended =
-                    self.ledger.block(call.id, Direction::Download, Waker::noop(), self.now);
-                assert!(!is_ended || is_short && ended.is_some(), "nothing ends below the limit");
-                stalled.push((usage.bytes() + usage.pinned, is_ended));
-            }
-        }
-        stalled.sort_unstable();
-        assert!(
-            stalled.is_sorted_by_key(|(_, is_ended)| *is_ended),
-            "the largest holders pay first"
-        );
-    }
-
-    fn check_bound(&self) {
-        let Ledger { usage, overdrafts, entries, .. } = &self.ledger;
-        let overdrawn = overdrafts.large.map_or(0, |id| entries[id].usage.calls);
-        assert!(usage.bytes() - overdrawn <= LIMIT + RESERVES + SMALL_BYTES_MAX, "{usage:?}");
-        let on_overdraft = overdrafts.large.map_or(0, |id| entries[id].usage.oversized);
-        assert!(usage.oversized - on_overdraft <= LIMIT / 4);
-        assert!(usage.anonymous <= LIMIT / 16 + self.connections.len() * LOGIN_BYTES);
-        assert!(overdrafts.large.is_none_or(|id| entries[id].waiting == 0), "it never waits");
-        for size in Size::ALL {
-            let is_empty = self.ledger.lines[size].places.is_empty();
-            assert!(is_empty || overdrafts[size].is_some() && self.ledger.is_short);
-        }
-    }
-
-    fn check_sums(&self) {
-        self.ledger.assert_sums();
-
-        let waiting =
-            BTreeSet::from_iter(self.ledger.waiters.keys().map(|it| (it.holder, it.line)));
-        let places = Size::ALL.into_iter().flat_map(|size| &self.ledger.lines[size].places);
-        let mut places = Vec::from_iter(places.map(|it| (it.ticket.holder, it.ticket.line)));
-        places.sort_unstable();
-        assert_eq!(places, Vec::from_iter(waiting), "each holder that waits stands in line once");
-    }
-}
-
-#[test]
-fn arbitrary_callers_keep_to_the_rules_and_never_deadlock() {
-    let seeds = std::env::var("PROPTEST_CASES").map_or(64, |cases| cases.parse().unwrap());
-    let mut seen = [0; 4];
-    for seed in 0..seeds {
-        println!("seed {seed}");
-        let mut world = World {
-            ledger: Ledger::new(LIMIT),
-            random: StdRng::seed_from_u64(seed),
-            now: Instant::now(),
-            connections: Vec::new(),
-            calls: Vec::new(),
-            sizes: &[2_000, 60_000, 2 * MIB, 2 * MIB, LIMIT / 4],
-            seen,
-        };
-        let mut burst_max = world.random.random_range(2..16);
-        // Small calls fill their reserves only if little else can end.
-        if seed % 4 == 0 {
-            world.sizes = &[60_000];
-            world.connections.push(world.ledger.open_connection("idle watchers".into()));
-            world.ledger.add(world.connections[0], Kind::Connection, LIMIT);
-            burst_max *= 5;
-        }
-        for _ in 0..80 {
-            (0..world.random.random_range(0..burst_max)).for_each(|_| world.arrive());
-            world.pass(true);
-        }
-
-        // Stalled clients never come back, and idle ones never leave. Each request is served all the same.
-        let mut served_at = world.now;
-        while world.calls.iter().any(|call| call.ticket.is_some()) {
-            let last_arrival = world.ledger.arrivals;
-            let earlier = |ledger: &Ledger| {
-                ledger.waiters.keys().filter(|it| it.arrival <= last_arrival).count()
-            };
-            let before = earlier(&world.ledger);
-            world.pass(false);
-            if earlier(&world.ledger) < before.max(1) {
-                served_at = world.now;
-            }
-            assert!(world.now - served_at < 10 * TURN_MAX, "the line stands still");
-        }
-
-        std::mem::take(&mut world.calls).iter().for_each(|call| world.close(call));
-        world.connections.iter().for_each(|id| world.ledger.close(*id));
-        let Ledger { usage, holders, users, lent, .. } = &world.ledger;
-        assert_eq!((*usage, holders.len(), users.len(), *lent), Default::default());
-        seen = world.seen;
-    }
-    assert!(seen.iter().all(|count| *count as u64 > seeds), "{seen:?}");
-}
+const LIMIT: usize = 50 * MIB;
+const LASTING_ROOM: usize = LIMIT / PARTS * LASTING_PARTS;
 
 /// Opens calls of one kind and size for a user until one is refused.
 fn flood(ledger: &mut Ledger, user: &str, kind: Kind, bytes: usize) -> usize {
@@ -323,7 +29,8 @@ fn a_flood_of_any_kind_leaves_room_for_everything_that_a_small_holder_does() {
         [(Kind::Call, MIB), (Kind::Call, 9_000), (Kind::State, 1_000), (Kind::Renewal, 20_000)];
     for (flooded, size) in kinds {
         let ledger = &mut Ledger::new(LIMIT);
-        assert!(flood(ledger, "greedy", flooded, size) >= LIMIT / size, "nothing is refused early");
+        let room = if flooded == Kind::Call { LIMIT } else { LASTING_ROOM / 16 * 15 };
+        assert!(flood(ledger, "greedy", flooded, size) >= room / size, "nothing is refused early");
 
         for (kind, bytes) in kinds.into_iter().chain([(Kind::Connection, 24 << 10)]) {
             assert!(is_granted(ledger, "modest", kind, bytes), "{kind:?} after {flooded:?}");
@@ -333,15 +40,102 @@ fn a_flood_of_any_kind_leaves_room_for_everything_that_a_small_holder_does() {
     }
 }
 
+/// Opens a connection from an address.
+fn connect(ledger: &mut Ledger, address: &str) -> Option<Id> {
+    let id = ledger.open_connection("connection".into());
+    ledger.assign_to_address(id, address.into());
+    ledger
+        .try_add(id, Kind::Connection, 16 << 10)
+        .inspect_err(|_| ledger.close(id))
+        .ok()
+        .map(|()| id)
+}
+
+/// Adds watchers on a connection without a user until one is refused.
+fn leak_watchers(ledger: &mut Ledger, connection: Id) {
+    let stream = ledger.open_call(connection, &Payer::Connection);
+    while ledger.try_add(stream, Kind::State, 1_000).is_ok() {}
+}
+
 #[test]
-fn renewals_have_as_much_room_above_the_limit_as_the_locks_that_depend_on_them() {
-    let [locks, renewals] = [Kind::State, Kind::Renewal].map(|kind| {
+fn ten_users_that_leak_in_turn_leave_room_for_connections_watchers_and_calls() {
+    let ledger = &mut Ledger::new(LIMIT);
+    (0..10).for_each(|user| _ = flood(ledger, &user.to_string(), Kind::State, 1_000));
+
+    let connection = connect(ledger, "operator").unwrap();
+    assert!(ledger.assign_to_user(connection, &"root".into()));
+    assert!(is_granted(ledger, "root", Kind::State, 9_000));
+    assert!(is_granted(ledger, "0", Kind::Call, 2 * MIB) && !ledger.is_short);
+}
+
+#[test]
+fn a_connection_that_leaks_watchers_leaves_room_for_the_others_of_its_address() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let others = Vec::from_iter((0..500).map(|_| connect(ledger, "balancer").unwrap()));
+    leak_watchers(ledger, others[0]);
+
+    assert_eq!(ledger.try_add(others[1], Kind::State, 100_000), Ok(()));
+    assert!(connect(ledger, "balancer").is_some());
+}
+
+#[test]
+fn an_address_whose_connections_all_leak_watchers_can_still_connect() {
+    let ledger = &mut Ledger::new(LIMIT);
+    for _ in 0..10 {
+        let connection = connect(ledger, "balancer").unwrap();
+        leak_watchers(ledger, connection);
+    }
+}
+
+#[test]
+fn a_user_that_leaks_watchers_can_still_cancel_them_and_renew_its_leases() {
+    let ledger = &mut Ledger::new(LIMIT);
+    flood(ledger, "app", Kind::State, 1_000);
+    while connect(ledger, "balancer").is_some() {}
+
+    assert!(is_granted(ledger, "app", Kind::Input, 64 << 10));
+    assert!(flood(ledger, "app", Kind::Renewal, 20_000) > 20);
+}
+
+#[test]
+fn an_address_that_leaks_on_any_number_of_connections_leaves_room_for_other_addresses() {
+    for watching in [0, 1, 100] {
         let ledger = &mut Ledger::new(LIMIT);
-        (0..).take_while(|user| is_granted(ledger, &user.to_string(), kind, 20_000)).count()
-    });
-    let [lock_reserve, renewal_reserve] =
-        [Reserve::State, Reserve::Renewals].map(|it| LIMIT / PARTS * it.parts() / 20_000);
-    assert!((locks - lock_reserve).abs_diff(renewals - renewal_reserve) <= 1, "{locks} {renewals}");
+        let first = Vec::from_iter((0..watching).map(|_| connect(ledger, "leaky").unwrap()));
+        first.into_iter().for_each(|connection| leak_watchers(ledger, connection));
+        while connect(ledger, "leaky").is_some() {}
+
+        assert!(ledger.usage.lasting.sum() > LASTING_ROOM / 16 * 15);
+        assert!((0..10).all(|_| connect(ledger, "other").is_some()), "{watching}");
+        assert!(ledger.is_lasting_room_scarce() && !ledger.is_short);
+    }
+}
+
+#[test]
+fn a_user_that_leaks_connections_leaves_room_for_the_other_users_of_its_address() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let mut keeps = |user: &str| {
+        let connection = connect(ledger, "balancer").unwrap();
+        let is_kept = ledger.assign_to_user(connection, &user.into());
+        if !is_kept {
+            ledger.close(connection);
+        }
+        is_kept
+    };
+
+    let kept = (0..5_000).filter(|_| keeps("leaky")).count();
+    assert_eq!(kept, LASTING_ROOM / 16 * 15 / (16 << 10));
+    assert!((0..10).all(|_| keeps("other")));
+}
+
+#[test]
+fn a_room_that_many_small_holders_have_filled_still_takes_their_renewals() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let locks = (0..).take_while(|user| is_granted(ledger, &user.to_string(), Kind::State, 20_000));
+    assert!(locks.count() > LASTING_ROOM / 20_000 - 5);
+
+    assert!((0..40).all(|user| is_granted(ledger, &user.to_string(), Kind::Renewal, 20_000)));
+    assert!(ledger.usage.bytes() < LIMIT);
 }
 
 #[test]
@@ -595,7 +389,7 @@ fn a_stream_can_always_pin_one_short_event_but_no_second_one() {
     let stream = ledger.open_call(connection, &Payer::User("many".into()));
     assert_eq!(
         [(); 2].map(|()| ledger.try_add(stream, Kind::Pinned, 1_500)),
-        [Ok(()), Err(Refused)]
+        [Ok(()), Err(Refused::Busy)]
     );
 }
 
@@ -716,9 +510,30 @@ fn events_behind_an_oversized_revision_have_a_room_of_their_own() {
     };
     assert!(publish(2 * LIMIT));
 
+    let room = LIMIT / PARTS * LARGE_CALL_PARTS;
     let queued = (0..1_000).take_while(|_| publish(50_000)).count() * 50_000;
-    assert!((LIMIT / 11..=LIMIT / 10).contains(&queued), "{queued}");
+    assert!((room / 10 * 9..=room).contains(&queued), "{queued}");
     assert!(is_granted(ledger, "writer", Kind::Call, MIB));
+}
+
+#[test]
+fn events_behind_an_oversized_revision_stay_in_their_room_while_their_stream_waits() {
+    let ledger = &mut Ledger::new(LIMIT);
+    let [events, waiting, other] =
+        ["events", "tenant", "other"].map(|it| ledger.open_connection(it.into()));
+    ledger.add(events, Kind::Call, LIMIT + MIB);
+    ledger.try_add(waiting, Kind::Oversized, MIB).unwrap();
+    ledger.add(waiting, Kind::Pinned, MIB);
+    ledger.add(events, Kind::Call, 10 * MIB);
+    assert_eq!(pin(ledger, other, 10 * MIB), Some(10 * MIB));
+    assert!(ledger.add_or_wait(waiting, Kind::Response, 2 * MIB).unwrap().is_some());
+
+    let publish = |_: &usize| {
+        ledger.add(events, Kind::Call, 100_000);
+        pin(ledger, waiting, 100_000).is_some()
+    };
+    let queued = (0..1_000).take_while(publish).count() * 100_000;
+    assert!((MIB..=LIMIT / PARTS * LARGE_CALL_PARTS).contains(&queued), "{queued}");
 }
 
 #[test]

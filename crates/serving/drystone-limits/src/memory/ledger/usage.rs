@@ -26,20 +26,25 @@ pub enum Kind {
     /// A stream of lease renewals.
     Renewal,
     Connection,
+    /// The requests that a watch stream or a WebSocket has yet to handle. A refusal would end the stream.
+    Input,
     /// What a connection could not write or decode yet, and a stream's references to its events.
     Buffer,
 }
 
 impl Kind {
+    pub(super) fn is_lasting(self) -> bool {
+        matches!(self, Self::State | Self::Renewal | Self::Connection | Self::Input)
+    }
+
     /// Where a small amount of it is borrowed.
     pub(super) fn reserve(self) -> Option<Reserve> {
         match self {
             Self::Call | Self::InFlight => Some(Reserve::Requests),
             Self::Response | Self::Applied => Some(Reserve::Responses),
             Self::Pinned => Some(Reserve::Events),
-            Self::State => Some(Reserve::State),
+            Self::State | Self::Connection | Self::Input => Some(Reserve::State),
             Self::Renewal => Some(Reserve::Renewals),
-            Self::Connection => Some(Reserve::Connections),
             Self::Buffer | Self::Oversized => None,
         }
     }
@@ -94,19 +99,17 @@ pub(super) enum Reserve {
     Events,
     State,
     Renewals,
-    Connections,
     /// It has no room of its own. It notes what oversized revisions take, so that others lose no room to them.
     Oversized,
 }
 
 impl Reserve {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 6] = [
         Self::Requests,
         Self::Responses,
         Self::Events,
         Self::State,
         Self::Renewals,
-        Self::Connections,
         Self::Oversized,
     ];
 }
@@ -139,13 +142,51 @@ impl IndexMut<Reserve> for Loans {
     }
 }
 
+/// Connections, watchers, waiting locks and open streams, by [`Kind`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Lasting {
+    state: usize,
+    renewals: usize,
+    connections: usize,
+    input: usize,
+}
+
+impl Lasting {
+    pub(super) fn sum(&self) -> usize {
+        self.state + self.renewals + self.connections + self.input
+    }
+
+    pub(super) fn of(&mut self, kind: Kind) -> &mut usize {
+        match kind {
+            Kind::State => &mut self.state,
+            Kind::Renewal => &mut self.renewals,
+            Kind::Connection => &mut self.connections,
+            Kind::Input => &mut self.input,
+            _ => unreachable!("{kind:?} does not last"),
+        }
+    }
+
+    /// Replaces one of the parts of this sum.
+    pub(super) fn replace(&mut self, old: &Self, new: &Self) {
+        self.state = replaced(self.state, old.state, new.state);
+        self.renewals = replaced(self.renewals, old.renewals, new.renewals);
+        self.connections = replaced(self.connections, old.connections, new.connections);
+        self.input = replaced(self.input, old.input, new.input);
+    }
+}
+
+/// Every call comes through here many times, so release builds do not check for overflow.
+fn replaced(sum: usize, old: usize, new: usize) -> usize {
+    debug_assert!(old <= sum, "a sum includes its parts");
+    sum.wrapping_sub(old).wrapping_add(new)
+}
+
 /// The bytes of an entry, of a holder, or of everyone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Requests, responses and encoded events.
     pub calls: usize,
-    /// Connections, watchers, waiting locks and open streams.
-    pub lasting: usize,
+    pub(super) lasting: Lasting,
     pub(super) buffers: usize,
     pub(super) pinned: usize,
     /// The part of `pinned` that is on the overdraft.
@@ -162,7 +203,7 @@ pub struct Usage {
 impl Usage {
     /// The memory that is really held.
     pub fn bytes(&self) -> usize {
-        self.calls + self.lasting + self.buffers
+        self.calls + self.lasting.sum() + self.buffers
     }
 
     /// The memory that is held or kept alive, by which holders are ranked.
@@ -181,26 +222,21 @@ impl Usage {
             Kind::Buffer => &mut self.buffers,
             Kind::Pinned => &mut self.pinned,
             Kind::Oversized => &mut self.oversized,
-            Kind::State | Kind::Renewal | Kind::Connection => &mut self.lasting,
+            Kind::State | Kind::Renewal | Kind::Connection | Kind::Input => self.lasting.of(kind),
         }
     }
 
     /// Replaces one of the parts of this sum.
     pub(super) fn replace(&mut self, old: &Self, new: &Self) {
-        // Every call comes through here several times, so release builds do not check for overflow.
-        let sum = |sum: usize, old, new| {
-            debug_assert!(old <= sum, "a sum includes its parts");
-            sum.wrapping_sub(old).wrapping_add(new)
-        };
-        self.calls = sum(self.calls, old.calls, new.calls);
-        self.lasting = sum(self.lasting, old.lasting, new.lasting);
-        self.buffers = sum(self.buffers, old.buffers, new.buffers);
-        self.pinned = sum(self.pinned, old.pinned, new.pinned);
-        self.oversized = sum(self.oversized, old.oversized, new.oversized);
-        self.anonymous = sum(self.anonymous, old.anonymous, new.anonymous);
-        self.busy.small = sum(self.busy.small, old.busy.small, new.busy.small);
-        self.busy.large = sum(self.busy.large, old.busy.large, new.busy.large);
-        self.loans = Loans::from_fn(|it| sum(self.loans[it], old.loans[it], new.loans[it]));
+        self.calls = replaced(self.calls, old.calls, new.calls);
+        self.lasting.replace(&old.lasting, &new.lasting);
+        self.buffers = replaced(self.buffers, old.buffers, new.buffers);
+        self.pinned = replaced(self.pinned, old.pinned, new.pinned);
+        self.oversized = replaced(self.oversized, old.oversized, new.oversized);
+        self.anonymous = replaced(self.anonymous, old.anonymous, new.anonymous);
+        self.busy.small = replaced(self.busy.small, old.busy.small, new.busy.small);
+        self.busy.large = replaced(self.busy.large, old.busy.large, new.busy.large);
+        self.loans = Loans::from_fn(|it| replaced(self.loans[it], old.loans[it], new.loans[it]));
     }
 
     pub(super) fn add(&mut self, part: &Self) {
