@@ -4,6 +4,7 @@
 //! mount later hides them.
 
 use rustix::fs::{Access, Mode, OFlags, access, open};
+use std::cell::LazyCell;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,7 @@ fn check_with_settings(root: &Path, opener: Opener, etc: &Path) -> io::Result<()
     }
 
     let declared = in_fstab(etc).into_iter().chain(in_systemd_units(etc));
-    let place = Place::of(root);
+    let place = LazyCell::new(|| Place::of(root));
     for mount in declared {
         if place.as_ref().is_some_and(|it| it.is_below_bare(root, &mount.point))
             && !mount.shows_own_directory()
