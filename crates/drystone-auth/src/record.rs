@@ -4,8 +4,8 @@
 use crate::name;
 use crate::spans::Spans;
 use bytes::Bytes;
+use drystone_common::field::{self, Value};
 use drystone_types::KeyRange;
-use drystone_types::field::{self, Value};
 use std::fmt;
 
 /// A user. `Debug` does not show the password hash.

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-use drystone_types::address::Address;
+use drystone_net::address::Address;
 
 use crate::endpoint::Target;
 use crate::{Config, Endpoint, Error};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use drystone_types::address::{Address, AddressError, unescape_zone};
+use drystone_net::address::{Address, AddressError, unescape_zone};
 use http::uri::Authority;
 
 /// The parsed address of one server.

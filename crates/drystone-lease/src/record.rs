@@ -1,8 +1,8 @@
 //! The stored form: key = the id, 8 bytes big-endian; value = `leasepb.Lease`.
 
 use crate::Error;
+use drystone_common::field::{self, Value};
 use drystone_types::LeaseId;
-use drystone_types::field::{self, Value};
 
 const ID: u64 = 1;
 const TTL: u64 = 2;

@@ -5,7 +5,7 @@
 //! been written by something else.
 
 use bytes::Bytes;
-use drystone_types::varint;
+use drystone_common::varint;
 use std::ops::Range;
 
 #[cfg(test)]

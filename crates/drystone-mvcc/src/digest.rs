@@ -6,7 +6,7 @@
 //! does not depend on when a member was started, so members compare differences.
 
 use crate::checksum::Checksum;
-use drystone_types::splitmix::mix;
+use drystone_common::splitmix::mix;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 

@@ -12,7 +12,8 @@ use crate::codec::{Fields, Numbers};
 use crate::error::Error;
 use crate::index::Version;
 use drystone_backend::{Read, Table};
-use drystone_types::{Revision, varint};
+use drystone_common::varint;
+use drystone_types::Revision;
 use std::ops::{Bound, ControlFlow};
 
 /// The length of a put's key in [`Table::Key`].

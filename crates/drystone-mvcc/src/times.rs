@@ -1,6 +1,6 @@
 //! When revisions were current, by one member's clock. No answer of the store depends on it.
 
-use drystone_types::varint;
+use drystone_common::varint;
 
 const SPANS_MAX: usize = 16_384;
 /// When there are too many spans, gaps of up to this fraction of their age are left between them.

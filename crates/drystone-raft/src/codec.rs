@@ -3,7 +3,8 @@
 use crate::{Message, MessageKind, SnapshotMeta};
 use bytes::{Bytes, BytesMut};
 use drystone_api::raftpb;
-use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId, Term, field};
+use drystone_common::field;
+use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId, Term};
 use prost::Message as _;
 
 /// Entries that a message may have regardless of its length: proposals and reads have neither term

@@ -2,8 +2,9 @@
 
 use crate::error::{ConfChangeError, MembershipError};
 use bytes::Bytes;
-use drystone_types::field::{self, Value};
-use drystone_types::{ConfState, MemberId, varint};
+use drystone_common::field::{self, Value};
+use drystone_common::varint;
+use drystone_types::{ConfState, MemberId};
 
 /// The maximum number of members in a configuration. It bounds the cost of a message, and is far
 /// above any practical group size.

@@ -28,7 +28,7 @@ pub(crate) fn starting(config: &Config, initialized: bool) {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     tracing::info!(
         "etcd-version" = crate::ETCD_VERSION,
-        "git-sha" = format!("drystone-{}", drystone_types::version::get()),
+        "git-sha" = format!("drystone-{}", drystone_common::version::get()),
         "go-version" = "none",
         "go-os" = std::env::consts::OS,
         "go-arch" = drystone_config::arch(),

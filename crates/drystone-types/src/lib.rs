@@ -24,33 +24,16 @@
 //! * Ordering of [`Revision`] equals the byte order of its stored key.
 //! * [`KeyRange::contains`] agrees with the bounds that [`KeyRange::bounds`] returns.
 
-pub mod address;
 pub mod auth;
-pub mod etcd;
 mod event;
-pub mod field;
 mod ids;
-#[doc(hidden)]
-pub mod kubernetes;
-#[doc(hidden)]
-pub mod lease_rule;
 mod log;
-pub mod owned;
-#[cfg(feature = "pem")]
-pub mod pem;
 mod priority;
 mod quota;
 mod range;
 mod resolver;
 mod revision;
-mod selection;
-#[doc(hidden)]
-pub mod splitmix;
 pub mod text;
-pub mod url;
-pub mod varint;
-#[doc(hidden)]
-pub mod version;
 
 pub use event::{Event, EventKind, RevisionEvents};
 pub use ids::{ClusterId, LeaseId, LogIndex, MemberId, Term};
@@ -61,4 +44,3 @@ pub use quota::Quota;
 pub use range::{KeyRange, RangeEnd, prefix_end};
 pub use resolver::Resolver;
 pub use revision::Revision;
-pub use selection::KeySelection;

@@ -1,7 +1,7 @@
 //! Settings and their bounds.
 
 use crate::Error;
-use drystone_types::splitmix;
+use drystone_common::splitmix;
 
 /// Largest payload of one record that the format allows, in bytes.
 pub const RECORD_BYTES_MAX: u32 = 512 << 20;

@@ -3,7 +3,8 @@
 use crate::watcher::Watcher;
 use crate::{EventMeter, History, HistoryError};
 use bytes::Bytes;
-use drystone_types::{Event, EventKind, Revision, RevisionEvents, varint};
+use drystone_common::varint;
+use drystone_types::{Event, EventKind, Revision, RevisionEvents};
 
 const TAG_TYPE: u8 = 0x08;
 const TAG_KV: u8 = 0x12;

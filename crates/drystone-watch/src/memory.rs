@@ -2,7 +2,8 @@
 
 use crate::{Changes, History, HistoryError};
 use bytes::Bytes;
-use drystone_types::{Event, EventKind, Revision, RevisionEvents, field};
+use drystone_common::field;
+use drystone_types::{Event, EventKind, Revision, RevisionEvents};
 use std::collections::BTreeMap;
 
 /// One change for [`MemoryHistory::apply`].

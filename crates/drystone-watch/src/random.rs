@@ -5,6 +5,6 @@ pub(crate) struct Random(pub(crate) u64);
 
 impl Random {
     pub(crate) fn next(&mut self) -> u64 {
-        drystone_types::splitmix::next(&mut self.0)
+        drystone_common::splitmix::next(&mut self.0)
     }
 }

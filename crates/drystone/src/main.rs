@@ -25,7 +25,7 @@ fn main() -> ExitCode {
     drystone_client::set_tcp_connector(|address| {
         Box::pin(drystone_go::dial::connect_grpc(address))
     });
-    drystone_types::version::set(env!("DRYSTONE_VERSION"));
+    drystone_common::version::set(env!("DRYSTONE_VERSION"));
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     resolver::use_built_in_services();
     #[cfg(target_os = "linux")]
@@ -143,7 +143,7 @@ fn warn_about_missing_files(config: &drystone_config::Config) {
     for file in files.filter(|file| !file.exists()) {
         eprintln!(
             "warning: {} does not exist, so the TLS settings were not fully checked",
-            drystone_types::text::one_line(&file.display().to_string())
+            drystone_common::text::one_line(&file.display().to_string())
         );
     }
 }

@@ -3,7 +3,7 @@
 //! They are apart so that a change in one (a fault less, an operation more) leaves the draws of
 //! the others as they were.
 
-pub(crate) use drystone_types::splitmix::mix;
+pub(crate) use drystone_common::splitmix::mix;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

@@ -5,7 +5,7 @@ use crate::modules::{Graph, cycles};
 
 /// The name and the purpose of each folder, from the lowest to the highest.
 pub(super) const FOLDERS: [(&str, &str); 5] = [
-    ("platform", "The network, TLS, metrics and Go's conventions."),
+    ("platform", "The network, TLS, metrics, encodings and Go's conventions."),
     ("replication", "A member without threads or clocks, its state machine, and its peers."),
     ("serving", "What surrounds a request: settings, access, limits and logs."),
     ("operations", "Data directories, backups, etcd's files and the logic of operator tasks."),

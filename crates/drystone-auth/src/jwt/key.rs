@@ -1,8 +1,8 @@
 //! Keys and algorithms of signed tokens.
 
 use super::JwtError;
+use drystone_common::pem::{self, PrivateKeyDer};
 use drystone_types::auth::Algorithm;
-use drystone_types::pem::{self, PrivateKeyDer};
 use p256::pkcs8::spki::SubjectPublicKeyInfoRef;
 use p256::pkcs8::{DecodePrivateKey, DecodePublicKey};
 use ring::signature::{

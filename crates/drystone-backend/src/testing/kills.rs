@@ -2,7 +2,7 @@
 
 use super::reference::{Model, NUMBER_KEY, number_of};
 use crate::{Backend, BackendError, Batch, Table};
-use drystone_types::splitmix;
+use drystone_common::splitmix;
 use drystone_types::{Applied, LogIndex, Term};
 use std::ops::ControlFlow;
 

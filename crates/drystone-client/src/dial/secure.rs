@@ -1,7 +1,7 @@
 //! Connections with TLS.
 
+use drystone_net::address::Address;
 use drystone_tls::Connector;
-use drystone_types::address::Address;
 
 use super::{Dial, Dialing, Stream, connect};
 use crate::{Config, Endpoint, Error};

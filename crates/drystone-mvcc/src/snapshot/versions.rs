@@ -5,7 +5,8 @@ use crate::error::OpError;
 use crate::index::Span;
 use crate::usage::{Usage, UsageCounter};
 use bytes::Bytes;
-use drystone_types::{KeyRange, KeySelection};
+use drystone_common::KeySelection;
+use drystone_types::KeyRange;
 use std::ops::ControlFlow;
 
 impl Snapshot {

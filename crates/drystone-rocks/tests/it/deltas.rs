@@ -30,7 +30,7 @@ fn key(main: i64) -> Vec<u8> {
 fn pod(workload: usize) -> Vec<u8> {
     let mut seed = workload as u64;
     let text =
-        (0..VALUE_BYTES).map(|_| drystone_types::splitmix::next(&mut seed).to_le_bytes()[0] & 63);
+        (0..VALUE_BYTES).map(|_| drystone_common::splitmix::next(&mut seed).to_le_bytes()[0] & 63);
     format!("\n\x04{workload:04}").bytes().chain(text).collect()
 }
 

@@ -5,13 +5,13 @@ use crate::bootstrap::lost::{how_to_add, was_started};
 use crate::member::transport::parse_urls;
 use crate::migration::programs::supported;
 use anyhow::{Context, anyhow, bail, ensure};
+use drystone_common::etcd::DOWNGRADE_ADVICE;
 use drystone_config::Config;
 use drystone_datadir::version::OWN;
 use drystone_discovery::{same_text, same_urls};
 use drystone_peer::{
     ApiVersion, CallError, ClusterInfo, Fetch, MemberInfo, PeerUrl, Program, Scheme, VersionInfo,
 };
-use drystone_types::etcd::DOWNGRADE_ADVICE;
 use drystone_types::text::with_sources;
 use drystone_types::{ClusterId, MemberId};
 use futures::future::join_all;
@@ -121,7 +121,7 @@ async fn matching_cluster(
         tracing::error!(
             "this member has no data, and the cluster has other members than its settings list. To \
              bring it back into the cluster, run `drystone ctl member replace {}`, and start it again",
-            drystone_types::text::shell_word(&config.name)
+            drystone_common::text::shell_word(&config.name)
         );
     } else if mismatch.is_some() {
         tracing::error!(

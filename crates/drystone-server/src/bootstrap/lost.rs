@@ -1,11 +1,11 @@
 //! A member that has lost a part of its data, and what its operator can do.
 
 use crate::bootstrap::error::{Damage, Part, StartError};
+use drystone_common::text::{shell_path, shell_word};
 use drystone_config::Config;
 use drystone_datadir::{Layout, StoredIdentity};
 use drystone_member::health::{Findings, Health, Situation, Step};
 use drystone_member::start::Loss;
-use drystone_types::text::{shell_path, shell_word};
 use drystone_types::{ClusterId, LogIndex, MemberId};
 use drystone_wal::{Identity, Wal};
 

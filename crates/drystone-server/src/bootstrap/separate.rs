@@ -1,12 +1,12 @@
 //! Keeps a member that was first started without its settings from serving its own cluster at the address of another.
 
 use anyhow::bail;
+use drystone_common::text::shell_word;
 use drystone_config::{Config, Extra};
 use drystone_datadir::StoredIdentity;
 use drystone_discovery::same_text;
 use drystone_machine::Membership;
 use drystone_member::start::Origin;
-use drystone_types::text::shell_word;
 
 /// Fails if the settings place the member in a cluster with others, but its data is of a cluster of its own.
 /// `membership` includes the changes in the log.

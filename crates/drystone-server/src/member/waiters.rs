@@ -2,7 +2,7 @@
 
 use crate::member::inputs::Reply;
 use dashmap::DashMap;
-use drystone_types::splitmix;
+use drystone_common::splitmix;
 use std::hash::{BuildHasherDefault, Hasher};
 
 /// By request ID. This member chooses the IDs, so the map needs no protection against crafted collisions.

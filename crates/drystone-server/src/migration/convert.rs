@@ -10,6 +10,7 @@ use crate::membership::force::refuse_live_quorum;
 use anyhow::{Context as _, bail, ensure};
 use drystone_access::tokens::Tokens;
 use drystone_backend::{Backend, Read};
+use drystone_common::text::shell_path;
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_datadir::etcd::{
@@ -21,7 +22,6 @@ use drystone_observability::calls::Observers;
 use drystone_observability::metrics::Metrics;
 use drystone_peer::{Fetch, Program};
 use drystone_snapshot::RestoreOptions;
-use drystone_types::text::shell_path;
 use drystone_wal::Identity;
 use futures::future::join_all;
 use std::path::Path;
@@ -232,7 +232,7 @@ fn preflight(
     membership: &Membership,
 ) -> anyhow::Result<()> {
     // 3.0 stands for a version that is not decided yet.
-    if let Some(minor @ 1..drystone_types::etcd::MINOR_MIN) = found.minor_version() {
+    if let Some(minor @ 1..drystone_common::etcd::MINOR_MIN) = found.minor_version() {
         bail!(
             "the cluster version is 3.{minor}: upgrade the cluster to etcd 3.5.26 or later, or \
              stop all members and use `drystone utl import`"

@@ -47,7 +47,7 @@ pub(crate) async fn program(fetch: &Fetch, urls: &[String]) -> Option<Program> {
 
 /// Why this etcd cannot be a member.
 fn obstacle(version: ApiVersion, has_auth: bool) -> Option<String> {
-    drystone_types::etcd::obstacle([version.major, version.minor, version.patch], has_auth)
+    drystone_common::etcd::obstacle([version.major, version.minor, version.patch], has_auth)
 }
 
 /// The programs of those `members` that respond.

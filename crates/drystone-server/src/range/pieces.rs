@@ -146,7 +146,7 @@ impl Iterator for Pieces {
 /// value.
 pub(crate) fn begin_field(key: u8, length: usize, out: &mut Vec<u8>) {
     out.push(key);
-    drystone_types::varint::put(out, length as u64);
+    drystone_common::varint::put(out, length as u64);
 }
 
 /// Returns the number and the size of the pairs that the next piece copies, and loads them into the processor's cache.

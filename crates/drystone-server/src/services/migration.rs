@@ -14,13 +14,13 @@ use drystone_api::drystonepb::{
     FinishRequest, MigrationStatus, MigrationStatusRequest, ReopenRequest, migration_server,
 };
 use drystone_api::errors::EtcdError;
+use drystone_common::etcd::{MINOR_MAX, MINOR_MIN};
 use drystone_datadir::version;
 use drystone_machine::command::ClusterChange;
 use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::{FeatureLevel, HistoryId, Membership};
 use drystone_peer::{ApiVersion, Program};
 use drystone_types::MemberId;
-use drystone_types::etcd::{MINOR_MAX, MINOR_MIN};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -48,7 +48,7 @@ impl MigrationService {
     fn answer(&self) -> Answer {
         let membership = self.cluster.membership();
         Ok(Response::new(MigrationStatus {
-            version: drystone_types::version::get().to_owned(),
+            version: drystone_common::version::get().to_owned(),
             cluster_version: membership.version().unwrap_or_default().to_owned(),
             open_to_etcd: membership.is_open_to_etcd(),
             auth_revision: self.cluster.auth().revision(),

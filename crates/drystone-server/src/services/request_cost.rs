@@ -4,7 +4,7 @@
 
 use drystone_api::errors::EtcdError;
 use drystone_api::methods::{Election, Field, Form, KV, Lease, Lock, Method, Shape};
-use drystone_types::field::{self, Value};
+use drystone_common::field::{self, Value};
 use tonic::Status;
 
 /// A decoded element of a list: a message, a string, and each byte of packed numbers.

@@ -190,5 +190,5 @@ fn shared_settings(config: &Config) -> BTreeMap<String, String> {
 
 /// A backup's URL for people. The query may have credentials.
 pub(super) fn location(url: &str) -> String {
-    drystone_types::url::without_passwords(url.split('?').next().unwrap_or_default())
+    drystone_common::url::without_passwords(url.split('?').next().unwrap_or_default())
 }

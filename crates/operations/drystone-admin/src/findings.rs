@@ -143,7 +143,7 @@ pub fn busiest_client(survey: &ClusterSurvey) -> Option<String> {
     let user = if user.is_empty() { String::new() } else { format!("user {user} at ") };
     let bytes = drystone_go::format_bytes(bytes);
     let text = format!("{user}{host} ({method}, {calls} requests and {bytes} per second)");
-    Some(drystone_types::text::escape(text.as_bytes()))
+    Some(drystone_common::text::escape(text.as_bytes()))
 }
 
 fn mismatched_settings(survey: &ClusterSurvey) -> impl Iterator<Item = Finding> {

@@ -3,8 +3,8 @@
 use crate::replace::{is_awaited, will_vote};
 use crate::survey::{has_started, has_urls, label};
 use drystone_api::adminpb::Member;
+use drystone_common::text::shell_word;
 use drystone_probe::mutant;
-use drystone_types::text::shell_word;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {

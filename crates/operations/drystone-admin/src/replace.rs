@@ -9,8 +9,8 @@ use crate::survey::{
     runs_older_release, voters,
 };
 use drystone_api::adminpb::{ClusterSurvey, Member};
+use drystone_common::text::shell_word;
 use drystone_probe::mutant;
-use drystone_types::text::shell_word;
 
 /// Adding it again and again visits all even numbers before it repeats one.
 const ID_STEP: u64 = 0x9e37_79b9_7f4a_7c16;

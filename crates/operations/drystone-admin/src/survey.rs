@@ -13,7 +13,7 @@ pub fn label(member: &Member) -> String {
     if member.name.is_empty() {
         format!("{:x}", member.id)
     } else {
-        drystone_types::text::escape(member.name.as_bytes())
+        drystone_common::text::escape(member.name.as_bytes())
     }
 }
 
@@ -22,7 +22,7 @@ pub fn argument(member: &Member) -> String {
     if member.name.is_empty() {
         label(member)
     } else {
-        drystone_types::text::shell_word(&member.name)
+        drystone_common::text::shell_word(&member.name)
     }
 }
 

@@ -44,7 +44,7 @@ impl Key {
     pub fn read(path: &Path) -> Result<Self, Error> {
         let failed = |reason| Error::KeyFile { path: path.to_owned(), reason };
         let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
-        let text = drystone_types::text::decode(&bytes).ok();
+        let text = drystone_common::text::decode(&bytes).ok();
         text.and_then(|text| Self::parse(text.as_bytes().trim_ascii())).ok_or_else(|| {
             failed(
                 "it must contain 64 hexadecimal digits; generate a key with `openssl rand -hex 32`"

@@ -1,8 +1,8 @@
 //! The JSON of a line. It is written by hand, because that happens for each put on the apply thread.
 
 use chrono::DateTime;
+use drystone_common::text::escape;
 use drystone_machine::{Author, AuthorKind, HistoryId};
-use drystone_types::text::escape;
 use drystone_types::{ClusterId, LogIndex};
 use std::io::Write as _;
 use std::net::SocketAddr;

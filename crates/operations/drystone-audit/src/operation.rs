@@ -10,9 +10,9 @@ use drystone_api::drystonepb::{TenantSettings, tenancy_change};
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_api::etcdserverpb::{AlarmRequest, AlarmType};
 use drystone_api::transferpb::{Step, step::Action};
+use drystone_common::text::escape;
 use drystone_machine::command::{AuthCommand, ClusterChange, Command};
 use drystone_machine::{Answer, AppliedEntry, Author, AuthorKind, Change};
-use drystone_types::text::escape;
 use serde_json::{Value, json};
 
 /// Every operation that a line can have. A search for another one is a typo.

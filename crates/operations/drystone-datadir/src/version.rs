@@ -2,10 +2,10 @@
 //!
 //! Members whose own release is older than the cluster's version do not start.
 
+use drystone_common::etcd::MINOR_MIN;
 use drystone_config::ETCD_VERSION;
 use drystone_machine::Membership;
 use drystone_peer::{ApiVersion, VersionInfo};
-use drystone_types::etcd::MINOR_MIN;
 
 /// The server's own version, as other members see it.
 pub const OWN: ApiVersion = ApiVersion::new(3, 7, 5);

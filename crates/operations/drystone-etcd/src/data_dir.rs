@@ -3,8 +3,8 @@
 use crate::log::Log;
 use crate::{Error, SnapshotMembers, snap};
 use drystone_backend::{Backend as _, Read as _, Table};
+use drystone_common::etcd::minor;
 use drystone_snapshot::SnapshotFile;
-use drystone_types::etcd::minor;
 use drystone_types::{Applied, ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId, Term};
 use prost::Message as _;
 use rustix::fs::{FlockOperation, fcntl_lock, flock};

@@ -117,7 +117,7 @@ pub enum Error {
     /// A newer etcd wrote the data.
     #[error(
         "the data is in the etcd {found} format, but the newest supported version is 3.7: {}",
-        drystone_types::etcd::DOWNGRADE_ADVICE
+        drystone_common::etcd::DOWNGRADE_ADVICE
     )]
     Newer {
         /// The version.

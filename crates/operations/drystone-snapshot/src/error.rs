@@ -34,7 +34,7 @@ pub enum Error {
         "the snapshot is from etcd {found}, but the newest supported version is 3.7. If its \
          cluster is lost, first restore the snapshot with etcd's own etcdutl, and start that etcd. \
          Then, {}, and save a new snapshot",
-        drystone_types::etcd::DOWNGRADE_ADVICE
+        drystone_common::etcd::DOWNGRADE_ADVICE
     )]
     Newer {
         /// The version.

@@ -1,7 +1,7 @@
 //! Whether data is from a newer etcd than Drystone implements.
 
 use drystone_backend::{BackendError, Read, Table};
-use drystone_types::etcd::{MINOR_MAX, minor};
+use drystone_common::etcd::{MINOR_MAX, minor};
 
 /// The version of `data`, if it is too new for a member to start with.
 ///

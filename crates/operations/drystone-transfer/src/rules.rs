@@ -7,10 +7,10 @@ use crate::difference::{Choice, Rule};
 use crate::site::{Cursor, Keys, Result, Snapshot, tenant_of};
 use drystone_api::mvccpb::KeyValue;
 use drystone_api::transferpb::Description;
+use drystone_common::lease_rule::{LeasedKey, Verdict};
+use drystone_common::owned::{Owned, is_namespace, namespaces_of, owned, root_in_question};
 use drystone_probe::mutant;
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::{LeasedKey, Verdict};
-use drystone_types::owned::{Owned, is_namespace, namespaces_of, owned, root_in_question};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Copies every key whose lease, if it has one, is among these.

@@ -1,7 +1,7 @@
 //! Outgoing gRPC connections, which use a proxy as grpc-go does.
 
 use crate::proxy::{Proxies, Proxy, host, port};
-use drystone_types::address::Address;
+use drystone_net::address::Address;
 use drystone_types::text::with_sources;
 use futures::future::{Either, select};
 use http::Uri;

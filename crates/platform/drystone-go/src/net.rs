@@ -1,6 +1,6 @@
 //! `net.Listen`: which address a listener binds, and which connections it then takes.
 
-use drystone_types::address::Address;
+use drystone_net::address::Address;
 use socket2::{Domain, Socket, Type};
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};

@@ -27,7 +27,7 @@ fn quote_char(out: &mut String, c: char) {
         '\r' => out.push_str("\\r"),
         '\t' => out.push_str("\\t"),
         '\u{b}' => out.push_str("\\v"),
-        c if drystone_types::text::is_printable(c) => out.push(c),
+        c if drystone_common::text::is_printable(c) => out.push(c),
         c if (c as u32) < 0x20 || c == '\u{7f}' => out.push_str(&format!("\\x{:02x}", c as u32)),
         c if (c as u32) < 0x1_0000 => out.push_str(&format!("\\u{:04x}", c as u32)),
         c => out.push_str(&format!("\\U{:08x}", c as u32)),

@@ -12,6 +12,7 @@
 
 #![doc(hidden)]
 
+pub mod address;
 mod deadline;
 #[cfg(feature = "dns")]
 pub mod dns;

@@ -3,7 +3,7 @@
 use crate::certificate::Certificate;
 use crate::files::{Watched, WhileInvalid};
 use crate::{Error, Pair, key};
-use drystone_types::pem;
+use drystone_common::pem;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use std::path::Path;

@@ -6,7 +6,7 @@ use crate::certificate::{Certificate, serial, serial_text};
 use crate::files::{Watched, WhileInvalid};
 use crate::refusal::Refusal;
 use crate::signature::Signed;
-use drystone_types::pem;
+use drystone_common::pem;
 use std::collections::BTreeSet;
 use std::path::Path;
 use x509_parser::prelude::{CertificateRevocationList, FromDer};

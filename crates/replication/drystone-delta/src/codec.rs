@@ -3,7 +3,7 @@
 //! A delta alternates between a literal (its length and its bytes) and a copy (its length and its offset in the
 //! base). It begins and ends with a literal, which may be empty. All numbers are varints.
 
-use drystone_types::{splitmix, varint};
+use drystone_common::{splitmix, varint};
 
 /// The shortest match that continues the last one's alignment.
 const ALIGNED_BYTES_MIN: usize = 8;

@@ -2,7 +2,8 @@
 
 use crate::codec::{self, take_length};
 use drystone_backend::own::OwnRecord;
-use drystone_types::{Revision, varint};
+use drystone_common::varint;
+use drystone_types::Revision;
 
 /// From this feature level on, all members can read this format. Snapshots carry it between them.
 pub const FEATURE_LEVEL: u32 = 7;

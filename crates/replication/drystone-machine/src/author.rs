@@ -3,8 +3,8 @@
 //! It is one more field behind the request or the change of membership. Nothing that is applied depends on
 //! it, and etcd and earlier releases skip it.
 
-use drystone_types::field::{self, Value};
-use drystone_types::varint;
+use drystone_common::field::{self, Value};
+use drystone_common::varint;
 use std::net::{IpAddr, SocketAddr};
 
 /// Fields of `InternalRaftRequest`, and of its header.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use drystone_api::etcdserverpb::{InternalRaftRequest, RequestOp, TxnRequest, request_op::Request};
 use drystone_api::limits::TXN_DEPTH_MAX;
 use drystone_auth::name;
-use drystone_types::field::{self, Value};
+use drystone_common::field::{self, Value};
 use prost::Message as _;
 use prost::encoding::bytes::encode as put_bytes;
 use std::error::Error;

@@ -1,6 +1,6 @@
 //! Information about members and the cluster, in etcd's JSON.
 
-use drystone_types::text::escape_json_as_go;
+use drystone_common::text::escape_json_as_go;
 use drystone_types::{ClusterId, MemberId};
 use serde::{Deserialize, Deserializer, Serialize};
 

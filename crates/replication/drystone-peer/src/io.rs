@@ -1,7 +1,7 @@
 //! Establishing connections.
 
 use crate::{PeerUrl, Scheme};
-use drystone_types::address::{Address, unescape_zone};
+use drystone_net::address::{Address, unescape_zone};
 use futures::future::BoxFuture;
 use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};

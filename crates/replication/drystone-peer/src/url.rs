@@ -1,6 +1,6 @@
 //! Peer URLs.
 
-use drystone_types::address::Address;
+use drystone_net::address::Address;
 use std::fmt;
 use std::str::FromStr;
 

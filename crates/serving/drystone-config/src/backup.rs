@@ -3,7 +3,7 @@
 use super::gates::Gates;
 use super::usage::UsageError;
 use super::values::Values;
-use drystone_types::url::without_passwords;
+use drystone_common::url::without_passwords;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use super::secrets::contains_secret_key;
 use super::usage::UsageError;
 use super::values::{Given, Source, Values};
 use super::yaml::{self, Key, Node};
-use drystone_types::text::io_error;
+use drystone_common::text::io_error;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
@@ -249,7 +249,7 @@ pub(super) fn load_as(path: &Path, shown: &str) -> Result<String, String> {
              configuration file"
         ));
     }
-    drystone_types::text::decode(&bytes)
+    drystone_common::text::decode(&bytes)
         .map_err(|error| format!("error converting YAML to JSON: yaml: {error} ({shown})"))
 }
 

@@ -92,7 +92,7 @@ pub(super) fn version() -> String {
         "etcd Version: {}\nGit SHA: drystone-{}\nGo Version: none (Drystone is written in Rust)\n\
          Go OS/Arch: linux/{}\n",
         ETCD_VERSION,
-        drystone_types::version::get(),
+        drystone_common::version::get(),
         arch()
     )
 }

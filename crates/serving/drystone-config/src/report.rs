@@ -10,7 +10,7 @@ use super::secrets::{is_secret, masked, masked_message};
 use super::usage::UsageError;
 use super::values::{Source, Values};
 use super::{Config, check_members, variables, write_text};
-use drystone_types::text::one_line;
+use drystone_common::text::one_line;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 

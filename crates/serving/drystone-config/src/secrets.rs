@@ -1,6 +1,6 @@
 //! Settings as logs, reports and debug pages show them: without secrets.
 
-use drystone_types::url::without_passwords;
+use drystone_common::url::without_passwords;
 
 /// Whether the value of this flag is a secret that must not be logged or printed.
 pub fn is_secret(name: &str) -> bool {

@@ -1,6 +1,6 @@
 //! Client and peer URLs, with etcd's checks.
 
-use drystone_types::address::Address;
+use drystone_net::address::Address;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
 /// Reads comma-separated URLs: checks each, removes duplicates, and sorts them as etcd does.

@@ -2,7 +2,7 @@
 //! as strings.
 
 use bytes::Bytes;
-use drystone_types::text::escape_json_as_go;
+use drystone_common::text::escape_json_as_go;
 use prost_reflect::{DynamicMessage, FieldDescriptor, SerializeOptions};
 use serde::Serialize;
 use tonic::{Code, Status};

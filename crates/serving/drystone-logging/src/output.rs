@@ -2,8 +2,8 @@
 
 use super::line::Line;
 use super::rotation::LogFile;
+use drystone_common::text::io_error;
 use drystone_config::{LogOutput, LogRotation};
-use drystone_types::text::io_error;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileTypeExt as _;

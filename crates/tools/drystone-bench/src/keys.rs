@@ -1,7 +1,7 @@
 //! Selects the next key and value, determined by the seed.
 
 use bytes::Bytes;
-pub(crate) use drystone_types::splitmix::mix;
+pub(crate) use drystone_common::splitmix::mix;
 
 use crate::args::Common;
 

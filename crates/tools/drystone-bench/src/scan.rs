@@ -2,7 +2,7 @@
 //! benchmark does not measure its own decoding.
 
 use bytes::Bytes;
-use drystone_types::field::{self, Value};
+use drystone_common::field::{self, Value};
 
 /// A response that is only partly read.
 pub(crate) trait Scan: Default + Send + Sync + 'static {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use drystone_client::{Connector, Endpoint, Pair, Stream, Target, TlsSettings};
-use drystone_types::address::Address;
+use drystone_net::address::Address;
 use drystone_types::text::with_sources;
 use http::HeaderValue;
 use parking_lot::RwLock;

@@ -110,7 +110,7 @@ impl Guard {
         let invalid = |advice: &str| {
             Error::Invalid(format!(
                 "--public-url {}: {advice}",
-                drystone_types::url::without_passwords(public_url)
+                drystone_common::url::without_passwords(public_url)
             ))
         };
         let is_plain = |url: &Url| {

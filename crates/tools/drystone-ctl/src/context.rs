@@ -7,7 +7,7 @@ use std::time::Duration;
 use drystone_client::{Client, Config, Credentials, Endpoint, Pair, Target, TlsSettings};
 use rand::seq::SliceRandom as _;
 
-use drystone_types::address::Address;
+use drystone_net::address::Address;
 
 use crate::cli::Values;
 use crate::connections::Connections;

@@ -4,5 +4,5 @@
 mod argify;
 
 pub(crate) use argify::split_args;
+pub(crate) use drystone_common::text::io_error;
 pub(crate) use drystone_go::{format_duration, parse_i64, quote, read, scan_quoted};
-pub(crate) use drystone_types::text::io_error;

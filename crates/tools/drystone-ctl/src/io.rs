@@ -80,7 +80,7 @@ fn follow_byte_order_mark(input: &mut Input) -> std::io::Result<()> {
                     "UTF-16 input is limited to {UTF16_BYTES_MAX} bytes; save the file as UTF-8"
                 )));
             }
-            let text = drystone_types::text::decode(&bytes).map_err(std::io::Error::other)?;
+            let text = drystone_common::text::decode(&bytes).map_err(std::io::Error::other)?;
             *input = Box::new(Cursor::new(text));
         }
         _ => {}

@@ -3,7 +3,7 @@
 use crate::files::{read_bytes, write};
 use ::pem::{EncodeConfig, LineEnding, Pem, encode_config};
 use anyhow::{Context as _, ensure};
-use drystone_types::pem;
+use drystone_common::pem;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertificateRevocationListParams,
     DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair,

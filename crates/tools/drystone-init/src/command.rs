@@ -5,7 +5,7 @@ use crate::args::Init;
 use crate::directory::{Directory, Key, Login};
 use anyhow::ensure;
 use clap::Parser as _;
-use drystone_types::text::{shell_path, shell_word};
+use drystone_common::text::{shell_path, shell_word};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Write as _;

@@ -19,7 +19,7 @@ pub(crate) fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
 }
 
 pub(crate) fn read(path: &Path) -> anyhow::Result<String> {
-    drystone_types::text::decode(&read_bytes(path)?)
+    drystone_common::text::decode(&read_bytes(path)?)
         .with_context(|| format!("cannot read {}", path.display()))
 }
 

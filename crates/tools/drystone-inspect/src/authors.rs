@@ -11,7 +11,7 @@ use crate::times::Times;
 use crate::view::View;
 use drystone_api::activitypb::activity_client::ActivityClient;
 use drystone_api::activitypb::{AuthorsRequest, Authorship};
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 

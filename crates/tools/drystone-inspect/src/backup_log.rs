@@ -7,7 +7,7 @@ use crate::inspector::Inspector;
 use bytes::Bytes;
 use drystone_api::activitypb::{Authorship, LoggedChange};
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 use prost::Message as _;
 use std::ops::RangeInclusive;
 use std::process::Stdio;

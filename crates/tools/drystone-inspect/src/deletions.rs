@@ -16,7 +16,7 @@ use crate::temp_table::blocking;
 use crate::view::View;
 use drystone_api::activitypb::Authorship;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 use drystone_values::{is_being_deleted, is_encrypted};
 use groups::{Groups, VERSIONS_MAX};
 

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use drystone_api::drystonepb::NextChangeRequest;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::{KeyRange, KeySelection, RangeEnd};
+use drystone_common::KeySelection;
+use drystone_types::{KeyRange, RangeEnd};
 use std::sync::Arc;
 
 /// A key in two states.

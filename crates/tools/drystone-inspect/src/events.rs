@@ -11,7 +11,8 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::mvccpb::{Event, KeyValue};
 use drystone_client::Error as CallError;
-use drystone_types::{KeyRange, KeySelection, Revision};
+use drystone_common::KeySelection;
+use drystone_types::{KeyRange, Revision};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::sync::watch;

@@ -11,7 +11,8 @@ use crate::view::{Source, View};
 use bytes::Bytes;
 use drystone_api::activitypb::Authorship;
 use drystone_api::drystonepb::VersionsRequest;
-use drystone_types::{KeyRange, KeySelection};
+use drystone_common::KeySelection;
+use drystone_types::KeyRange;
 use redb::ReadableTable as _;
 use std::collections::{BTreeMap, VecDeque};
 

@@ -4,8 +4,9 @@ use crate::error::{Error, Result};
 use crate::temp_table::{TableWriter, TempTable};
 use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
+use drystone_common::KeySelection;
 use drystone_mvcc::{Usage, UsageCounter};
-use drystone_types::{KeyRange, KeySelection, Revision};
+use drystone_types::{KeyRange, Revision};
 use prost::Message as _;
 use redb::ReadableTable as _;
 

@@ -10,7 +10,7 @@ use crate::progress::Progress;
 use crate::times::Times;
 use crate::view::{Source, View};
 use drystone_client::Client;
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -11,7 +11,7 @@ use crate::text::escape;
 use drystone_api::activitypb::activity_client::ActivityClient;
 use drystone_api::activitypb::{Interval, RecentRequest};
 use drystone_api::drystonepb::{CallSample, LoadRequest, WatchStream};
-use drystone_types::text::leading_folders;
+use drystone_common::text::leading_folders;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

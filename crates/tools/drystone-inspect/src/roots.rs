@@ -7,9 +7,9 @@ use crate::error::Result;
 use crate::inspector::Inspector;
 use crate::view::View;
 use bytes::Bytes;
-use drystone_types::KeySelection;
-use drystone_types::kubernetes::{DEFAULT_ROOT, ObjectKey, root_of_prefix};
-use drystone_types::owned::{is_namespace, namespaces_of, owned, root_in_question};
+use drystone_common::KeySelection;
+use drystone_common::kubernetes::{DEFAULT_ROOT, ObjectKey, root_of_prefix};
+use drystone_common::owned::{is_namespace, namespaces_of, owned, root_in_question};
 use std::collections::BTreeMap;
 
 const NAMESPACES: &[u8] = b"namespaces/";

@@ -6,13 +6,13 @@ use bytes::Bytes;
 /// Keeps what is printable, doubles backslashes, and writes all other bytes as `\xNN`.
 #[must_use]
 pub fn escape(bytes: &[u8]) -> String {
-    drystone_types::text::escape(bytes)
+    drystone_common::text::escape(bytes)
 }
 
 /// Writes each byte as `\xNN`.
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
-    drystone_types::text::hex(bytes)
+    drystone_common::text::hex(bytes)
 }
 
 /// The inverse of [`escape`].

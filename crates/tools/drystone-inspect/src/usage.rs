@@ -7,8 +7,9 @@ use crate::temp_table::blocking;
 use crate::view::{Pages, Source, View};
 use drystone_api::drystonepb::{self as pb, UsageRequest};
 use drystone_api::mvccpb::KeyValue;
+use drystone_common::KeySelection;
 use drystone_mvcc::{Space, Usage};
-use drystone_types::{KeySelection, Revision};
+use drystone_types::Revision;
 
 impl View {
     /// The space of the selected keys and their history. Drystone counts up to its newest revision, in its

@@ -10,7 +10,8 @@ use crate::time::format_time;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::{KeyRange, KeySelection, RangeEnd};
+use drystone_common::KeySelection;
+use drystone_types::{KeyRange, RangeEnd};
 use std::fmt;
 use std::sync::Arc;
 

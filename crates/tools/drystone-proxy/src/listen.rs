@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use drystone_go::net;
-use drystone_types::address::Address;
+use drystone_net::address::Address;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,10 +10,10 @@ use crate::print::{Format, lines};
 use clap::Args;
 use drystone_admin::findings::{Severity, findings};
 use drystone_admin::local;
+use drystone_common::text::one_line;
 use drystone_config::{Config, Invocation, NoteLevel, parse_process};
 use drystone_datadir::DataDir;
 use drystone_types::LogIndex;
-use drystone_types::text::one_line;
 use serde_json::json;
 use std::time::{Duration, SystemTime};
 

@@ -7,8 +7,8 @@ use crate::offline::Stopped;
 use crate::print::Format;
 use clap::{Args, Subcommand};
 use drystone_backend::{Table, try_for_each_record};
+use drystone_common::text::one_line;
 use drystone_types::LogIndex;
-use drystone_types::text::one_line;
 use std::io::{self, BufWriter, Write};
 
 /// Bytes of entries that are read at once.

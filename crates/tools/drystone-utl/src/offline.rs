@@ -3,8 +3,8 @@
 use crate::workspace::Workspace;
 use anyhow::{Context as _, bail};
 use clap::Args;
+use drystone_common::text::shell_path;
 use drystone_datadir::{DataDir, Layout};
-use drystone_types::text::shell_path;
 use drystone_wal::{Disk as _, ReadOnlyDisk};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;

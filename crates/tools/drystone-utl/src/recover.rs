@@ -8,8 +8,8 @@ use drystone_admin::recover::best_survivor;
 use drystone_admin::replace::how_to_add;
 use drystone_admin::survey::{argument, details, has_urls, label, labels};
 use drystone_api::adminpb::{Archived, ClusterSurvey, Member};
+use drystone_common::text::shell_word;
 use drystone_machine::FeatureLevel;
-use drystone_types::text::shell_word;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 

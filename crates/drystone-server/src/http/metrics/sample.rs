@@ -36,7 +36,7 @@ pub(super) fn prefixes(cluster: &Cluster) -> Registry {
     let auth = cluster.auth();
     let tenants = BTreeMap::from_iter(auth.tenants().map(|it| (it.prefix.as_bytes(), &*it.name)));
     for used in cluster.own_keys().into_iter().flat_map(|keys| keys.prefix_uses()) {
-        let prefix = drystone_types::text::escape(&used.prefix);
+        let prefix = drystone_common::text::escape(&used.prefix);
         let labels = [&*prefix, tenants.get(&used.prefix[..]).copied().unwrap_or_default()];
         for (name, bytes) in [
             (metric!("drystone_prefix_quota_bytes"), used.quota_bytes),
@@ -92,7 +92,7 @@ fn member(cluster: &Cluster, registry: &Registry) {
         (metric!("etcd_server_version"), crate::ETCD_VERSION),
         (metric!("etcd_server_go_version"), process::COMPILER),
         (metric!("etcd_server_id"), &*cluster.member.to_string()),
-        (metric!("drystone_build_info"), drystone_types::version::get()),
+        (metric!("drystone_build_info"), drystone_common::version::get()),
     ] {
         registry.gauge(name, &[label]).set(1.0);
     }

@@ -145,7 +145,7 @@ impl State {
 
     /// The next number of splitmix64.
     pub(super) fn next(&mut self) -> u64 {
-        drystone_types::splitmix::next(&mut self.random)
+        drystone_common::splitmix::next(&mut self.random)
     }
 
     /// A number below `bound`, which is not 0.

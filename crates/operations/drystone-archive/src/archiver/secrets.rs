@@ -2,8 +2,8 @@
 //! read the backup could otherwise act as that client.
 
 use drystone_api::etcdserverpb::InternalAuthenticateRequest;
+use drystone_common::field::{self, Value};
 use drystone_machine::seal;
-use drystone_types::field::{self, Value};
 use drystone_types::{Entry, EntryKind};
 use prost::Message as _;
 

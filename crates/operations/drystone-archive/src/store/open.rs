@@ -11,7 +11,7 @@ mod tests;
 
 use crate::{Archive, Error, Key};
 use directory::{Directory, Opener};
-use drystone_types::url::without_passwords;
+use drystone_common::url::without_passwords;
 use env::Env;
 use object_store::ObjectStore;
 use object_store::path::Path;

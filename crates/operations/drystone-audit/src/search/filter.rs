@@ -5,7 +5,7 @@
 
 use crate::line::{Line, format_time, time_of, write_text};
 use drystone_api::activitypb::AuditRequest;
-use drystone_types::text::escape;
+use drystone_common::text::escape;
 use memchr::memmem::Finder;
 
 #[derive(Debug)]

@@ -11,10 +11,10 @@ use crate::restore::complete_restore;
 use anyhow::ensure;
 use drystone_backend::own::{OWN_PREFIX, TENANCY_PREFIX, meta_records};
 use drystone_backend::{Backend, Read};
+use drystone_common::etcd::MINOR_MIN;
 use drystone_etcd::{DataDir, Log};
 use drystone_machine::{Member, Membership};
 use drystone_member::Founding;
-use drystone_types::etcd::MINOR_MIN;
 use drystone_wal::Identity;
 use std::path::Path;
 

@@ -4,10 +4,11 @@
 
 use drystone_backend::own::{OwnRecord, records};
 use drystone_backend::{Backend as _, Batch, MemBackend, Read as _, Table};
+use drystone_common::splitmix;
 use drystone_delta::codec::{Differ, apply};
 use drystone_delta::format::Record;
 use drystone_delta::{Config, DeltaStore, FEATURE_LEVEL};
-use drystone_types::{Revision, splitmix};
+use drystone_types::Revision;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;

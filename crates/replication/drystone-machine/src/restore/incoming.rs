@@ -6,10 +6,10 @@ use crate::tenancy::{Tenancy as _, Tenant, lease_owners, translate_lease};
 use drystone_api::adminpb::Record;
 use drystone_backend::own::{OwnRecord, meta_records, records};
 use drystone_backend::{Backend as _, BackendError, Batch, MemBackend, Read, Table};
+use drystone_common::lease_rule::queue_of;
 use drystone_lease::Lessor;
 use drystone_mvcc::{KeyValue, Store};
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::queue_of;
 use std::collections::BTreeMap;
 
 /// Everything of a standby state except its keys.

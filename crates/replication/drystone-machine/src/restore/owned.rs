@@ -1,11 +1,11 @@
 //! Finds the keys that stay as they are in a switch because running programs own them, although they have no lease.
 
 use bytes::Bytes;
-use drystone_mvcc::KeyValue;
-use drystone_types::KeyRange;
-use drystone_types::owned::{
+use drystone_common::owned::{
     is_namespace, namespaces_of, owned, root_in_question, root_of_namespace,
 };
+use drystone_mvcc::KeyValue;
+use drystone_types::KeyRange;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Clients choose the roots, and a kept state records them. A plan does not count the Lease objects of further ones,

@@ -15,10 +15,10 @@ use drystone_api::adminpb::{
 };
 use drystone_backend::own::{OwnRecord, records};
 use drystone_backend::{BackendError, Read, Table};
+use drystone_common::lease_rule::is_compactor_key;
 use drystone_mvcc::scope::staged_bytes;
 use drystone_mvcc::{KeyValue, RangeQuery, Snapshot};
 use drystone_types::KeyRange;
-use drystone_types::lease_rule::is_compactor_key;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 

@@ -7,11 +7,11 @@ use crate::tenancy::{Lifecycle, Tenancy as _, Tenant};
 use bytes::Bytes;
 use drystone_api::drystonepb::{self as pb, TenantImport, TenantSettings, tenancy_change::Change};
 use drystone_auth::Auth;
+use drystone_common::text::escape;
 use drystone_lease::TTL_SECONDS_MAX;
 use drystone_mvcc::{PrefixQuota, QuotaError, RAISED_REVISION_MAX, RangeQuery, Snapshot, Store};
 use drystone_probe::mutant;
 use drystone_types::KeyRange;
-use drystone_types::text::escape;
 
 /// As long as the common name of a certificate may be.
 const NAME_BYTES_MAX: usize = 64;

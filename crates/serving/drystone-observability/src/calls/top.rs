@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use drystone_api::drystonepb::CallSample;
-use drystone_types::text::leading_folders;
+use drystone_common::text::leading_folders;
 use std::collections::BTreeMap;
 
 const GROUPS_PER_PASS: usize = 6;

@@ -220,7 +220,7 @@ fn write_digits(text: &mut [u8], mut number: u64, alphabet: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_types::field::{self, Value};
+    use drystone_common::field::{self, Value};
     use std::collections::BTreeSet;
 
     /// The field at the end of a path of field numbers.

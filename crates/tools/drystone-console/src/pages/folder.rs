@@ -125,7 +125,7 @@ fn parse(file: &[u8]) -> Result<Vec<KeyValue>> {
              get --prefix -w json`"
         ))
     };
-    let text = drystone_types::text::decode(file).map_err(|error| invalid(error.to_string()))?;
+    let text = drystone_common::text::decode(file).map_err(|error| invalid(error.to_string()))?;
     let File { kvs, more } =
         serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
     if more {

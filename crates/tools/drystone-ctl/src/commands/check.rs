@@ -4,7 +4,7 @@ mod load;
 mod memory;
 mod verdict;
 
-use drystone_types::text::shell_word;
+use drystone_common::text::shell_word;
 use std::future::Future;
 use std::time::Duration;
 

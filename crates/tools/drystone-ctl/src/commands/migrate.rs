@@ -76,7 +76,7 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
             format!("revision {}, {}s ago", equal.equal_revision, equal.equal_seconds_ago)
         });
         let lag = survey.lag(member).map(|entries| entries.to_string());
-        let name = drystone_types::text::escape(member.listed.name.as_bytes());
+        let name = drystone_common::text::escape(member.listed.name.as_bytes());
         let texts = [member.kind(), member.version(), member.role()].map(str::to_owned);
         [&[member.id(), name], &texts[..], &[lag, equal].map(Option::unwrap_or_default)].concat()
     };

@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::text::escape_json_as_go;
+use drystone_common::text::escape_json_as_go;
 use prost_reflect::{DescriptorPool, DynamicMessage, Value};
 
 use super::{Answer, Health};

@@ -3,7 +3,7 @@
 use drystone_api::authpb::{Permission, permission};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::{Event, KeyValue};
-use drystone_types::text::hex;
+use drystone_common::text::hex;
 
 use super::{Answer, GetStyle, Health, MemberChange, WithKeys, alarm_name, lease_hex, rows};
 use crate::commands::prefix_end;

@@ -5,7 +5,7 @@ use crate::address::{MEMBER_PREFIX, parse_name};
 use crate::files::list;
 use crate::record::{Entry, Side};
 use crate::settings::list_file;
-use drystone_types::pem;
+use drystone_common::pem;
 use std::fs;
 use std::net::IpAddr;
 use std::path::Path;

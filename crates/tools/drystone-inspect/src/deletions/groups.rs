@@ -15,7 +15,7 @@ use crate::text::{common_folder, folder};
 use bytes::Bytes;
 use drystone_api::activitypb::Authorship;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::kubernetes::ObjectKey;
+use drystone_common::kubernetes::ObjectKey;
 use drystone_values::{is_being_deleted, is_encrypted, stored_as};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;

@@ -14,7 +14,7 @@ use crate::view::View;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::kubernetes::DEFAULT_ROOT;
+use drystone_common::kubernetes::DEFAULT_ROOT;
 use drystone_values::stored_as;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;

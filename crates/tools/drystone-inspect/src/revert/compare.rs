@@ -13,7 +13,7 @@ use crate::roots::Roots;
 use crate::text::escape;
 use crate::view::{Source, View};
 use bytes::Bytes;
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 use std::collections::BTreeSet;
 
 impl Plan {

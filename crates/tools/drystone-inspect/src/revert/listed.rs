@@ -12,7 +12,7 @@ use crate::roots::Roots;
 use crate::text::escape;
 use crate::view::{Pages, View};
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 
 /// The [`Header::target`] of a deletion, and how that of an import begins. Records store these words.
 const NO_KEYS: &str = "no keys";

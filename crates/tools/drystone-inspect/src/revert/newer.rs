@@ -7,7 +7,7 @@ use crate::inspector::Inspector;
 use crate::point::Point;
 use crate::view::View;
 use bytes::Bytes;
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 use std::collections::BTreeSet;
 
 /// The values of so many keys are in memory at a time.

@@ -13,7 +13,7 @@ use crate::text::escape;
 use crate::view::View;
 use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 use prost::Message as _;
 use redb::ReadableTable as _;
 use sha2::{Digest as _, Sha256};

@@ -8,8 +8,8 @@ use crate::error::Result;
 use crate::text::{escape, folder};
 use crate::view::{Pages, View};
 use bytes::Bytes;
+use drystone_common::kubernetes::ObjectKey;
 use drystone_types::KeyRange;
-use drystone_types::kubernetes::ObjectKey;
 use drystone_values::{is_encrypted, stored_as};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,7 +6,7 @@ use super::records::{Records, unreadable};
 use crate::error::{Error, Result};
 use crate::identity::Identity;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io;

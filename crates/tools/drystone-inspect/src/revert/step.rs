@@ -246,7 +246,7 @@ mod tests {
             ("/expired", None, pair("a", 1), true, Action::LeaseGone),
         ] {
             let change = Change { key: key.into(), before, after };
-            let is_owned = drystone_types::owned::owned(key.as_bytes(), 0, |_| false).is_some();
+            let is_owned = drystone_common::owned::owned(key.as_bytes(), 0, |_| false).is_some();
             let given = Circumstances { is_lease_gone, is_owned, ..Circumstances::default() };
             assert_eq!(Step::decide(change.clone(), given).unwrap().action, expected, "{change:?}");
             let asked = Step::decide(

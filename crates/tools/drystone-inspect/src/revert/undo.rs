@@ -17,7 +17,7 @@ use crate::roots::Roots;
 use crate::temp_table::{Messages, TableWriter};
 use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::KeySelection;
+use drystone_common::KeySelection;
 use prost::Message as _;
 use std::collections::BTreeSet;
 

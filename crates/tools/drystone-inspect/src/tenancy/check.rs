@@ -4,9 +4,9 @@ use super::{ENTRY_OVERHEAD_BYTES, Tenancy, TenantSite};
 use crate::error::{Error, Result};
 use drystone_api::etcdserverpb::{AlarmRequest, AlarmType};
 use drystone_api::transferpb::{Description, Phase, step::Action};
+use drystone_common::text::escape;
 use drystone_go::format_bytes;
 use drystone_transfer::{Forecast, Move, tenant_of};
-use drystone_types::text::escape;
 
 /// A transfer that adds data leaves this much of the cluster's quota free, for the old and the new version of the keys
 /// that it is writing.

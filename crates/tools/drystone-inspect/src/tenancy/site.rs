@@ -13,10 +13,10 @@ use drystone_api::transferpb::{
     ChangesRequest, ChangesResponse, DescribeRequest, Description, Step,
 };
 use drystone_client::{Code, ErrorKind, EtcdError, Transport};
+use drystone_common::text::escape;
 use drystone_machine::tenancy::Tenant;
 use drystone_transfer::{self as transfer, Keys, Page, Result, Site};
 use drystone_types::KeyRange;
-use drystone_types::text::escape;
 use prost::Message as _;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};

@@ -7,8 +7,8 @@ use crate::usage::items;
 use anyhow::{bail, ensure};
 use drystone_client::{Config, Resolver, SrvTarget};
 use drystone_go::flags::Values;
+use drystone_net::address::Address;
 use drystone_tls::{Connector, Pair, Settings, Version, self_signed};
-use drystone_types::address::Address;
 use std::path::Path;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Protobuf's wire format.
 
-use drystone_types::varint::take_truncating;
+use drystone_common::varint::take_truncating;
 
 #[derive(Clone, Copy)]
 pub(super) enum Value<'a> {

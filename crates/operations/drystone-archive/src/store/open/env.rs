@@ -240,5 +240,5 @@ pub(super) fn read_text(path: &std::path::Path) -> io::Result<String> {
     if File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)? as u64 == FILE_BYTES_MAX {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
-    drystone_types::text::decode(&bytes).map_err(io::Error::other)
+    drystone_common::text::decode(&bytes).map_err(io::Error::other)
 }

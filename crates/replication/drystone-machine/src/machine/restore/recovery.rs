@@ -8,9 +8,9 @@ use crate::machine::{Machine, MachineError};
 use crate::restore::rules::LostLocks;
 use crate::tenancy::{replacement_id, translate_lease};
 use bytes::Bytes;
+use drystone_common::lease_rule::{queue_of, spread};
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
-use drystone_types::lease_rule::{queue_of, spread};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! The one entry that makes a standby state live, and keeps the state that it replaces.
 //!
-//! Leases follow [`drystone_types::lease_rule`], so that no lock gets a second holder:
+//! Leases follow [`drystone_common::lease_rule`], so that no lock gets a second holder:
 //!
 //! * A live lease keeps its clock and exactly the keys that it has.
 //! * The key of a lock or an election never comes back, and neither does a key that a live lease has given up.
@@ -23,10 +23,10 @@ use bytes::Bytes;
 use drystone_api::adminpb::{Contents, Kept, Size, Switch, Switched};
 use drystone_backend::own::{OwnRecord, records, standby_prefix};
 use drystone_backend::{BackendError, Table};
+use drystone_common::lease_rule::{LeasedKey, Verdict, is_compactor_key};
 use drystone_mvcc::scope::Revisions;
 use drystone_mvcc::{KeyValue, Store};
 use drystone_probe::{mark, mutant};
-use drystone_types::lease_rule::{LeasedKey, Verdict, is_compactor_key};
 use drystone_types::{KeyRange, LeaseId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use drystone_admin::restore::plan::Plan;
 use drystone_admin::restore::tenants::Fate;
 use drystone_auth::{Auth, Identity, Need, Permission, PermissionKind};
+use drystone_common::text::escape;
 use drystone_machine::Privilege;
 use drystone_machine::restore::accounts::permissions_of;
 use drystone_machine::tenancy::Tenancy as _;
-use drystone_types::text::escape;
 use drystone_types::{KeyRange, RangeEnd};
 use std::collections::BTreeSet;
 

@@ -10,7 +10,7 @@ use drystone_admin::replace::{Step, join_flags, next_step, resolve, will_vote};
 use drystone_admin::survey::{argument, find, has_urls, label, not_found, problem};
 use drystone_admin::{local, quorum};
 use drystone_api::adminpb::{ClusterSurvey, Member, ReplaceRequest};
-use drystone_types::text::shell_word;
+use drystone_common::text::shell_word;
 use futures::TryFutureExt as _;
 use serde_json::json;
 use std::path::Path;

@@ -12,8 +12,8 @@ use drystone_admin::restore::{Restore, Target as _, is_unused, plan, switch};
 use drystone_admin::revisions::{revision_after_loss, staging_revision};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::{ClusterSurvey, RestoresDescription, Switch};
+use drystone_common::text::shell_word;
 use drystone_inspect::{Backup, Point, Progress, format_time, now_ms, snapshot_records};
-use drystone_types::text::shell_word;
 use std::path::PathBuf;
 use std::sync::Arc;
 

@@ -99,7 +99,7 @@ pub(super) fn describe_kept(kept: &Kept) -> String {
 
 pub(super) fn describe_staged(staged: &Staged) -> String {
     let source = staged.source.clone().unwrap_or_default();
-    let name = drystone_types::text::escape(source.name.as_bytes());
+    let name = drystone_common::text::escape(source.name.as_bytes());
     format!(
         "{name} ({} of {} staged)",
         staged.items.saturating_sub(source.records),

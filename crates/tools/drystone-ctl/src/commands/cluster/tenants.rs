@@ -4,9 +4,9 @@ use super::access::list;
 use drystone_admin::restore::plan::Plan;
 use drystone_admin::restore::tenants::Fate;
 use drystone_admin::source::Source;
+use drystone_common::text::shell_word;
 use drystone_machine::Auth;
 use drystone_machine::tenancy::{Tenancy as _, Tenant};
-use drystone_types::text::shell_word;
 use std::collections::BTreeMap;
 
 /// Names each tenant that does not simply get its keys from the source.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use drystone_common::text::shell_word;
 use drystone_inspect::revert::Plan;
 use drystone_inspect::{
     Authorship, Change, Diff, DiffAuthors, History, Inspector, KeySelection, Secrets, View,
     by_whom, format_time,
 };
-use drystone_types::text::shell_word;
 
 use serde_json::Value;
 

@@ -1,11 +1,11 @@
 //! `revert`.
 
+use drystone_common::text::shell_word;
 use drystone_inspect::revert::{
     Action, Options, Outcome, Plan, RecordWriter, Recorded, Report, Step,
 };
 use drystone_inspect::text::escape;
 use drystone_inspect::{Inspector, KeySelection, Point, format_age, format_time};
-use drystone_types::text::shell_word;
 
 use super::records::{Field, Records};
 use super::waiter::Waiter;
@@ -312,7 +312,9 @@ fn given<'a>(context: &Context<'_>, flags: impl IntoIterator<Item = &'a Flag>) -
             ("user", _) if context.flags.text("password").is_empty() => {
                 text.split(':').take(1).map(Vec::from).collect()
             }
-            ("backup", _) => vec![drystone_types::url::without_passwords(&text).to_string().into()],
+            ("backup", _) => {
+                vec![drystone_common::url::without_passwords(&text).to_string().into()]
+            }
             (name, Kind::Repeated) => context.flags.repeated(name).to_vec(),
             (name, Kind::List) => vec![
                 Vec::from_iter(context.flags.list(name).iter().map(|it| csv_field(it)))

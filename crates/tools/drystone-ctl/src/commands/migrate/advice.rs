@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use drystone_common::etcd;
 use drystone_go::format_bytes;
-use drystone_types::etcd;
 
 use super::survey::{Member, Survey};
 

@@ -8,7 +8,7 @@ use drystone_api::drystonepb::migration_client::MigrationClient;
 use drystone_api::drystonepb::{Comparison, MigrationStatus, MigrationStatusRequest};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Code, Error};
-use drystone_types::etcd::HASHED_BYTES_MAX;
+use drystone_common::etcd::HASHED_BYTES_MAX;
 use tokio::task::JoinSet;
 
 use super::state::{self, MemberList, Sample};
@@ -196,7 +196,7 @@ impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.listed.name.as_str() {
             "" => write!(f, "member {}", self.id()),
-            name => write!(f, "member {}", drystone_types::text::escape(name.as_bytes())),
+            name => write!(f, "member {}", drystone_common::text::escape(name.as_bytes())),
         }
     }
 }

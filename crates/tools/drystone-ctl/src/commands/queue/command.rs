@@ -123,7 +123,7 @@ fn not_run(program: &OsStr, error: &std::io::Error) -> String {
         std::io::ErrorKind::NotFound if !name.contains('/') => {
             format!("exec: {}: executable file not found in $PATH", go::quote(name.as_bytes()))
         }
-        _ => format!("fork/exec {name}: {}", drystone_types::text::io_error(error)),
+        _ => format!("fork/exec {name}: {}", drystone_common::text::io_error(error)),
     }
 }
 

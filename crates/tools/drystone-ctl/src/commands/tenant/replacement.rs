@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use drystone_admin::revisions::limited_bump;
 use drystone_api::drystonepb::Tenant;
 use drystone_api::transferpb::Phase;
+use drystone_common::text::shell_path;
 use drystone_inspect::tenancy::{self, Contents, Import, Method, Purpose, TenantSite};
 use drystone_inspect::text::escape;
 use drystone_inspect::{Inspector, View, now_ms};
 use drystone_transfer::{Replaced, Site as _};
 use drystone_types::KeyRange;
-use drystone_types::text::shell_path;
 
 use super::resume::{accept_risks, exported_warning, reclaim, reclaim_bump};
 use super::{RAISED, USUAL_BUMP};

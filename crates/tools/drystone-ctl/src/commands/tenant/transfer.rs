@@ -4,9 +4,9 @@ use std::path::Path;
 
 use drystone_admin::revisions::{is_bounded_by_clock, limited_bump};
 use drystone_api::drystonepb::Tenant;
+use drystone_common::text::{shell_path, shell_word};
 use drystone_inspect::tenancy::{self, Contents, Exported, Purpose, TenantSite, TenantState};
 use drystone_inspect::{Inspector, KeySelection, Point, View, now_ms};
-use drystone_types::text::{shell_path, shell_word};
 
 use super::replacement::{Replacement, import_command, require_current};
 use super::{BEHIND_CLOCK, USUAL_BUMP, given_bump, name};

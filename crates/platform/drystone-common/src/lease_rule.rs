@@ -6,10 +6,10 @@
 const LOST_LOCK: i64 = 0x5d1a_86b8;
 
 /// The lease ID for a lock whose holder may rely on it for one more TTL, but must not renew it. Unlike a
-/// [stand-in](crate::LeaseId::stand_in), it outlasts the next restore.
+/// [stand-in](drystone_types::LeaseId::stand_in), it outlasts the next restore.
 #[must_use]
 pub fn lost_lock_lease(salt: u64, number: usize) -> i64 {
-    LOST_LOCK << 32 | crate::LeaseId::stand_in(salt, number).0 & i64::from(u32::MAX)
+    LOST_LOCK << 32 | drystone_types::LeaseId::stand_in(salt, number).0 & i64::from(u32::MAX)
 }
 
 /// From feature level 10, the [`lost_lock_lease`] follows from the lease that has ended, so that a grant can find it.

@@ -3,9 +3,9 @@
 //! Restores, reverts and the console all ask [`owned`]. Log entries are applied by its results, so they must not
 //! change once they are released.
 
-use crate::KeyRange;
 use crate::kubernetes::DEFAULT_ROOT;
 use crate::lease_rule::{is_compactor_key, queue_of};
+use drystone_types::KeyRange;
 
 const NAMESPACES: &[u8] = b"namespaces/";
 

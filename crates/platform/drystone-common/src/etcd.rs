@@ -5,11 +5,9 @@ pub const MINOR_MIN: u64 = 5;
 /// The newest supported cluster version (minor). Members may run the next minor version, as they do
 /// during a downgrade.
 pub const MINOR_MAX: u64 = 7;
-#[doc(hidden)]
 pub const MINOR_NEXT: u64 = MINOR_MAX + 1;
 
 /// What makes a cluster of the next version write only entries and data that Drystone knows.
-#[doc(hidden)]
 pub const DOWNGRADE_ADVICE: &str = "for etcd 3.8, run `etcdctl downgrade enable 3.7` first, and wait until \
     `etcdctl endpoint status` shows the storage version 3.7 on all members";
 
@@ -19,7 +17,6 @@ pub const DOWNGRADE_ADVICE: &str = "for etcd 3.8, run `etcdctl downgrade enable 
 pub const HASHED_BYTES_MAX: u64 = 64 << 20;
 
 /// The minor version of an etcd 3, such as 6 for `3.6` or `3.6.14`.
-#[doc(hidden)]
 #[must_use]
 pub fn minor(version: &str) -> Option<u64> {
     version.strip_prefix("3.")?.split('.').next()?.parse().ok()

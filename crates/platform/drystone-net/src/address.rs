@@ -6,7 +6,7 @@ use std::net::IpAddr;
 /// A host and a port. The host is a name, an IP address, or empty.
 ///
 /// ```
-/// use drystone_types::address::Address;
+/// use drystone_net::address::Address;
 ///
 /// let address = Address::parse("[127.0.0.1]:2379").unwrap();
 /// assert_eq!((address.host(), address.port()), ("127.0.0.1", 2379));

@@ -1,8 +1,8 @@
 //! Keys that are chosen by a prefix, by patterns, by name, or by their namespace in Kubernetes.
 
-use crate::KeyRange;
 use crate::kubernetes::{ObjectKey, root_of_prefix};
 use bytes::Bytes;
+use drystone_types::KeyRange;
 use std::collections::BTreeSet;
 
 /// The keys with a prefix that match any of the patterns, or all keys with the prefix if there are
@@ -32,21 +32,18 @@ impl KeySelection {
     }
 
     /// Selects these keys, and those that a pattern matches. No byte of them is a wildcard.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_keys(self, keys: impl IntoIterator<Item = Bytes>) -> Self {
         Self { keys: keys.into_iter().collect(), ..self }
     }
 
     /// Leaves these keys out.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_keys(self, keys: impl IntoIterator<Item = Bytes>) -> Self {
         Self { excluded: keys.into_iter().collect(), ..self }
     }
 
     /// Keeps only a namespace of Kubernetes and its objects. The prefix says where its keys are.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_namespace(mut self, name: Bytes) -> Self {
         let root = Bytes::from(root_of_prefix(&self.prefix));
@@ -57,21 +54,18 @@ impl KeySelection {
     }
 
     /// Those of [`KeySelection::with_keys`].
-    #[doc(hidden)]
     #[must_use]
     pub fn keys(&self) -> &BTreeSet<Bytes> {
         &self.keys
     }
 
     /// Those of [`KeySelection::without_keys`].
-    #[doc(hidden)]
     #[must_use]
     pub fn excluded(&self) -> &BTreeSet<Bytes> {
         &self.excluded
     }
 
     /// That of [`KeySelection::in_namespace`].
-    #[doc(hidden)]
     #[must_use]
     pub fn namespace(&self) -> Option<&Bytes> {
         self.namespace.as_ref().map(|namespace| &namespace.name)

@@ -23,7 +23,6 @@ pub fn take<'a>(bytes: &mut &'a [u8]) -> Result<(u64, Value<'a>), &'static str> 
 }
 
 /// The fields of a message. An error is the last item.
-#[doc(hidden)]
 #[inline]
 pub fn iter(mut message: &[u8]) -> impl Iterator<Item = Result<(u64, Value<'_>), &'static str>> {
     std::iter::from_fn(move || {
@@ -49,7 +48,6 @@ pub fn take_value<'a>(bytes: &mut &'a [u8], wire_type: u64) -> Result<Value<'a>,
 }
 
 /// Appends a numeric field, unless it is zero.
-#[doc(hidden)]
 pub fn put_number(out: &mut Vec<u8>, field: u64, value: u64) {
     if value != 0 {
         varint::put(out, field << 3);
@@ -58,7 +56,6 @@ pub fn put_number(out: &mut Vec<u8>, field: u64, value: u64) {
 }
 
 /// Appends a field of bytes or text, unless it is empty.
-#[doc(hidden)]
 pub fn put_bytes(out: &mut Vec<u8>, field: u64, value: &[u8]) {
     if !value.is_empty() {
         put_element(out, field, value);
@@ -66,7 +63,6 @@ pub fn put_bytes(out: &mut Vec<u8>, field: u64, value: &[u8]) {
 }
 
 /// Appends a message or an element of a repeated field, which are written even when empty.
-#[doc(hidden)]
 pub fn put_element(out: &mut Vec<u8>, field: u64, value: &[u8]) {
     varint::put(out, field << 3 | 2);
     varint::put(out, value.len() as u64);
