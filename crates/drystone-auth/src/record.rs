@@ -4,9 +4,53 @@
 use crate::name;
 use crate::spans::Spans;
 use bytes::Bytes;
-use drystone_common::field::{self, Value};
 use drystone_types::KeyRange;
+use prost::Message;
 use std::fmt;
+
+const NOT_PROTOBUF: &str = "the value is not a valid protobuf message";
+
+/// `authpb.User`. Names are bytes, because etcd does not require them to be UTF-8.
+#[derive(Message)]
+struct StoredUser {
+    #[prost(bytes = "vec", tag = "1")]
+    name: Vec<u8>,
+    #[prost(bytes = "bytes", tag = "2")]
+    password: Bytes,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    roles: Vec<Vec<u8>>,
+    #[prost(message, optional, tag = "4")]
+    options: Option<StoredOptions>,
+}
+
+/// `authpb.UserAddOptions`
+#[derive(Message)]
+struct StoredOptions {
+    #[prost(bool, tag = "1")]
+    no_password: bool,
+}
+
+/// `authpb.Role`
+#[derive(Message)]
+struct StoredRole {
+    #[prost(bytes = "vec", tag = "1")]
+    name: Vec<u8>,
+    #[prost(message, repeated, tag = "2")]
+    permissions: Vec<StoredPermission>,
+}
+
+/// `authpb.Permission`
+#[derive(Message)]
+struct StoredPermission {
+    /// An enum is encoded as a sign-extended 64-bit number. With 32 bits, a corrupted number would be
+    /// truncated, and could turn into one that allows access.
+    #[prost(int64, tag = "1")]
+    kind: i64,
+    #[prost(bytes = "bytes", tag = "2")]
+    key: Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    range_end: Bytes,
+}
 
 /// A user. `Debug` does not show the password hash.
 #[derive(Clone, PartialEq, Eq)]
@@ -53,57 +97,34 @@ impl User {
         self.roles.binary_search_by(|has| has.as_str().cmp(role)).is_ok()
     }
 
-    const NAME: u64 = 1;
-    const PASSWORD: u64 = 2;
-    const ROLES: u64 = 3;
-    const OPTIONS: u64 = 4;
-    const NO_PASSWORD: u64 = 1;
-
     pub(crate) fn encode(&self, name: &str) -> Vec<u8> {
-        let mut out = Vec::new();
-        field::put_bytes(&mut out, Self::NAME, &name::to_bytes(name));
-        field::put_bytes(&mut out, Self::PASSWORD, &self.password);
-        let mut roles: Vec<_> = self.roles.iter().map(|role| name::to_bytes(role)).collect();
+        let mut roles =
+            Vec::from_iter(self.roles.iter().map(|role| name::to_bytes(role).into_owned()));
         roles.sort();
-        for role in &roles {
-            field::put_element(&mut out, Self::ROLES, role);
-        }
-        if let Some(no_password) = self.no_password {
-            let mut options = Vec::new();
-            field::put_number(&mut options, Self::NO_PASSWORD, u64::from(no_password));
-            field::put_element(&mut out, Self::OPTIONS, &options);
-        }
-        out
+
+        let stored = StoredUser {
+            name: name::to_bytes(name).into_owned(),
+            password: self.password.clone(),
+            roles,
+            options: self.no_password.map(|no_password| StoredOptions { no_password }),
+        };
+        stored.encode_to_vec()
     }
 
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<(String, Self), &'static str> {
         let name = read_name(key)?;
-        let mut user = Self { password: Bytes::new(), roles: Vec::new(), no_password: None };
-        let mut named: &[u8] = b"";
-        for field in field::iter(value) {
-            match field? {
-                (Self::NAME, Value::Bytes(bytes)) => named = bytes,
-                (Self::PASSWORD, Value::Bytes(bytes)) => {
-                    user.password = Bytes::copy_from_slice(bytes);
-                }
-                (Self::ROLES, Value::Bytes(bytes)) => user.roles.push(read_name(bytes)?),
-                (Self::OPTIONS, Value::Bytes(bytes)) => {
-                    let no_password = user.no_password.get_or_insert_default();
-                    for option in field::iter(bytes) {
-                        if let (Self::NO_PASSWORD, Value::Number(number)) = option? {
-                            *no_password = number != 0;
-                        }
-                    }
-                }
-                _ => {}
-            }
-        }
-        if named != key {
+        let stored = StoredUser::decode(value).map_err(|_| NOT_PROTOBUF)?;
+        if stored.name != key {
             return Err("the user name does not match the record's key");
         }
-        user.roles.sort();
-        user.roles.dedup();
-        Ok((name, user))
+
+        let roles = stored.roles.iter().map(|role| read_name(role));
+        let mut roles = roles.collect::<Result<Vec<_>, _>>()?;
+        roles.sort();
+        roles.dedup();
+
+        let no_password = stored.options.map(|options| options.no_password);
+        Ok((name, Self { password: stored.password, roles, no_password }))
     }
 }
 
@@ -181,36 +202,18 @@ impl Permission {
         KeyRange::from_fields(self.key.clone(), self.range_end.clone())
     }
 
-    const KIND: u64 = 1;
-    const KEY: u64 = 2;
-    const RANGE_END: u64 = 3;
-
-    fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        // An enum is encoded as the 64 bits of its sign-extended number.
-        field::put_number(&mut out, Self::KIND, i64::from(self.kind.number()).cast_unsigned());
-        field::put_bytes(&mut out, Self::KEY, &self.key);
-        field::put_bytes(&mut out, Self::RANGE_END, &self.range_end);
-        out
+    fn to_stored(&self) -> StoredPermission {
+        StoredPermission {
+            kind: self.kind.number().into(),
+            key: self.key.clone(),
+            range_end: self.range_end.clone(),
+        }
     }
 
-    fn decode(value: &[u8]) -> Result<Self, &'static str> {
-        let mut permission = Self::new(PermissionKind::Read, "", "");
-        for field in field::iter(value) {
-            match field? {
-                (Self::KIND, Value::Number(number)) => {
-                    let number = i32::try_from(number.cast_signed())
-                        .map_err(|_| "the permission type is not a valid enum value")?;
-                    permission.kind = PermissionKind::from_number(number);
-                }
-                (Self::KEY, Value::Bytes(bytes)) => permission.key = Bytes::copy_from_slice(bytes),
-                (Self::RANGE_END, Value::Bytes(bytes)) => {
-                    permission.range_end = Bytes::copy_from_slice(bytes);
-                }
-                _ => {}
-            }
-        }
-        Ok(permission)
+    fn from_stored(stored: StoredPermission) -> Result<Self, &'static str> {
+        let kind = i32::try_from(stored.kind)
+            .map_err(|_| "the permission type is not a valid enum value")?;
+        Ok(Self::new(PermissionKind::from_number(kind), stored.key, stored.range_end))
     }
 }
 
@@ -257,34 +260,20 @@ impl Role {
         &self.writable
     }
 
-    const NAME: u64 = 1;
-    const PERMISSIONS: u64 = 2;
-
     pub(crate) fn encode(&self, name: &str) -> Vec<u8> {
-        let mut out = Vec::new();
-        field::put_bytes(&mut out, Self::NAME, &name::to_bytes(name));
-        for permission in &self.permissions {
-            field::put_element(&mut out, Self::PERMISSIONS, &permission.encode());
-        }
-        out
+        let permissions = self.permissions.iter().map(Permission::to_stored).collect();
+        StoredRole { name: name::to_bytes(name).into_owned(), permissions }.encode_to_vec()
     }
 
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<(String, Self), &'static str> {
         let name = read_name(key)?;
-        let mut permissions = Vec::new();
-        let mut named: &[u8] = b"";
-        for field in field::iter(value) {
-            match field? {
-                (Self::NAME, Value::Bytes(bytes)) => named = bytes,
-                (Self::PERMISSIONS, Value::Bytes(bytes)) => {
-                    permissions.push(Permission::decode(bytes)?);
-                }
-                _ => {}
-            }
-        }
-        if named != key {
+        let stored = StoredRole::decode(value).map_err(|_| NOT_PROTOBUF)?;
+        if stored.name != key {
             return Err("the role name does not match the record's key");
         }
+
+        let permissions = stored.permissions.into_iter().map(Permission::from_stored);
+        let mut permissions = permissions.collect::<Result<Vec<_>, _>>()?;
         permissions.sort_by(|one, other| one.key.cmp(&other.key));
         Ok((name, Self::new(permissions)))
     }
@@ -317,6 +306,24 @@ mod tests {
         ]);
         let bytes = b"\x0a\x01r\x12\x03\x12\x01a\x12\x08\x08\x02\x12\x01b\x1a\x01\x00";
         assert_eq!(role.encode("r"), bytes);
+    }
+
+    #[test]
+    fn empty_fields_are_left_out_but_empty_messages_are_not() {
+        let user = User { password: Bytes::new(), roles: Vec::new(), no_password: Some(false) };
+        assert_eq!(user.encode("u"), b"\x0a\x01u\x22\x00");
+        let role = Role::new(vec![Permission::new(PermissionKind::Read, "", "")]);
+        assert_eq!(role.encode("r"), b"\x0a\x01r\x12\x00");
+    }
+
+    #[test]
+    fn a_permission_type_is_sign_extended_and_never_truncated() {
+        let role = Role::new(vec![Permission::new(PermissionKind::Other(-1), "a", "")]);
+        let bytes = [&b"\x0a\x01r\x12\x0e\x08"[..], &[0xff; 9], b"\x01\x12\x01a"].concat();
+        assert_eq!(role.encode("r"), bytes);
+
+        // The lower 32 bits would mean `ReadWrite`.
+        assert!(Role::decode(b"r", b"\x0a\x01r\x12\x06\x08\x82\x80\x80\x80\x10").is_err());
     }
 
     #[test]

@@ -1,12 +1,19 @@
 //! The stored form: key = the id, 8 bytes big-endian; value = `leasepb.Lease`.
 
 use crate::Error;
-use drystone_common::field::{self, Value};
 use drystone_types::LeaseId;
+use prost::Message;
 
-const ID: u64 = 1;
-const TTL: u64 = 2;
-const REMAINING_TTL: u64 = 3;
+/// `leasepb.Lease`
+#[derive(Message)]
+struct StoredLease {
+    #[prost(int64, tag = "1")]
+    id: i64,
+    #[prost(int64, tag = "2")]
+    ttl_seconds: i64,
+    #[prost(int64, tag = "3")]
+    remaining_seconds: i64,
+}
 
 /// The fields of a lease that survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,11 +30,8 @@ pub(crate) fn key(id: LeaseId) -> Vec<u8> {
 impl Record {
     /// The bytes that etcd writes: fields ascending, zero fields left out.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(24);
-        field::put_number(&mut out, ID, self.id.0.cast_unsigned());
-        field::put_number(&mut out, TTL, self.ttl_seconds.cast_unsigned());
-        field::put_number(&mut out, REMAINING_TTL, self.remaining_seconds.cast_unsigned());
-        out
+        let Self { id, ttl_seconds, remaining_seconds } = *self;
+        StoredLease { id: id.0, ttl_seconds, remaining_seconds }.encode_to_vec()
     }
 
     /// Reads a stored pair. Unknown fields are skipped, as protobuf asks.
@@ -36,20 +40,13 @@ impl Record {
         let id = key.try_into().map_err(|_| corrupt("the key is not eight bytes long"))?;
         let id = LeaseId(i64::from_be_bytes(id));
 
-        let mut record = Self { id: LeaseId(0), ttl_seconds: 0, remaining_seconds: 0 };
-        for field in field::iter(value) {
-            match field.map_err(corrupt)? {
-                (ID, Value::Number(id)) => record.id = LeaseId(id.cast_signed()),
-                (TTL, Value::Number(ttl)) => record.ttl_seconds = ttl.cast_signed(),
-                (REMAINING_TTL, Value::Number(ttl)) => record.remaining_seconds = ttl.cast_signed(),
-                _ => {}
-            }
-        }
-
-        if record.id != id || id.is_none() {
+        let stored = StoredLease::decode(value)
+            .map_err(|_| corrupt("the value is not a valid protobuf message"))?;
+        if stored.id != id.0 || id.is_none() {
             return Err(corrupt("the lease ID does not match the key"));
         }
-        Ok(record)
+
+        Ok(Self { id, ttl_seconds: stored.ttl_seconds, remaining_seconds: stored.remaining_seconds })
     }
 }
 
@@ -66,6 +63,10 @@ mod tests {
         let mut expected = vec![0x08];
         expected.extend([0xff; 9]);
         expected.extend([0x01, 0x10, 2, 0x18, 1]);
+        assert_eq!(record.encode(), expected);
+
+        let record = Record { id: LeaseId(i64::MAX), ttl_seconds: 0, remaining_seconds: i64::MIN };
+        let expected = [&[0x08][..], &[0xff; 8], &[0x7f, 0x18], &[0x80; 9], &[0x01]].concat();
         assert_eq!(record.encode(), expected);
     }
 

@@ -58,15 +58,10 @@ pub fn put_number(out: &mut Vec<u8>, field: u64, value: u64) {
 /// Appends a field of bytes or text, unless it is empty.
 pub fn put_bytes(out: &mut Vec<u8>, field: u64, value: &[u8]) {
     if !value.is_empty() {
-        put_element(out, field, value);
+        varint::put(out, field << 3 | 2);
+        varint::put(out, value.len() as u64);
+        out.extend_from_slice(value);
     }
-}
-
-/// Appends a message or an element of a repeated field, which are written even when empty.
-pub fn put_element(out: &mut Vec<u8>, field: u64, value: &[u8]) {
-    varint::put(out, field << 3 | 2);
-    varint::put(out, value.len() as u64);
-    out.extend_from_slice(value);
 }
 
 #[inline]
