@@ -46,7 +46,11 @@ impl Record {
             return Err(corrupt("the lease ID does not match the key"));
         }
 
-        Ok(Self { id, ttl_seconds: stored.ttl_seconds, remaining_seconds: stored.remaining_seconds })
+        Ok(Self {
+            id,
+            ttl_seconds: stored.ttl_seconds,
+            remaining_seconds: stored.remaining_seconds,
+        })
     }
 }
 

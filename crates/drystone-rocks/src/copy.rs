@@ -6,6 +6,7 @@
 
 use crate::error::FREE_BYTES_MIN;
 use crate::files::file_names;
+use drystone_common::disk::Space;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -55,9 +56,7 @@ fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
 
 /// A full disk would stop the member.
 fn require_room(dir: &Path, bytes: u64) -> io::Result<()> {
-    let disk = rustix::fs::statvfs(dir)?;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-    if disk.f_blocks > 0 && free < bytes.saturating_add(2 * FREE_BYTES_MIN) {
+    if Space::of(dir)?.lacks(bytes.saturating_add(2 * FREE_BYTES_MIN)) {
         let reason = "the file system does not support hard links, and has too little free space \
                       for a copy of the store; free some space, or enlarge the disk";
         return Err(io::Error::new(ErrorKind::StorageFull, reason));

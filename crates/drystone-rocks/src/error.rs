@@ -1,6 +1,7 @@
 //! Converts RocksDB's errors to those of the backend.
 
 use drystone_backend::BackendError;
+use drystone_common::disk::Space;
 use rocksdb::ErrorKind;
 use rustix::io::Errno;
 use std::fs::File;
@@ -23,7 +24,7 @@ pub(crate) fn from_background(
     if let Some(cause) = cause {
         return from_engine(ACTION, dir, cause);
     }
-    let free = rustix::fs::statvfs(dir).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    let free = Space::of(dir).map(|space| space.free_bytes);
     let shown = dir.display();
     let reason = match free {
         Ok(free @ ..FREE_BYTES_MIN) => {

@@ -57,7 +57,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
         }
         Err(error) => {
             if error.goes_to_the_log() {
-                logging::start_plain();
+                logging::start_on_stderr(false);
             }
             error.report();
             logging::flush();
@@ -65,7 +65,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
         }
     };
     if let Err(error) = logging::start(settings.config()) {
-        logging::start_plain();
+        logging::start_on_stderr(false);
         tracing::warn!(%error, "failed to verify flags");
         logging::flush();
         return ExitCode::FAILURE;

@@ -3,6 +3,7 @@
 use crate::layout::{Layout, any_pinned};
 use crate::log::SEGMENT_BYTES;
 use anyhow::{Context, ensure};
+use drystone_common::disk::Space;
 use drystone_wal::{Disk as _, FsDisk};
 use rustix::fs::{Access, AtFlags, CWD};
 use rustix::io::Errno;
@@ -29,25 +30,24 @@ pub fn existing(dir: &Path) -> &Path {
 /// Those of the disk.
 pub fn free_bytes(dir: &Path) -> anyhow::Result<u64> {
     let dir = existing(dir);
-    let disk = rustix::fs::statvfs(dir)
+    let space = Space::of(dir)
         .with_context(|| format!("cannot determine the free disk space for {}", dir.display()))?;
-    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+    Ok(space.free_bytes)
 }
 
 /// The size of the file system of `dir`, or 0 if that is unknown.
 #[doc(hidden)]
 #[must_use]
 pub fn disk_bytes(dir: &Path) -> u64 {
-    rustix::fs::statvfs(existing(dir)).map_or(0, |disk| disk.f_blocks.saturating_mul(disk.f_frsize))
+    Space::of(existing(dir)).map_or(0, |space| space.total_bytes)
 }
 
 /// Whether the file system of `dir` has nearly run out of inodes.
 #[doc(hidden)]
 #[must_use]
 pub fn lacks_inodes(dir: &Path) -> bool {
-    // A file system without a fixed number of inodes reports none.
-    let disk = rustix::fs::statvfs(existing(dir));
-    disk.is_ok_and(|disk| disk.f_files > 0 && disk.f_favail < RESERVE_INODES)
+    let space = Space::of(existing(dir));
+    space.is_ok_and(|space| space.free_inodes.is_some_and(|free| free < RESERVE_INODES))
 }
 
 /// The text of an error that ends the process. If a directory in use has run out of inodes, it says so,

@@ -1,12 +1,15 @@
 //! Encodings, text and rules about keys that several of Drystone's crates share.
 //!
 //! # What it is not
-//! This crate has no I/O, clock or randomness. It is internal, and all of its items may change.
+//! This crate has no clock or randomness, and no I/O without the feature `disk`. It is internal, and all of
+//! its items may change.
 //!
 //! # Invariants
 //! * Stored data and log entries depend on the results of [`splitmix`], [`lease_rule`] and [`owned`], so those
 //!   results never change.
 
+#[cfg(feature = "disk")]
+pub mod disk;
 pub mod etcd;
 pub mod field;
 pub mod kubernetes;

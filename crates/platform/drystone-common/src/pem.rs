@@ -86,7 +86,7 @@ fn decode(file: &[u8]) -> Result<String, Error> {
         return Err(Error::Encoding);
     }
     // `cat` leaves byte order marks between files, and no line end if a file had none.
-    Ok(text.replace('\u{feff}', "").replace("----------BEGIN ", "-----\n-----BEGIN "))
+    Ok(text.replace(text::BYTE_ORDER_MARK, "").replace("----------BEGIN ", "-----\n-----BEGIN "))
 }
 
 /// The contents of the sections with a wanted label; at least one. Errors call them `name`.

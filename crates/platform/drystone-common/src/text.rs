@@ -39,6 +39,20 @@ pub struct NotText {
     offset: usize,
 }
 
+/// At the start of a file, this character announces the encoding.
+pub const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// An encoding that a byte order mark can announce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoding {
+    /// UTF-8.
+    Utf8,
+    /// UTF-16 with the low byte first.
+    Utf16Little,
+    /// UTF-16 with the high byte first.
+    Utf16Big,
+}
+
 /// The text of a file in UTF-8, or in UTF-16 with a byte order mark, which is what `>` writes in
 /// Windows PowerShell. The mark is removed; line ends stay as they are.
 ///
@@ -52,15 +66,40 @@ pub struct NotText {
 /// # Errors
 /// [`NotText`], with the offset of the first byte that is not part of a valid character.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
-    match bytes {
+    match marked_encoding(bytes) {
         // The mark of UTF-32, which would pass as UTF-16 with a NUL after each character.
-        [0xff, 0xfe, 0, 0, ..] => Err(NotText { encoding: "UTF-16", offset: 2 }),
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        _ => match std::str::from_utf8(bytes) {
-            Ok(text) => Ok(text.strip_prefix('\u{feff}').unwrap_or(text).to_owned()),
+        Some(Encoding::Utf16Little) if bytes[2..].starts_with(&[0, 0]) => {
+            Err(NotText { encoding: "UTF-16", offset: 2 })
+        }
+        Some(Encoding::Utf16Little) => utf16(&bytes[2..], u16::from_le_bytes),
+        Some(Encoding::Utf16Big) => utf16(&bytes[2..], u16::from_be_bytes),
+        Some(Encoding::Utf8) | None => match std::str::from_utf8(bytes) {
+            Ok(text) => Ok(without_mark(text).to_owned()),
             Err(error) => Err(NotText { encoding: "UTF-8", offset: error.valid_up_to() }),
         },
+    }
+}
+
+/// Text without the byte order mark at its start, which editors on Windows add.
+#[must_use]
+pub fn without_mark(text: &str) -> &str {
+    text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text)
+}
+
+/// Text without the white space and byte order marks that editors and `echo` put around a secret.
+#[must_use]
+pub fn trim(text: &str) -> &str {
+    text.trim_matches(|letter: char| letter.is_whitespace() || letter == BYTE_ORDER_MARK)
+}
+
+/// The encoding that the byte order mark at the start of `bytes` announces, if they have one.
+#[must_use]
+pub fn marked_encoding(bytes: &[u8]) -> Option<Encoding> {
+    match bytes {
+        [0xef, 0xbb, 0xbf, ..] => Some(Encoding::Utf8),
+        [0xff, 0xfe, ..] => Some(Encoding::Utf16Little),
+        [0xfe, 0xff, ..] => Some(Encoding::Utf16Big),
+        _ => None,
     }
 }
 

@@ -7,8 +7,8 @@ mod local;
 mod time;
 mod zone;
 
-pub use local::check_local_zone;
-pub use time::{time, time_at};
+pub use local::{in_local_zone, time};
+pub use time::time_at;
 
 use std::time::Duration;
 

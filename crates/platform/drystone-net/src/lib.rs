@@ -18,6 +18,7 @@ mod deadline;
 pub mod dns;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod glibc;
+mod http1;
 mod lookups;
 mod names;
 mod progress;
@@ -27,6 +28,7 @@ mod timeout;
 mod writes;
 
 pub use deadline::WriteDeadline;
+pub use http1::send_http1;
 pub use lookups::Lookups;
 pub use names::{look_up, look_up_blocking, look_up_or_recall};
 pub use progress::{Progress, ProgressTimer, Tracked};

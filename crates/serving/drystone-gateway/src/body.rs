@@ -17,7 +17,6 @@ const DISCARDED_BYTES_MAX: u64 = 256 << 20;
 const DISCARD_MAX: Duration = Duration::from_secs(5);
 
 /// A request extension that is told how many bytes the gateway holds of a request's body. It may refuse them.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct Meter(pub Arc<dyn Fn(usize) -> Result<(), Status> + Send + Sync>);
 

@@ -57,9 +57,10 @@ pub fn start(config: &Config) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Logs as JSON to stderr. For errors in the configuration.
-pub fn start_plain() {
-    install(Level::Info, LogFormat::Json, vec![Output::stderr()]);
+/// Logs as JSON to stderr, for the proxies and for errors in the server's configuration. `debug` adds details.
+pub fn start_on_stderr(debug: bool) {
+    let least = if debug { Level::Debug } else { Level::Info };
+    install(least, LogFormat::Json, vec![Output::stderr()]);
 }
 
 /// Waits until all lines are written, with a timeout. Call it before the process ends.

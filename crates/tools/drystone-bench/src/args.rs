@@ -7,20 +7,10 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use crate::examples;
 use crate::security::SecurityArgs;
 
-// `Bench` is a released struct, so it cannot get more fields.
-#[derive(Parser)]
-pub(crate) struct CommandLine {
-    #[command(flatten)]
-    pub(crate) bench: Bench,
-    #[command(flatten)]
-    pub(crate) security: SecurityArgs,
-}
-
 /// The whole command line, for help pages and shell completion.
-#[doc(hidden)]
 #[must_use]
 pub fn describe() -> clap::Command {
-    <CommandLine as clap::CommandFactory>::command()
+    <Bench as clap::CommandFactory>::command()
 }
 
 /// Generate load on any etcd v3 server and report throughput and latency.
@@ -35,12 +25,13 @@ pub struct Bench {
     /// Options of every kind of load.
     #[command(flatten)]
     pub common: Common,
+    #[command(flatten)]
+    pub(crate) security: SecurityArgs,
 }
 
 /// The kind of load on the server.
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
-#[non_exhaustive]
 pub enum Work {
     /// Write keys.
     #[command(after_help = examples::PUT)]
@@ -77,7 +68,6 @@ pub enum Work {
 
 /// Options of [`Work::Pods`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Args)]
-#[non_exhaustive]
 pub struct PodsArgs {
     /// What to measure: fill (create missing pods), update (update watched pods and leases) or
     /// list (read all pods; once, unless --total or --duration is set).
@@ -94,16 +84,13 @@ pub struct PodsArgs {
     pub watchers: u16,
     /// Watch without prev_kv, as newer API servers do.
     #[arg(long)]
-    #[doc(hidden)]
     pub no_prev_kv: bool,
     /// Read the current revision this many times per second during the update phase. From
     /// Kubernetes 1.38, every GET causes such a read.
     #[arg(long, default_value_t = 0)]
-    #[doc(hidden)]
     pub gets: u32,
     /// Write pods as random bytes, which is how they look when Kubernetes encrypts them.
     #[arg(long)]
-    #[doc(hidden)]
     pub encrypted: bool,
     /// Compact the history of the whole store at this interval, such as 5m, keeping the most recent
     /// interval.
@@ -116,7 +103,6 @@ pub struct PodsArgs {
 
 /// What [`Work::Pods`] measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum Phase {
     /// Create the pods that are missing.
     Fill,
@@ -145,7 +131,6 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
 
 /// Options of [`Work::Mix`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Args)]
-#[non_exhaustive]
 pub struct MixArgs {
     /// The relative weight of compare-and-swaps. A failed comparison is retried once.
     #[arg(long, default_value_t = 80)]
@@ -319,8 +304,8 @@ mod tests {
         for command in root.get_subcommands().chain([&root]) {
             let help = command.get_after_help().unwrap().to_string();
             for line in help.lines().filter_map(|line| line.strip_prefix("  drystone ")) {
-                let parsed = CommandLine::try_parse_from(line.split(' '));
-                assert!(parsed.is_ok_and(|it| !it.bench.common.endpoints.is_empty()), "{line}");
+                let parsed = Bench::try_parse_from(line.split(' '));
+                assert!(parsed.is_ok_and(|bench| !bench.common.endpoints.is_empty()), "{line}");
             }
         }
     }

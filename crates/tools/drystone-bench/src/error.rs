@@ -4,7 +4,6 @@ use tonic::Status;
 
 /// Why a run ended without a report. Failed requests are not errors of the run: they are counted.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// An endpoint is invalid, or cannot be reached.
     #[error(transparent)]
@@ -36,7 +35,6 @@ pub enum Error {
         max: u64,
     },
     /// Only one flag of a pair was given.
-    #[doc(hidden)]
     #[error("{flag} also needs {missing}")]
     MissingFlag {
         /// The one that was given.
@@ -45,7 +43,6 @@ pub enum Error {
         missing: &'static str,
     },
     /// `--user` has no password.
-    #[doc(hidden)]
     #[error("user {user:?} has no password; set ETCDCTL_PASSWORD, or pass --password")]
     NoPassword {
         /// The user.

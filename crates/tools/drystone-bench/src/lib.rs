@@ -53,9 +53,7 @@ mod wire;
 mod work;
 mod written;
 
-#[doc(hidden)]
-pub use args::describe;
-pub use args::{Bench, Common, MixArgs, Phase, PodsArgs, Scope, WatchArgs, Work};
+pub use args::{Bench, Common, MixArgs, Phase, PodsArgs, Scope, WatchArgs, Work, describe};
 pub use error::Error;
 pub use process::ServerUse;
 pub use report::{Compactions, Latency, Load, Report, Updates};

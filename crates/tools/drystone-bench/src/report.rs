@@ -13,7 +13,6 @@ use crate::process::ServerUse;
 
 /// The result of one run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Report {
     /// The kind of load, by its name on the command line.
     pub bench: String,
@@ -53,13 +52,11 @@ pub struct Report {
 
 /// What happened beside the updates of pods.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Updates {
     /// The renewals of the nodes' leases.
     pub leases: Load,
     /// The reads of the current revision, if any were asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub gets: Option<Load>,
     /// The events of all watchers, timed from their writes. Wrong events and ended watches are errors.
     pub events: Load,
@@ -73,7 +70,6 @@ pub struct Updates {
 /// Compactions, and their effect on the updates of pods. Times and rates are `None` if the first
 /// endpoint does not serve `/metrics`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Compactions {
     /// Successful requests.
     pub done: u64,
@@ -89,7 +85,6 @@ pub struct Compactions {
 
 /// Counts, throughput and latency.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Load {
     /// Successful requests.
     pub done: u64,

@@ -9,7 +9,7 @@ use clap::Parser as _;
 use drystone_client::Endpoint;
 
 use crate::Error;
-use crate::args::{Bench, CommandLine, Common, Work};
+use crate::args::{Bench, Common, Work};
 use crate::interrupt;
 use crate::keys::Keys;
 use crate::pods::Pods;
@@ -26,11 +26,7 @@ use crate::written::Written;
 /// When endpoints cannot be reached, or a step before or after the load fails. Requests that fail
 /// under load are counted in the report.
 pub async fn run(bench: &Bench) -> Result<Report, Error> {
-    run_with(bench, &SecurityArgs::default()).await
-}
-
-async fn run_with(bench: &Bench, security: &SecurityArgs) -> Result<Report, Error> {
-    let env = env(&bench.common, security).await?;
+    let env = env(&bench.common, &bench.security).await?;
     let pods = match bench.work {
         Work::Pods(args) => Some(Pods::new(&env, args)?),
         _ => None,
@@ -127,8 +123,8 @@ pub fn run_process(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// Not generic, because otherwise each program that calls it would compile all the workloads again.
 fn run_command_line(args: Vec<OsString>) -> ExitCode {
-    let CommandLine { bench, security } = match CommandLine::try_parse_from(args) {
-        Ok(command_line) => command_line,
+    let bench = match Bench::try_parse_from(args) {
+        Ok(bench) => bench,
         Err(error) => {
             // Help and version go to standard output, errors to standard error.
             let _ = error.print();
@@ -147,7 +143,7 @@ fn run_command_line(args: Vec<OsString>) -> ExitCode {
             if bench.common.clean {
                 interrupt::listen().map_err(|error| error.to_string())?;
             }
-            run_with(&bench, &security).await.map_err(|error| error.to_string())
+            run(&bench).await.map_err(|error| error.to_string())
         }),
         Err(error) => Err(error.to_string()),
     };

@@ -16,7 +16,7 @@ use crate::Error;
 const PASSWORD_VARIABLE: &str = "ETCDCTL_PASSWORD";
 
 // Named as in etcdctl.
-#[derive(Clone, Default, Args)]
+#[derive(Clone, Args)]
 pub(crate) struct SecurityArgs {
     /// Verify the servers' certificates with this CA bundle, instead of the system's CAs.
     #[arg(long, global = true, value_name = "FILE")]
@@ -33,6 +33,13 @@ pub(crate) struct SecurityArgs {
     /// The user's password. Default: $ETCDCTL_PASSWORD.
     #[arg(long, global = true)]
     password: Option<String>,
+}
+
+/// Shows no field, because `--user` and `--password` may contain a password.
+impl std::fmt::Debug for SecurityArgs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SecurityArgs").finish_non_exhaustive()
+    }
 }
 
 impl SecurityArgs {

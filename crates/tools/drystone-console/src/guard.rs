@@ -77,7 +77,7 @@ fn read_secret(path: &Path) -> Result<String> {
     file.take(2 * *SECRET_CHARS.end() as u64)
         .read_to_string(&mut text)
         .map_err(|error| invalid(&error))?;
-    let secret = text.trim_start_matches('\u{feff}').trim();
+    let secret = drystone_common::text::trim(&text);
     let fits_in_path = secret.chars().all(|it| it.is_ascii_alphanumeric() || "-_+=".contains(it));
     if !fits_in_path || !SECRET_CHARS.contains(&secret.len()) {
         return Err(invalid(

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 
 /// The flags of `drystone ui`.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Settings {
     /// Host and port.
     pub listen: String,
@@ -18,35 +17,26 @@ pub struct Settings {
     /// Whether keys may be changed.
     pub may_write: bool,
     /// The address that browsers use, as behind a reverse proxy; empty for that of `listen`.
-    #[doc(hidden)]
     pub public_url: String,
     /// A file with the secret. Without it, each start draws one.
-    #[doc(hidden)]
     pub secret_file: Option<PathBuf>,
     /// The header in which a proxy names the visitor; empty for none.
-    #[doc(hidden)]
     pub user_header: String,
     /// With TLS, the authorities whose certificates admit and name visitors.
-    #[doc(hidden)]
     pub client_ca: Option<PathBuf>,
     /// The revocation list for those certificates.
-    #[doc(hidden)]
     pub client_crl: Option<PathBuf>,
     /// Shown on each page; empty for the cluster's id.
-    #[doc(hidden)]
     pub cluster_name: String,
     /// Where reverts are recorded.
-    #[doc(hidden)]
     pub records: Records,
     /// Who has started the console. A visitor without a name acts under this one.
-    #[doc(hidden)]
     pub owner: String,
 }
 
 impl Settings {
     /// Whether visitors log in as users of the cluster.
     #[must_use]
-    #[doc(hidden)]
     pub fn needs_login(&self) -> bool {
         let is_shared = self.tls.is_some() || !self.public_url.is_empty();
         is_shared && self.client_ca.is_none() && self.user_header.is_empty()

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{BufRead, BufReader, Cursor, Read, Write};
 
+use drystone_common::text::{self, Encoding};
+
 /// Standard streams and environment of one run. Tests use their own.
 pub struct Io {
     /// Input: values of `put`, transactions, commands of `watch -i`, passwords.
@@ -71,19 +73,19 @@ fn read_to_newline(input: &mut Input) -> std::io::Result<Vec<u8>> {
 /// Removes a byte order mark, and converts what follows it to UTF-8. Other input stays as it is,
 /// since keys and values in a line need not be text.
 fn follow_byte_order_mark(input: &mut Input) -> std::io::Result<()> {
-    match input.fill_buf()? {
-        [0xef, 0xbb, 0xbf, ..] => input.consume(3),
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+    match text::marked_encoding(input.fill_buf()?) {
+        Some(Encoding::Utf8) => input.consume(text::BYTE_ORDER_MARK.len_utf8()),
+        Some(Encoding::Utf16Little | Encoding::Utf16Big) => {
             let mut bytes = Vec::new();
             if input.take(UTF16_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > UTF16_BYTES_MAX {
                 return Err(std::io::Error::other(format!(
                     "UTF-16 input is limited to {UTF16_BYTES_MAX} bytes; save the file as UTF-8"
                 )));
             }
-            let text = drystone_common::text::decode(&bytes).map_err(std::io::Error::other)?;
+            let text = text::decode(&bytes).map_err(std::io::Error::other)?;
             *input = Box::new(Cursor::new(text));
         }
-        _ => {}
+        None => {}
     }
     Ok(())
 }

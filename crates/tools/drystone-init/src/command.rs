@@ -113,8 +113,7 @@ fn revoke(init: &Init, directory: &mut Directory, text: &mut String) -> anyhow::
     } else {
         format!(
             "The settings of {} did not name the lists, and now do. Copy drystone.yaml too, and \
-             restart these members once, one at a time.\n\
-             Drystone 0.3.0 and earlier ignore these settings, so upgrade such members first.\n",
+             restart these members once, one at a time.\n",
             revocation.without_lists.join(", ")
         )
     };

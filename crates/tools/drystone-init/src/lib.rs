@@ -6,7 +6,6 @@
 //! * A certificate is in the record before it is in a file, so every certificate can be revoked.
 //! * A revoked key never gets another certificate, and no entry ever leaves a revocation list.
 //! * Each file is written atomically, so an interrupted run can be repeated.
-#![doc(hidden)]
 
 mod address;
 mod args;

@@ -4,9 +4,7 @@ use bytes::Bytes;
 use drystone_client::{Client, Dial as _, SystemDialer};
 use http::Request;
 use http::header::{AUTHORIZATION, HOST};
-use http_body_util::{BodyExt as _, Empty, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt as _, Limited};
 use tower_service::Service as _;
 
 /// The largest accepted page in bytes.
@@ -35,9 +33,7 @@ pub async fn http_get(
         client.transport().call(get().body(Default::default())?).await?
     } else {
         let stream = SystemDialer.dial(endpoint).await?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
-        sender.send_request(request.body(Empty::<Bytes>::new())?).await?
+        drystone_net::send_http1(stream, request.body(String::new())?).await?
     };
     if !response.status().is_success() {
         return Err(response.status().to_string().into());

@@ -213,8 +213,8 @@ impl Inspector {
         let now = self.now(key).await?;
         if revision > now.revision {
             let advice = match drystone_go::read::time(&revision.to_string()) {
-                Some(_) => format!("If you meant a Unix timestamp, use @{revision}"),
-                None => {
+                Ok(Some(_)) => format!("If you meant a Unix timestamp, use @{revision}"),
+                _ => {
                     format!("If you meant a revision from before a restore, use backup:{revision}")
                 }
             };

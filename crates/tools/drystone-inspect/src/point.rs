@@ -72,9 +72,7 @@ impl Point {
         let time_ms = match zone {
             Some(zone) => zone.parse(text, chrono::Utc::now()),
             None => {
-                read::check_local_zone(text)
-                    .map_err(|reason| Error::Invalid(format!("{text:?} {reason}")))?;
-                read::time(text)
+                read::time(text).map_err(|reason| Error::Invalid(format!("{text:?} {reason}")))?
             }
         };
         let reason = match (text.parse(), time_ms) {
@@ -84,7 +82,7 @@ impl Point {
                 format!("is {}, which is in the future", format_time(time_ms))
             }
             (_, Some(time_ms)) if !text.is_empty() => return Ok(Self::Time(time_ms)),
-            (_, None) if read::time_at(text, &chrono::Utc::now()).is_some() => {
+            (_, None) if read::time_at(text, &chrono::Utc::now().fixed_offset()).is_some() => {
                 "is ambiguous or does not exist because of a daylight saving time change. Add a \
                  UTC offset such as +01:00"
                     .to_owned()

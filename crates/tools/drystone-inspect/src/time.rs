@@ -1,7 +1,7 @@
 //! Times as people read them. They are milliseconds since 1970 elsewhere.
 
-use chrono::{DateTime, FixedOffset, Local, SecondsFormat, Utc};
-use drystone_go::read::time_at;
+use chrono::{DateTime, FixedOffset, SecondsFormat, Utc};
+use drystone_go::read::{in_local_zone, time_at};
 
 /// The time of this machine.
 #[must_use]
@@ -13,7 +13,7 @@ pub fn now_ms() -> u64 {
 #[must_use]
 pub fn format_time(time_ms: u64) -> String {
     let time = DateTime::from_timestamp_millis(time_ms.cast_signed()).unwrap_or_default();
-    time.with_timezone(&Local).to_rfc3339_opts(SecondsFormat::Millis, true)
+    in_local_zone(time).to_rfc3339_opts(SecondsFormat::Millis, true)
 }
 
 /// How long ago a time was, such as `5 min ago`.
@@ -71,8 +71,8 @@ mod tests {
     proptest! {
         #[test]
         fn a_printed_time_or_age_is_read_back(time_ms in 0..now_ms()) {
-            prop_assert_eq!(drystone_go::read::time(&format_time(time_ms)), Some(time_ms));
-            let by_age = drystone_go::read::time(&format_age(time_ms)).unwrap();
+            prop_assert_eq!(drystone_go::read::time(&format_time(time_ms)), Ok(Some(time_ms)));
+            let by_age = drystone_go::read::time(&format_age(time_ms)).unwrap().unwrap();
             prop_assert!(by_age.abs_diff(time_ms) <= 86_400_000 + 60_000);
         }
     }

@@ -5,8 +5,8 @@ mod forward;
 mod own;
 mod sources;
 
+use crate::process;
 use crate::usage::Program;
-use crate::{log, process};
 use drystone_go::flags::{Flag, Kind, Values};
 use std::process::ExitCode;
 
@@ -52,7 +52,7 @@ pub fn describe() -> clap::Command {
 pub fn run(args: Vec<String>) -> ExitCode {
     match PROGRAM.parse(&args) {
         Ok(values) => {
-            log::start(false);
+            drystone_logging::start_on_stderr(false);
             tracing::info!(?args, "Running: ");
             process::run(async move |stop| serve(values, stop).await)
         }

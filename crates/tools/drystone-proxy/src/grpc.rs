@@ -19,7 +19,7 @@ mod upstream;
 mod watch;
 
 use crate::usage::Program;
-use crate::{listen, log, process};
+use crate::{listen, process};
 use anyhow::bail;
 use drystone_go::flags::Values;
 use drystone_net::address::unescape_zone;
@@ -54,7 +54,7 @@ pub fn describe() -> clap::Command {
 pub fn run(args: Vec<String>) -> ExitCode {
     match PROGRAM.parse(&args) {
         Ok(values) => {
-            log::start(values.bool("debug"));
+            drystone_logging::start_on_stderr(values.bool("debug"));
             process::run(async move |stop| serve(values, stop).await)
         }
         Err(code) => code,

@@ -33,7 +33,6 @@ mod discovery;
 mod gateway;
 mod grpc;
 mod listen;
-mod log;
 mod process;
 mod usage;
 

@@ -44,6 +44,7 @@ where
         Ok(Some(by))
     });
     runtime.shutdown_timeout(RUNTIME_END_MAX);
+    drystone_logging::flush();
     match ended {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(signal)) => die_by(signal.as_raw_value()),

@@ -15,7 +15,6 @@ pub enum Secrets {
 
 /// How a value is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Format {
     /// UTF-8, shown as stored.
     Text,
@@ -33,7 +32,6 @@ pub enum Format {
 
 /// A value, made readable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Decoded {
     /// How the value is stored.
     pub format: Format,
@@ -54,7 +52,7 @@ pub fn decode(key: &[u8], value: &[u8], secrets: Secrets) -> Decoded {
     let decoded = input.encrypted().or_else(|| input.kubernetes());
     decoded.unwrap_or_else(|| match printable::as_text(value) {
         Some(text) => {
-            let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+            let text = drystone_common::text::without_mark(text);
             input.json(text).unwrap_or_else(|| input.text(text))
         }
         None => input.binary(),

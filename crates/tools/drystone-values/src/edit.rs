@@ -108,7 +108,7 @@ pub fn check_edit(old: &[u8], new: &[u8]) -> Result<(), String> {
 
 fn text(value: &[u8]) -> Result<&str, String> {
     let text = printable::as_text(value).ok_or("it contains binary data")?;
-    Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
+    Ok(drystone_common::text::without_mark(text))
 }
 
 fn check_json(value: &[u8]) -> Result<(), String> {

@@ -26,10 +26,6 @@ mod printable;
 mod tree;
 mod yaml;
 
-pub use decode::{Decoded, Format, Secrets, decode};
-#[doc(hidden)]
-pub use decode::{Reading, decode_as};
-#[doc(hidden)]
+pub use decode::{Decoded, Format, Reading, Secrets, decode, decode_as};
 pub use edit::{check_edit, compact_json, indent_json, why_not_editable};
-#[doc(hidden)]
 pub use object::{is_being_deleted, is_encrypted, stored_as};

@@ -2,9 +2,11 @@
 
 use super::{is_digits, zone};
 use chrono::{
-    DateTime, Datelike as _, FixedOffset, Local, NaiveDate, NaiveDateTime, NaiveTime, Offset as _,
-    TimeZone, Weekday,
+    DateTime, Datelike as _, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeZone, Utc,
+    Weekday,
 };
+use jiff::Timestamp;
+use jiff::tz::{self, Offset};
 
 /// None has day and month in an order that differs between countries.
 const DATES: [&str; 5] = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d %B %Y", "%B %d %Y"];
@@ -12,16 +14,15 @@ const CLOCKS: [&str; 4] = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S%.f%p", "%I:%M%p"];
 /// The seconds since 1970 have so many digits from 2001 to 2286.
 const SECONDS_DIGITS: usize = 10;
 
-/// [`time_at`] now, in this machine's zone.
+/// Milliseconds since 1970. An age counts back from `now`, and a time without a zone has the offset of `now`.
 #[must_use]
-pub fn time(text: &str) -> Option<u64> {
-    time_at(text, &Local::now())
+pub fn time_at(text: &str, now: &DateTime<FixedOffset>) -> Option<u64> {
+    let offset = Offset::from_seconds(now.offset().local_minus_utc()).ok()?;
+    time_in(text, now.to_utc(), &offset.to_time_zone())
 }
 
-/// Milliseconds since 1970. An age counts back from `now`, and a time without a zone is in that of `now`. `None`
-/// also if the clocks showed that time twice or never.
-#[must_use]
-pub fn time_at<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Option<u64> {
+/// Like [`time_at`], in any zone. `None` also if the zone's clocks showed that time twice or never.
+pub(super) fn time_in(text: &str, now: DateTime<Utc>, own_zone: &tz::TimeZone) -> Option<u64> {
     let text = Vec::from_iter(text.split_whitespace()).join(" ").to_lowercase();
     if let Some(seconds) = text.strip_prefix('@') {
         return since_1970(seconds);
@@ -34,24 +35,32 @@ pub fn time_at<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Option<u64> 
     if age.contains(char::is_alphabetic)
         && let Ok(age) = super::duration(age)
     {
-        return milliseconds(now)?.checked_sub(u64::try_from(age.as_millis()).ok()?);
+        return milliseconds(&now)?.checked_sub(u64::try_from(age.as_millis()).ok()?);
     }
     let text = with_separators(&text);
     let Parts { date, clock, zone } = Parts::of(&text)?;
-    let local = read_date(&date, now.date_naive())?.and_time(clock);
+    let local = read_date(&date, in_zone(now, own_zone)?.date_naive())?.and_time(clock);
     if zone.is_empty() {
-        return milliseconds(&now.timezone().from_local_datetime(&local).single()?);
+        let as_if_utc = Timestamp::from_millisecond(local.and_utc().timestamp_millis()).ok()?;
+        let time = own_zone.to_ambiguous_timestamp(Offset::UTC.to_datetime(as_if_utc));
+        return u64::try_from(time.unambiguous().ok()?.as_millisecond()).ok();
     }
     let at =
         |minutes: i32| FixedOffset::east_opt(minutes * 60)?.from_local_datetime(&local).single();
     if let Some(meanings) = zone::usual_meanings(&zone) {
         let is_own = |time: &DateTime<FixedOffset>| {
-            now.timezone().offset_from_utc_datetime(&time.naive_utc()).fix() == *time.offset()
+            in_zone(time.to_utc(), own_zone).is_some_and(|own| own.offset() == time.offset())
         };
         return milliseconds(&meanings.iter().copied().filter_map(at).find(is_own)?);
     }
     let [minutes] = zone::offsets(&zone)[..] else { return None };
     milliseconds(&at(minutes)?)
+}
+
+/// A time with the offset that `zone` had then.
+pub(super) fn in_zone(time: DateTime<Utc>, zone: &tz::TimeZone) -> Option<DateTime<FixedOffset>> {
+    let offset = zone.to_offset(Timestamp::from_second(time.timestamp()).ok()?);
+    Some(time.with_timezone(&FixedOffset::east_opt(offset.seconds())?))
 }
 
 fn since_1970(seconds: &str) -> Option<u64> {

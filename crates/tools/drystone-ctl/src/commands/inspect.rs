@@ -104,9 +104,9 @@ fn point(context: &Context<'_>, flag: &str) -> Result<Option<Point>, Failure> {
 
 /// A flag that takes only a time.
 pub(super) fn time(flag: &str, text: &str) -> Result<u64, Failure> {
-    read::check_local_zone(text)
+    let time_ms = read::time(text)
         .map_err(|reason| Failure::arguments(format!("--{flag}={text} {reason}")))?;
-    read::time(text).ok_or_else(|| {
+    time_ms.ok_or_else(|| {
         Failure::arguments(format!(
             "--{flag}={text} is not a valid time: use a value such as 10m or 2026-01-31T12:00:00Z"
         ))

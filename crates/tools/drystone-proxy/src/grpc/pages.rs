@@ -9,7 +9,6 @@ use drystone_client::Target;
 use drystone_net::address::Address;
 use drystone_tls::{Connector, Settings};
 use http::{Method, Request, Response, StatusCode, header};
-use hyper_util::rt::TokioIo;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,12 +89,8 @@ async fn fetch<S>(stream: S, host: &str) -> io::Result<Response<Body>>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(io::Error::other)?;
-    tokio::spawn(connection);
-    let request = Request::get("/metrics").header(header::HOST, host).body(Body::empty());
-    let answer = sender.send_request(request.map_err(io::Error::other)?).await;
+    let request = Request::get("/metrics").header(header::HOST, host).body(String::new());
+    let answer = drystone_net::send_http1(stream, request.map_err(io::Error::other)?).await;
     let (parts, body) = answer.map_err(io::Error::other)?.into_parts();
     let mut page = Response::new(Body::new(body));
     *page.status_mut() = parts.status;

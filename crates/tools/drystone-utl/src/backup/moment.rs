@@ -63,7 +63,6 @@ impl Moment {
         }
         let mut choice = opened.choose(listings, target)?;
         if opened.is_of_other_history(choice.listing) {
-            // Version 0.3 of `drystone-inspect` looks for this text.
             choice
                 .notes
                 .push("from a different cluster lineage than the running cluster".to_owned());
@@ -97,8 +96,8 @@ impl Moment {
 
 /// Milliseconds since 1970.
 pub(super) fn read_time(flag: &str, text: &str) -> anyhow::Result<u64> {
-    read::check_local_zone(text).map_err(|reason| anyhow::anyhow!("{flag}={text} {reason}"))?;
-    read::time(text).with_context(|| {
+    let time_ms = read::time(text).map_err(|reason| anyhow::anyhow!("{flag}={text} {reason}"))?;
+    time_ms.with_context(|| {
         format!(
             "{flag}={text} is not a valid time, or is a local time that is ambiguous or does not \
              exist because of a daylight saving time change; use a value such as \

@@ -112,7 +112,7 @@ impl Variable {
 
     /// Without the newline at its end that `echo | base64` puts into a Kubernetes secret.
     pub(super) fn trimmed(&self) -> &str {
-        self.untrimmed.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
+        drystone_common::text::trim(&self.untrimmed)
     }
 
     /// A value that is not sent as it is.

@@ -7,6 +7,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use drystone_api::etcdserverpb as pb;
+use drystone_common::disk::Space;
 use drystone_go::rotation::folder_of;
 
 use crate::exit::{Exit, Failure};
@@ -73,17 +74,14 @@ impl PartFile {
         }
         let around = (first.blob.len() + CHECKSUM_BYTES) as u64;
         let needed = first.remaining_bytes.saturating_add(around);
-        // Some file systems do not know their size.
-        let disk = rustix::fs::fstatvfs(&self.file).ok().filter(|disk| disk.f_blocks > 0);
-        let Some(disk) = disk else { return Ok(()) };
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-        match needed.checked_sub(free) {
-            None | Some(0) => Ok(()),
-            Some(missing) => Err(failed(format!(
-                "not enough space for {}: the snapshot needs {needed} bytes, which is {missing} \
-                 more than the free disk space",
-                self.target.display()
+        match Space::of(&self.path) {
+            Ok(space) if space.lacks(needed) => Err(failed(format!(
+                "not enough space for {}: the snapshot needs {needed} bytes, which is {} more than \
+                 the free disk space",
+                self.target.display(),
+                needed - space.free_bytes
             ))),
+            _ => Ok(()),
         }
     }
 
