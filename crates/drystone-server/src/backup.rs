@@ -14,7 +14,7 @@ use drystone_archive::{
 };
 use drystone_backend::applied_of;
 use drystone_machine::{HistoryId, Machine};
-use drystone_member::{LogReader, LogWriter};
+use drystone_member::{LogHold, LogReader, LogWriter};
 use drystone_metrics::metric;
 use drystone_types::text::with_sources;
 use drystone_types::{ClusterId, Entry, LogIndex, Term};
@@ -74,11 +74,10 @@ pub(crate) async fn archived_ends(
 
 impl Backup {
     /// `None` if backup is off.
-    pub(crate) fn open(reader: &Arc<Reader>, log: &mut LogWriter) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn open(reader: &Arc<Reader>, log: &LogWriter) -> anyhow::Result<Option<Self>> {
         let Some(archive) = open_archive(&reader.cluster.config)? else { return Ok(None) };
         let recent = Recent::scaled(drystone_config::scaled);
         let unarchived = Arc::new(Unarchived::new(reader.cluster.clone()));
-        log.hold_for(unarchived.clone());
         let log = Arc::new(Mutex::new(log.reader()));
         Ok(Some(Self {
             reader: reader.clone(),
@@ -88,6 +87,11 @@ impl Backup {
             unarchived,
             flushes: Mutex::default(),
         }))
+    }
+
+    /// Keeps the entries in the log that are not archived yet.
+    pub(crate) fn log_hold(&self) -> Arc<dyn LogHold> {
+        self.unarchived.clone()
     }
 
     /// Takes entries that `machine` has just applied.

@@ -13,6 +13,7 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_datadir::{Layout, move_folder};
 use drystone_machine::Alarm;
+use drystone_member::reconfigure::can_confirm_removal;
 use drystone_peer::requests::Parts;
 use drystone_peer::{
     ApiVersion, EtcdSnapshots, Inbox, SnapshotFile, SnapshotSource, Snapshots, StepRefused,
@@ -29,7 +30,6 @@ use std::sync::{Arc, Weak};
 pub(crate) struct PeerHandler {
     pub(crate) services: Weak<Services>,
     pub(crate) layout: Layout,
-    pub(crate) restored_state: Option<u64>,
     pub(crate) prover: Prover,
 }
 
@@ -108,28 +108,22 @@ impl Inbox for PeerHandler {
         }
     }
 
-    fn removal_reported_by(&self, peer: MemberId) {
-        if let Ok(services) = self.services()
-            && drystone_member::reconfigure::can_confirm_removal(
-                &services.cluster.membership(),
-                peer,
-            )
-        {
-            services.cluster.lifecycle.removal_confirmed.send_replace(true);
+    fn removed_from_cluster(&self, peer: MemberId) {
+        let Ok(services) = self.services() else { return };
+        let lifecycle = &services.cluster.lifecycle;
+        if can_confirm_removal(&services.cluster.membership(), peer) {
+            lifecycle.removal_confirmed.send_replace(true);
         }
-    }
 
-    fn removed_from_cluster(&self) {
-        if let Ok(services) = self.services() {
-            // Lineages cannot be compared in mixed mode, or before a new cluster's log is replayed.
-            if !services.cluster.lifecycle.is_ready() || services.cluster.is_open_to_etcd() {
-                tracing::warn!(
-                    "if this member was removed by --force-new-cluster, keep a copy of its data \
-                     directory: it may have writes that the cluster lacks"
-                );
-            }
-            services.cluster.lifecycle.leave();
+        // Lineages cannot be compared in mixed mode, or before a new cluster's log is replayed.
+        let is_first_report = !*lifecycle.left.borrow();
+        if is_first_report && (!lifecycle.is_ready() || services.cluster.is_open_to_etcd()) {
+            tracing::warn!(
+                "if this member was removed by --force-new-cluster, keep a copy of its data \
+                 directory: it may have writes that the cluster lacks"
+            );
         }
+        lifecycle.leave();
     }
 }
 

@@ -17,7 +17,7 @@ use drystone_discovery::find_members;
 use drystone_discovery::same_text;
 use drystone_machine::member_id;
 use drystone_member::Founding;
-use drystone_peer::{ClusterInfo, Fetch, Listen, MemberInfo, PeerUrl, serve_as_new_with};
+use drystone_peer::{ClusterInfo, Fetch, Listen, MemberInfo, PeerUrl, serve_as_new};
 use drystone_types::ClusterId;
 use futures::future::join_all;
 use std::time::Duration;
@@ -72,7 +72,7 @@ pub(crate) async fn start_mode(
     };
     tokio::select! {
         start_mode = decide => start_mode,
-        never = serve_as_new_with(peers, report) => match never {},
+        never = serve_as_new(peers, report) => match never {},
     }
 }
 
@@ -139,7 +139,7 @@ async fn refuse_if_bootstrapped(config: &Config, callers: &[Caller]) -> anyhow::
     }
 
     let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT).with_own_handshake_time();
-    let answers = join_all(urls.iter().map(|url| fetch.members_and_token(url))).await;
+    let answers = join_all(urls.iter().map(|url| fetch.members(url))).await;
     let is_own = |member: &&MemberInfo| {
         // A member that rejoined has another id than its first one, but the same URLs.
         let urls = &config.initial_advertise_peer_urls;
@@ -147,8 +147,8 @@ async fn refuse_if_bootstrapped(config: &Config, callers: &[Caller]) -> anyhow::
     };
     let mut is_expected = false;
     for (url, answer) in urls.iter().zip(answers) {
-        let Ok((cluster, token)) = answer else { continue };
-        let is_same = token == Some(token_hash(config)) || is_of(&founding, &cluster);
+        let Ok(cluster) = answer else { continue };
+        let is_same = cluster.token_hash == Some(token_hash(config)) || is_of(&founding, &cluster);
         match cluster.members.iter().find(is_own) {
             // Until a member has started, the peer may still be applying the initial member list.
             None if cluster.members.iter().any(was_started) => bail!(

@@ -319,7 +319,12 @@ mod tests {
             peer_urls: vec![(*url).to_owned()],
             ..MemberInfo::default()
         });
-        ClusterInfo { cluster: ClusterId(0xc), members: members.collect() }
+        ClusterInfo {
+            cluster: ClusterId(0xc),
+            members: members.collect(),
+            token_hash: None,
+            sound_member: None,
+        }
     }
 
     #[tokio::test]

@@ -342,7 +342,7 @@ fn begin(
 
     let term = recovered.hard_state.term.max(recovered.last.term);
     let limit = TermLimit::open(&*layout.log_disk(), layout.wal(), identity.owner, term)?;
-    let log = LogWriter::new(wal).with_term_limit(limit);
+    let log = LogWriter::new(wal, Some(limit));
     Ok(assemble(config, layout, seed, identity.owner, log, recovered, applier)?)
 }
 
@@ -410,13 +410,13 @@ fn assemble(
         snapshot_hold_ticks: ticks(SNAPSHOT_HOLD),
         first_read_context: seed,
         log_bytes_max: scaled(LOG_BYTES_MAX) as u64,
+        learners_max: Some(config.learners_max),
         ..NodeConfig::default()
     };
     Ok(Parts {
         cluster: identity.cluster,
         member: identity.member,
-        node: Node::new(node_config, replica, applied.index, applied.index)
-            .with_learners_max(config.learners_max),
+        node: Node::new(node_config, replica, applied.index, applied.index),
         log,
         applier,
         expected,

@@ -159,7 +159,9 @@ pub(crate) async fn rejoin(
         }
         layout.set_rejoining(&Note { stage: Stage::Learning, ..note })
     })?;
-    Ok(Some(Joining::new(&ClusterInfo { cluster: note.cluster, members }, note.new, &programs)))
+    let cluster =
+        ClusterInfo { cluster: note.cluster, members, token_hash: None, sound_member: None };
+    Ok(Some(Joining::new(&cluster, note.new, &programs)))
 }
 
 /// A member that an operator added joins under its id, also with the flags of a founding member.
@@ -408,7 +410,12 @@ mod tests {
             client_urls: if started { vec!["http://c:1".to_owned()] } else { Vec::new() },
             ..MemberInfo::default()
         };
-        ClusterInfo { cluster: ClusterId(9), members: vec![own] }
+        ClusterInfo {
+            cluster: ClusterId(9),
+            members: vec![own],
+            token_hash: None,
+            sound_member: None,
+        }
     }
 
     #[test]

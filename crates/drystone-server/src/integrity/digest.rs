@@ -112,7 +112,7 @@ async fn ask(cluster: &Cluster, member: MemberId, revisions: &[i64]) -> Digests 
     let urls = cluster.membership().member(member).map(|member| parse_urls(&member.peer_urls));
     let fetch = cluster.fetch_in_history();
     for url in fetch.working_first(urls.unwrap_or_default()).await {
-        let Ok(answer) = fetch.digests_and_position(&url, cluster.id, revisions).await else {
+        let Ok(answer) = fetch.digests(&url, cluster.id, revisions).await else {
             continue;
         };
         let marks = answer.marks.iter().map(|it| DigestMark { revision: it.revision, sum: it.sum });

@@ -157,7 +157,7 @@ impl Proposer {
 
         // The checksum and the author do not count, since etcd has neither.
         let is_too_large = data.len() - seal::BYTES > self.cluster.config.max_request_bytes;
-        author.append_with_count(&mut data, authority.count());
+        author.append_to(&mut data);
         seal::finish(&mut data);
         Encoded { data, is_too_large, has_room: true }
     }

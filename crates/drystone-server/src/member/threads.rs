@@ -21,7 +21,7 @@ use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use drystone_machine::MachineError;
 use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
-use drystone_member::{LogReader, LogWriter, Persisted};
+use drystone_member::{LogHold, LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
 use handover_state::Handover;
 use shortcut::{ApplyShortcut, applying_afterwards};
@@ -63,6 +63,7 @@ pub(super) fn release(reads: Vec<ReadToken>) {
 pub(crate) fn run_log(
     consensus: &Arc<Consensus>,
     log: LogWriter,
+    hold: Option<Arc<dyn LogHold>>,
     inputs: &Receiver<LogInput>,
     synced: &Sender<()>,
     apply: Arc<dyn ApplyShortcut>,
@@ -70,7 +71,7 @@ pub(crate) fn run_log(
     let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
     let reader = Arc::new(parking_lot::Mutex::new(log.reader()));
     let mut readers: Vec<JoinHandle<()>> = Vec::new();
-    let mut log = LogLoop::new(log, LogLoopConfig::default());
+    let mut log = LogLoop::new(log, LogLoopConfig::default(), hold);
 
     loop {
         let first = match receive(inputs, log.idle_pause().unwrap_or(Duration::MAX)) {

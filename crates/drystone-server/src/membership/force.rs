@@ -47,7 +47,7 @@ pub(crate) fn continue_alone(
     }
 
     let urls = &config.initial_advertise_peer_urls;
-    let forced = drystone_member::start::force_with(own, urls, changes, log, machine)
+    let forced = drystone_member::start::force(own, urls, changes, log, machine)
         .context("--force-new-cluster")?;
     tracing::warn!(
         member = %own,

@@ -178,11 +178,10 @@ impl Reconfigurer {
         id: MemberId,
         caller: &Caller,
     ) -> Result<Vec<Member>, EtcdError> {
-        let origin = caller.record().map(|record| &record.origin);
         let caller = caller.to_pass_on();
         loop {
             for url in self.cluster.leader_urls().await {
-                match self.cluster.fetch.promote_member_for(&url, id, &caller, origin).await {
+                match self.cluster.fetch.promote_member(&url, id, &caller).await {
                     Ok(members) => {
                         return Ok(members.into_iter().map(member_of).collect());
                     }

@@ -10,14 +10,13 @@ use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     MemberPromoteRequest,
 };
-use drystone_go::origin::Origin;
 use drystone_mvcc::OpError;
 use drystone_peer::requests::{
     ClusterView, Hashes, LeaseRequests, Lineage, MemberChanges, Recovery,
 };
 use drystone_peer::{
     CommitProof, DigestMark, ForwardedClient, HashKv, HashKvRefused, LeaseRefused, MemberInfo,
-    PeerHistory, Position, PromoteRefused, ReplaceRefused, Replacement, VersionInfo,
+    Position, PromoteRefused, ReplaceRefused, Replacement, VersionInfo,
 };
 use drystone_types::MemberId;
 use futures::future::BoxFuture;
@@ -60,15 +59,11 @@ impl ClusterView for PeerHandler {
 }
 
 impl Lineage for PeerHandler {
-    fn restored_state(&self) -> Option<u64> {
-        self.restored_state
-    }
-
     fn history(&self) -> Option<String> {
         Some(self.services().ok()?.cluster.history_text())
     }
 
-    fn set_peer_history(&self, peer: MemberId, history: PeerHistory<'_>) {
+    fn set_peer_history(&self, peer: MemberId, history: Option<&str>) {
         if let Ok(services) = self.services() {
             services.cluster.histories.peers.set(peer, history);
         }
@@ -182,12 +177,12 @@ impl MemberChanges for PeerHandler {
         &self,
         id: MemberId,
         caller: ForwardedClient,
-        origin: Option<Origin>,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>> {
         let services = self.services();
         Box::pin(async move {
             let services = services.map_err(|error| PromoteRefused::Other(error.to_string()))?;
             // The only request of another member that needs the permissions of a client.
+            let origin = caller.origin.clone();
             let caller = Caller::passed_on(caller);
             let request = MemberPromoteRequest { id: id.0 };
             let allowed = services.authorizer.authorize_change(&caller, request).await;

@@ -80,7 +80,7 @@ async fn until_proved(cluster: &Cluster, survey: &Survey<'_>, hand_over: impl As
 }
 
 /// A repaired member knows no other member until it has caught up, and must answer the leader to get
-/// there. A leader of an earlier release names the URLs of its first start, which may have changed.
+/// there. The leader names the URLs that it had when it started, which `member update` may have changed.
 async fn find_peers(cluster: &Cluster, survey: &Survey<'_>) -> Infallible {
     while cluster.is_replaying() {
         let sound = survey.sound_members().await;

@@ -104,16 +104,15 @@ impl Survey<'_> {
         for _ in 0..2 {
             let new = parse_urls(urls.difference(&asked));
             asked.clone_from(&urls);
-            let answers =
-                join_all(new.iter().map(|url| self.fetch.members_and_soundness(url))).await;
+            let answers = join_all(new.iter().map(|url| self.fetch.members(url))).await;
             for (url, answer) in new.into_iter().zip(answers) {
-                let Ok((cluster, id)) = answer else { continue };
+                let Ok(cluster) = answer else { continue };
                 if cluster.cluster != self.own.cluster {
                     continue;
                 }
                 let others = cluster.members.iter().filter(|it| it.member() != self.own.member);
                 urls.extend(others.flat_map(|member| member.peer_urls.clone()));
-                if let Some(id) = id.filter(|id| *id != self.own.member) {
+                if let Some(id) = cluster.sound_member.filter(|id| *id != self.own.member) {
                     sound.insert(id, SoundMember { url, cluster });
                 }
             }

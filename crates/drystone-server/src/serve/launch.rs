@@ -23,7 +23,7 @@ use drystone_audit::AuditLog;
 use drystone_config::{Config, scaled};
 use drystone_limits::memory::Memory;
 use drystone_limits::pool::Pool;
-use drystone_machine::Membership;
+use drystone_machine::{Auditor, Membership};
 use drystone_observability::calls::Observers;
 use drystone_observability::metrics::Metrics;
 use drystone_peer::{Dial, Fetch, ReverseDialer, Transport};
@@ -60,7 +60,7 @@ pub(super) fn launch(
     seed: u64,
     Network { runtime: peer_runtime, dialer }: Network<'_>,
 ) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
-    let Parts { cluster, member, node, mut log, mut applier, expected, terms, layout } = parts;
+    let Parts { cluster, member, node, log, applier, expected, terms, layout } = parts;
     let dialer = ReverseDialer::new(dialer);
     let fetch_timeout = crate::member::transport::call_timeout(&config, FETCH_TIMEOUT);
     let fetch = Fetch::new(Arc::new(dialer.clone()), fetch_timeout);
@@ -81,24 +81,22 @@ pub(super) fn launch(
     let (hub, hub_commands) = HubHandle::new(snapshot.revision(), snapshot.compacted());
     drop(snapshot);
     let audit = crate::audit::open(audit, &cluster, node.status().last)?;
-    if let Some(audit) = &audit {
-        applier.audit_with(audit.clone());
-    }
+    let auditor = audit.clone().map(|audit| audit as Arc<dyn Auditor>);
     let proposer = Arc::new(Proposer::new(Arc::new(cluster), to_apply));
     let services = Arc::new(make_services(proposer.clone(), hub, audit)?);
-    let backup = Backup::open(&proposer.reader, &mut log)?.map(Arc::new);
+    let backup = Backup::open(&proposer.reader, &log)?.map(Arc::new);
+    let hold = backup.as_deref().map(Backup::log_hold);
     {
         let _context = peer_runtime.enter();
         connect(&services, &expected, dialer)?;
     }
 
-    let node = node.with_authors(proposer.authors.clone());
-    let mut rounds = Rounds::new(&proposer.consensus, node, to_log);
+    let mut rounds = Rounds::new(&proposer.consensus, node, proposer.authors.clone(), to_log);
     if let Some(backup) = &backup {
         rounds.on_append = Some(Arc::<Backup>::downgrade(backup));
     }
     let links = apply_links(&services, backup.clone(), flush, synced);
-    let apply_thread = ApplyThread::new(proposer.clone(), applier, apply_inputs, links);
+    let apply_thread = ApplyThread::new(proposer.clone(), applier, auditor, apply_inputs, links);
     let hub_thread = HubThread::of(
         &services.cluster,
         &services.memory,
@@ -116,8 +114,9 @@ pub(super) fn launch(
         spawn("watch", move || hub_thread.run())?,
         spawn("flush", move || run_flusher(&for_flusher.consensus, &flushes))?,
     ];
-    let log =
-        spawn("log", move || run_log(&proposer.consensus, log, &log_inputs, &on_sync, for_log))?;
+    let log = spawn("log", move || {
+        run_log(&proposer.consensus, log, hold, &log_inputs, &on_sync, for_log)
+    })?;
     Ok((services, backup, Threads { threads, log }))
 }
 
@@ -219,10 +218,9 @@ fn connect(
     let handler = PeerHandler {
         services: Arc::downgrade(services),
         layout: services.cluster.layout.clone(),
-        restored_state: membership.origin().restored_state,
         prover: Prover::default(),
     };
-    let transport = Transport::with_parts(config, handler.into_parts(), dialer)?;
+    let transport = Transport::new(config, handler.into_parts(), dialer)?;
     follow(&transport, membership);
     services
         .cluster

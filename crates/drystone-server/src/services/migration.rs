@@ -74,12 +74,7 @@ impl MigrationService {
             }
             match program(&self.cluster.fetch, &member.peer_urls).await {
                 Some(Program::Etcd(version)) => etcds.push((id, version)),
-                Some(Program::EarlierDrystone) => {
-                    return refuse(format!(
-                        "member {id} runs an earlier release of Drystone: upgrade it"
-                    ));
-                }
-                Some(_) => {}
+                Some(Program::Drystone { .. }) => {}
                 None => {
                     return refuse(format!("member {id} is not responding: start or remove it"));
                 }

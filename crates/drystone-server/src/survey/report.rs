@@ -3,7 +3,7 @@
 use super::{READ_MAX, Surveyor};
 use crate::member::view::ThisMember;
 use drystone_admin::quorum::UNANSWERED_PROBES;
-use drystone_admin::survey::{WAITING_FOR_DISK, is_waiting_for_disk};
+use drystone_admin::survey::WAITING_FOR_DISK;
 use drystone_api::adminpb as pb;
 use drystone_config::{AutoCompaction, Config};
 use drystone_go::format_duration;
@@ -109,7 +109,7 @@ impl Surveyor {
             replacing: self.replacing.load(Ordering::Acquire),
             ..self.with_health_facts(files.unwrap_or_default())
         };
-        let mut report = pb::Report {
+        pb::Report {
             member_id: cluster.member.0,
             cluster_id: cluster.id.0,
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -117,13 +117,7 @@ impl Surveyor {
             problem: problem.to_owned(),
             leader: cluster.raft.leader().unwrap_or_default().0,
             details: Some(details),
-        };
-
-        // A surveyor that runs 0.4 passes on the problem, but not the facts that show it.
-        if is_waiting_for_disk(&report) {
-            report.problem = WAITING_FOR_DISK.to_owned();
         }
-        report
     }
 
     /// Starts to read back a staged restore that has fully arrived, and to load the state of a rollback.

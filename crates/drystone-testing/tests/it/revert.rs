@@ -103,7 +103,7 @@ async fn run(sim: Simulation, seed: u64) -> (usize, usize) {
 
 async fn apply(plan: &Plan, options: &Options) -> drystone_inspect::Result<()> {
     let mut record = options.records.begin(&plan.header, "test").unwrap();
-    plan.apply_recorded(Some(&mut record), &mut Report::default(), &mut |_, _| {}).await
+    plan.apply(Some(&mut record), &mut Report::default(), &mut |_, _| {}).await
 }
 
 /// The events after a revision.

@@ -15,7 +15,9 @@ pub use member::{nearly_used_quota, of_member};
 
 use crate::quorum::{failures_tolerated, has_quorum};
 use crate::replace::how_to_add;
-use crate::survey::{details, is_basic, is_leader, labels, runs_older_release, voters};
+use crate::survey::{
+    details, is_basic, is_leader, is_waiting_for_disk, labels, runs_older_release, voters,
+};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -72,8 +74,9 @@ fn of_members(survey: &ClusterSurvey) -> Vec<Finding> {
     found.retain(|finding| {
         let also_has = |check| all.contains(&(check, finding.member));
         let member = survey.members.iter().find(|it| Some(it.id) == finding.member);
+        let report = member.and_then(|member| member.report.as_ref());
         let only_waits =
-            member.and_then(|it| it.report.as_ref()).is_some_and(|it| it.problem.is_empty());
+            report.is_some_and(|report| report.problem.is_empty() && !is_waiting_for_disk(report));
         let is_symptom = match finding.check {
             Check::MemberNotServing => {
                 only_waits && (is_cluster_down || also_has(Check::LinkFailing))
@@ -123,6 +126,7 @@ pub fn backup_age_seconds(survey: &ClusterSurvey) -> Option<u64> {
     ages.max().map(|(_, seconds)| seconds)
 }
 
+/// How far the continuous backup is behind, or that it is off or unknown.
 pub fn describe_backup(survey: &ClusterSurvey) -> String {
     let without = if is_basic(survey) { "unknown" } else { "off" };
     backup_age_seconds(survey).map_or(without.to_owned(), |seconds| format!("{seconds}s behind"))

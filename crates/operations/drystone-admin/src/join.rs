@@ -6,12 +6,18 @@ use drystone_api::adminpb::Member;
 use drystone_common::text::shell_word;
 use drystone_probe::mutant;
 
+/// What a member without data does next in order to join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Add a learner at this member's address, and decide again.
     AddLearner,
     /// Start under this ID. If it `votes`, ask for a promotion after catching up.
-    Start { id: u64, votes: bool },
+    Start {
+        /// The member ID.
+        id: u64,
+        /// Whether the member is to become a voter.
+        votes: bool,
+    },
     /// This member has run under that ID and lost its data. It has to be replaced.
     Lost(u64),
 }

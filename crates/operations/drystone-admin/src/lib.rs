@@ -8,7 +8,6 @@
 //! * A member that does not respond never counts as healthy.
 //! * A member with no data never starts under an ID that has been used before.
 //! * A restore switches only to a complete copy, which every running member has read back.
-#![doc(hidden)]
 
 pub mod findings;
 pub mod join;

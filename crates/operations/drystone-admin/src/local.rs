@@ -19,6 +19,7 @@ const RESPONSE_BYTES_MAX: u64 = 4 << 20;
 /// The one byte of a request. The response is a survey.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request {
+    /// Changes nothing.
     Survey = 1,
     /// Restart as a cluster of one, unless that survey forbids it.
     Recover = 2,
@@ -65,6 +66,7 @@ pub async fn respond<F: Future<Output = ClusterSurvey>>(
     Ok((request, survey))
 }
 
+/// Sends a request to the member that is running on `data_dir`.
 pub async fn ask(data_dir: &Path, request: Request) -> Result<ClusterSurvey, String> {
     let exchange = async {
         let mut stream = UnixStream::connect(address(data_dir)?).await?;

@@ -14,6 +14,7 @@ pub const UNANSWERED_PROBES: &str = "probes get no response in time, because the
 const SPLIT: &str = "the other voters cannot reach each other, or not in time, so the cluster could lose \
                      quorum. Check their peer URLs, DNS, and whether large packets pass between them";
 
+/// The size of a quorum.
 pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }

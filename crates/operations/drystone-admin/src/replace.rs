@@ -21,10 +21,12 @@ pub fn successor(old: u64, votes: bool) -> u64 {
     (old & !1).wrapping_add(ID_STEP) | u64::from(votes)
 }
 
+/// Whether a replacement is to be promoted. Its ID records that.
 pub fn will_vote(replacement: &Member) -> bool {
     replacement.id & 1 == 1
 }
 
+/// Whether `replacement` was added in place of the member `old`.
 pub fn succeeds(replacement: &Member, old: u64) -> bool {
     replacement.id == successor(old, will_vote(replacement))
 }
@@ -69,7 +71,9 @@ pub fn resolve<'a>(survey: &'a ClusterSurvey, text: &str) -> Result<&'a Member, 
 /// The next membership change of a replacement.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
+    /// Removes the old member.
     Remove,
+    /// Adds the replacement.
     AddLearner(Member),
     /// Corrects the address of a replacement that has not started.
     Update(Member),

@@ -31,17 +31,20 @@ pub trait Target {
     /// Returns the state after the step.
     async fn advance(&self, step: RestoreStep) -> Result<Restores, String>;
 
+    /// Asks all members for their reports.
     async fn survey(&self) -> Result<ClusterSurvey, String>;
 
     /// Waits a moment before the next survey.
     async fn pause(&self);
 
+    /// Shows the current step, and how much it has counted.
     fn progress(&self, step: &'static str, count: u64);
 }
 
 /// One run of the command.
 #[derive(Debug)]
 pub struct Restore<'a> {
+    /// The snapshot to restore.
     pub source: &'a Source,
     /// What the operator's plan was based on.
     pub state: &'a Restores,
@@ -311,6 +314,7 @@ pub async fn switch(target: &impl Target, id: u64, switch: Switch) -> Result<Swi
     state.last.filter(|last| last.id == id).ok_or_else(|| Refusal::Overtaken.to_string())
 }
 
+/// Sends one step of the restore `id`, and returns the state after it.
 pub async fn step(target: &impl Target, id: u64, action: Action) -> Result<Restores, String> {
     target.advance(RestoreStep { id, action: Some(action) }).await
 }

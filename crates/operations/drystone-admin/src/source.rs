@@ -27,9 +27,13 @@ const PAIR_OVERHEAD_BYTES: u64 = 64;
 /// A snapshot that has been read once, and found valid.
 #[derive(Debug)]
 pub struct Source {
+    /// What the cluster records about the snapshot.
     pub description: pb::Source,
+    /// The lineage of the cluster that it was taken from.
     pub history: HistoryId,
+    /// Its users and roles.
     pub auth: Auth,
+    /// Its quotas on prefixes.
     pub quotas: Vec<PrefixQuota>,
     /// The encoded length of its largest key or record.
     pub item_bytes_max: usize,
@@ -159,6 +163,7 @@ impl Source {
         }
     }
 
+    /// Whether it has a key in `range`. If that cannot be read, the answer is yes.
     pub fn has_keys(&self, range: KeyRange) -> bool {
         let count = RangeQuery { count_only: true, ..RangeQuery::new(range) };
         self.keys.range(&count).map_or(true, |found| found.count > 0)

@@ -26,16 +26,19 @@ pub fn argument(member: &Member) -> String {
     }
 }
 
+/// The sorted [`label`]s of the members, separated by commas.
 pub fn labels<'a>(members: impl IntoIterator<Item = &'a Member>) -> String {
     let mut labels = Vec::from_iter(members.into_iter().map(label));
     labels.sort();
     labels.join(", ")
 }
 
+/// The facts in the report of a member. etcd has none.
 pub fn details(member: &Member) -> Option<&Details> {
     member.report.as_ref()?.details.as_ref()
 }
 
+/// The members that are not learners.
 pub fn voters(survey: &ClusterSurvey) -> impl Iterator<Item = &Member> {
     survey.members.iter().filter(|member| !member.is_learner)
 }
@@ -45,6 +48,7 @@ pub fn has_started(member: &Member) -> bool {
     !member.client_urls.is_empty()
 }
 
+/// Whether the member has exactly these peer URLs, in any order.
 pub fn has_urls(member: &Member, peer_urls: &[String]) -> bool {
     member.peer_urls.len() == peer_urls.len()
         && peer_urls.iter().all(|url| member.peer_urls.contains(url))
@@ -62,11 +66,13 @@ pub fn problem(member: &Member) -> Option<&str> {
     }
 }
 
+/// Whether the disk of a member holds up its reads or its log.
 pub fn is_waiting_for_disk(report: &Report) -> bool {
     report.problem == WAITING_FOR_DISK
         || report.details.as_ref().is_some_and(|it| it.wal_stalled_ms >= RESPONSE_MS_MAX)
 }
 
+/// Whether the member reports itself as the leader.
 pub fn is_leader(member: &Member) -> bool {
     member.report.as_ref().is_some_and(|report| report.leader == member.id)
 }
@@ -77,6 +83,7 @@ pub fn last_contact_ms(survey: &ClusterSurvey, member_id: u64) -> Option<u64> {
     links.filter(|link| link.to == member_id).filter_map(|link| link.last_contact_ms).min()
 }
 
+/// The cluster ID in the first report; 0 without any report.
 pub fn cluster_id(survey: &ClusterSurvey) -> u64 {
     survey.members.iter().find_map(|it| it.report.as_ref()).map_or(0, |report| report.cluster_id)
 }
@@ -86,10 +93,12 @@ pub fn is_basic(survey: &ClusterSurvey) -> bool {
     survey.members.iter().all(|member| details(member).is_none())
 }
 
+/// The member that made the survey.
 pub fn surveyor(survey: &ClusterSurvey) -> Option<&Member> {
     survey.members.iter().find(|member| member.id == survey.surveyor)
 }
 
+/// Whether the member reports that it has caught up.
 pub fn is_current(member: &Member) -> bool {
     member.report.as_ref().is_some_and(|report| report.is_current)
 }
@@ -141,6 +150,7 @@ pub fn find<'a>(members: &'a [Member], text: &str) -> Result<Option<&'a Member>,
     }
 }
 
+/// The error for a name or ID that [`find`] does not find.
 pub fn not_found(members: &[Member], text: &str) -> String {
     format!("there is no member {text:?}. The cluster's members are {}", labels(members))
 }

@@ -81,13 +81,11 @@ pub trait Source: Send + Sync + 'static {
     fn report(&self, report: &Report);
 
     /// Is told whether each round has failed.
-    #[doc(hidden)]
     fn round_ended(&self, _error: Option<&crate::Error>) {}
 }
 
 /// The flags of the backup.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Config {
     /// The cluster.
     pub cluster: ClusterId,
@@ -115,13 +113,11 @@ impl Config {
 
 /// The state of the backup, as one member knows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Report {
     /// The age of the newest state that is known to be restorable. On a follower it is zero only while
     /// its checks find in the archive what it has applied.
     pub lag: Duration,
     /// What `lag` can reach although nothing is wrong: twice the time between the member's rounds or checks.
-    #[doc(hidden)]
     pub usual_lag: Duration,
     /// On the leader, the timeline and the last entry of that state, while nothing is known to be wrong.
     pub restorable: Option<(u64, LogIndex)>,
@@ -134,10 +130,8 @@ pub struct Report {
     /// The failures so far.
     pub failures: u64,
     /// The log may drop the entries up to this one. This member needs the later ones to continue the archive.
-    #[doc(hidden)]
     pub released: LogIndex,
     /// When this member last found that some states are lost for good, in milliseconds since 1970.
-    #[doc(hidden)]
     pub gap_ms: u64,
 }
 

@@ -10,7 +10,6 @@ pub(crate) const SKEW_MS: u64 = 60_000;
 
 /// A state of one timeline.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Choice<'a> {
     /// The timeline.
     pub listing: &'a Listing,

@@ -7,7 +7,6 @@ const JUMP_MS: u64 = 1_000;
 
 /// A reading of a member's clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Now {
     /// Milliseconds since 1970.
     pub wall_ms: u64,

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 /// Why something cannot be archived or restored.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The URL of the archive cannot be used.
     #[error(

@@ -16,7 +16,6 @@ const PERIOD_MS_DEFAULT: u64 = 60_000;
 
 /// What the leader last noted about a timeline. It is not encrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Head {
     /// The history that the timeline belongs to.
     pub history: HistoryId,

@@ -25,7 +25,6 @@ pub(crate) fn is_image(beginning: &[u8]) -> bool {
 
 /// What precedes the snapshot in an image.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ImageHeader {
     /// The size of the snapshot; 0 in format 1, where it is about that of the object.
     pub snapshot_bytes: u64,

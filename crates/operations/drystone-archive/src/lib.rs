@@ -51,7 +51,6 @@ mod batch;
 mod chain;
 mod choose;
 mod clock;
-mod deprecated;
 mod error;
 mod head;
 mod http;
@@ -67,7 +66,6 @@ mod retention;
 mod seal;
 mod store;
 
-#[doc(hidden)]
 pub use archiver::COMPARED_MAX;
 pub use archiver::{Applied, Config, Export, Recent, Report, Source, archive};
 pub use batch::{Batch, LoggedEntry, Settings, encode};
@@ -79,13 +77,8 @@ pub use image::{ImageHeader, ImageWriter};
 pub use listing::{Listing, Point};
 pub use name::{BaseName, LogName};
 pub use plan::{Gap, Object, Plan, Target, Timeline, Unreachable, plan};
-#[doc(hidden)]
 pub use replay::ReplayObserver;
 pub use replay::{Reached, Replay, checksum};
 pub use retention::Expired;
 pub use seal::Key;
 pub use store::{Archive, BaseUpload};
-
-#[doc(hidden)]
-#[expect(deprecated, reason = "released items stay")]
-pub use deprecated::expired;

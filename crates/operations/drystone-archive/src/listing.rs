@@ -6,7 +6,6 @@ use drystone_types::LogIndex;
 
 /// The objects of a timeline.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Listing {
     /// Its images and batches.
     pub timeline: Timeline,
@@ -16,7 +15,6 @@ pub struct Listing {
 
 /// A state that the names of objects show.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Point {
     /// The last entry in it.
     pub index: LogIndex,
@@ -45,7 +43,6 @@ impl Point {
 impl Listing {
     /// If revisions are missing between the `earlier` timelines of its history and its own first image:
     /// the last state before the gap, and that image.
-    #[doc(hidden)]
     #[must_use]
     pub fn gap_after(&self, earlier: &[Self]) -> Option<(Point, BaseName)> {
         let image = self.timeline.bases.first()?.name;

@@ -47,31 +47,18 @@ pub struct Replay {
 }
 
 /// Sees the entries of a replay.
-#[doc(hidden)]
 pub trait ReplayObserver: Auditor {
     /// The archive's time of an entry that is applied soon.
     fn archived_at(&self, index: LogIndex, time_ms: u64);
 }
 
 impl Replay {
-    /// Goes on from what `store` contains.
+    /// Continues from what `store` contains. `settings` are those of the first batch: each change of settings reads
+    /// the whole store again.
     ///
     /// # Errors
     /// When the store cannot be read.
-    pub fn new(store: Arc<dyn Backend>, target: Target) -> Result<Self, Error> {
-        Self::with_settings(store, target, Settings::default())
-    }
-
-    /// [`Replay::new`] with the settings of the first batch. Each change of settings reads the whole
-    /// store again.
-    ///
-    /// # Errors
-    /// When the store cannot be read.
-    pub fn with_settings(
-        store: Arc<dyn Backend>,
-        target: Target,
-        settings: Settings,
-    ) -> Result<Self, Error> {
+    pub fn new(store: Arc<dyn Backend>, target: Target, settings: Settings) -> Result<Self, Error> {
         let machine = open(&store, settings)?;
         let applied = machine.applied();
         let terms = vec![(applied.index, applied.term)];
@@ -96,7 +83,6 @@ impl Replay {
     }
 
     /// Shows the entries to `observer`.
-    #[doc(hidden)]
     #[must_use]
     pub fn observed_by(mut self, observer: Arc<dyn ReplayObserver>) -> Self {
         self.machine.audit_with(observer.clone());

@@ -105,7 +105,6 @@ impl Archive {
     }
 
     /// [`Archive::listings`] without the batches that are too old to matter for restoring `target`.
-    #[doc(hidden)]
     pub async fn listings_for(
         &self,
         cluster: ClusterId,
@@ -115,7 +114,6 @@ impl Archive {
     }
 
     /// The newest timelines with just enough batches for [`Listing::last`]: those after the head.
-    #[doc(hidden)]
     pub async fn ends(&self, cluster: ClusterId) -> Result<Vec<Listing>, Error> {
         self.listings_from(cluster, TIMELINES_MAX, |listing| listing.last().index).await
     }
@@ -288,24 +286,10 @@ impl Archive {
         Ok(BaseUpload { parts, sealer, bytes: 0 })
     }
 
-    /// Reads the snapshot in a base image piece by piece.
+    /// Reads the snapshot in a base image piece by piece. `out` also gets the image's header.
     ///
     /// # Errors
     /// When the store fails, the object is damaged, or `out` fails.
-    pub async fn base(
-        &self,
-        cluster: ClusterId,
-        timeline: u64,
-        name: BaseName,
-        mut out: impl FnMut(&[u8]) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        self.image(cluster, timeline, name, |_, bytes| out(bytes)).await.map(drop)
-    }
-
-    /// [`Archive::base`], with the image's header.
-    ///
-    /// # Errors
-    /// As [`Archive::base`].
     pub async fn image(
         &self,
         cluster: ClusterId,

@@ -51,11 +51,11 @@ async fn put_base(archive: &Archive, name: BaseName, content: &[u8]) {
 
 async fn read_base(archive: &Archive, name: BaseName) -> Result<Vec<u8>, Error> {
     let mut content = Vec::new();
-    let out = |piece: &[u8]| {
+    let out = |_: &drystone_archive::ImageHeader, piece: &[u8]| {
         content.extend_from_slice(piece);
         Ok(())
     };
-    archive.base(CLUSTER, 5, name, out).await?;
+    archive.image(CLUSTER, 5, name, out).await?;
     Ok(content)
 }
 

@@ -7,8 +7,6 @@
 //! * Writes wait for the audit log's disk only if the queue is full, and for at most half a second.
 //!   After one such wait, writes do not wait again until the disk recovers.
 
-#![doc(hidden)]
-
 mod authors;
 mod files;
 mod line;

@@ -76,9 +76,9 @@ impl Operation {
             Command::Alarm(request) => of_alarm(request, applied.answer?),
             Command::Auth(command) => of_auth(command, author),
             Command::LoginAttempt if author.kind == AuthorKind::Login => plain("login"),
-            Command::LoginAttempt => match Author::count_of(&applied.entry.data) {
-                Some(count) => with("login_failed", json!({"count": count})),
-                None => plain("login_failed"),
+            Command::LoginAttempt => match author.count {
+                0 => plain("login_failed"),
+                count => with("login_failed", json!({"count": count})),
             },
             Command::Tenancy(change) => of_tenancy(change, applied),
             Command::Transfer(step) => of_transfer(step),

@@ -13,7 +13,6 @@ pub use export::{Database, write_data_dir};
 pub use import::{Import, of_snapshot};
 pub use in_place::InPlace;
 pub use kept::remove_kept_files;
-#[doc(hidden)]
 pub use restored::{Restored, dropped_tenancy, refuse_log_beside_restore};
 pub use stray::is_unused_database;
 

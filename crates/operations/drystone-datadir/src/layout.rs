@@ -186,7 +186,6 @@ impl Layout {
     }
 
     /// The file that says how far the audit trail is complete. It outlives a repair.
-    #[doc(hidden)]
     pub fn audit_position(&self) -> PathBuf {
         self.member.join("audit-position")
     }
@@ -197,26 +196,22 @@ impl Layout {
     }
 
     /// The file with the calls of the last hour, which a member can do without.
-    #[doc(hidden)]
     pub fn recent_load(&self) -> PathBuf {
         self.stores().join(RECENT_LOAD)
     }
 
     /// The file with the timers that continue after a restart, which a member can do without.
-    #[doc(hidden)]
     pub fn timers(&self) -> PathBuf {
         self.stores().join(TIMERS)
     }
 
     /// [`Layout::replace_unsynced`] with a checksum behind the content.
-    #[doc(hidden)]
     pub fn replace_checked(&self, path: &Path, mut content: Vec<u8>) -> std::io::Result<()> {
         content.extend(crc32c::crc32c(&content).to_le_bytes());
         self.replace_unsynced(path, &content)
     }
 
     /// The content that [`Layout::replace_checked`] has written. `None` if the file is missing or corrupted.
-    #[doc(hidden)]
     pub fn read_checked(path: &Path) -> Option<Vec<u8>> {
         let bytes = fs::read(path).ok()?;
         let (content, checksum) = bytes.split_last_chunk()?;
@@ -224,7 +219,6 @@ impl Layout {
     }
 
     /// Replaces a file that may be lost or corrupted in a crash.
-    #[doc(hidden)]
     pub fn replace_unsynced(&self, path: &Path, content: &[u8]) -> std::io::Result<()> {
         use std::os::unix::fs::OpenOptionsExt as _;
 

@@ -20,13 +20,11 @@ mod storage;
 pub mod version;
 
 pub use import::import;
-#[doc(hidden)]
 pub use layout::{Fingerprint, PinnedDir, RecordError, is_placeholder};
 pub use layout::{Layout, StoredIdentity, make_room, move_folder};
 pub use log::{OpenLog, SEGMENT_BYTES, founding_log, wal_config};
 pub use new_data_dir::{NewDataDir, check_unused};
 pub use offline::{DataDir, storage_version};
-#[doc(hidden)]
 pub use restore::complete_restore;
 pub use restore::{restore, restored_state};
 pub use storage::Storage;

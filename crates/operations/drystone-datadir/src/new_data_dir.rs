@@ -94,7 +94,6 @@ impl NewDataDir {
     }
 
     /// Rewrites an error about [`NewDataDir::scratch`] to name the directory as the user did.
-    #[doc(hidden)]
     #[must_use]
     pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
         self.layout.explain(error)

@@ -115,7 +115,6 @@ impl DataDir {
     ///
     /// # Errors
     /// When it is missing, or the directory was replaced since it was opened.
-    #[doc(hidden)]
     pub fn pin_store(&self) -> anyhow::Result<PinnedDir> {
         self.unless_replaced(|| PinnedDir::open(&self.store_path()?))
     }
@@ -217,7 +216,6 @@ impl DataDir {
     ///
     /// # Errors
     /// As [`DataDir::copy_state`].
-    #[doc(hidden)]
     pub fn copy_salvaged(&self, to: &Path) -> anyhow::Result<(Arc<dyn Backend>, Option<usize>)> {
         self.layout.refuse_quarantined("copying the data")?;
         let store = self.unless_replaced(|| copy_and_open(&self.store_path()?, to))?;

@@ -36,14 +36,12 @@ pub fn free_bytes(dir: &Path) -> anyhow::Result<u64> {
 }
 
 /// The size of the file system of `dir`, or 0 if that is unknown.
-#[doc(hidden)]
 #[must_use]
 pub fn disk_bytes(dir: &Path) -> u64 {
     Space::of(existing(dir)).map_or(0, |space| space.total_bytes)
 }
 
 /// Whether the file system of `dir` has nearly run out of inodes.
-#[doc(hidden)]
 #[must_use]
 pub fn lacks_inodes(dir: &Path) -> bool {
     let space = Space::of(existing(dir));
@@ -52,7 +50,6 @@ pub fn lacks_inodes(dir: &Path) -> bool {
 
 /// The text of an error that ends the process. If a directory in use has run out of inodes, it says so,
 /// because the system reports that as a full disk.
-#[doc(hidden)]
 #[must_use]
 pub fn with_inode_advice(mut error: String, data_dir: Option<&Path>) -> String {
     // Whatever the error says, because RocksDB reports some failures without their cause.

@@ -71,7 +71,6 @@ pub fn refuse_newer(membership: &Membership) -> Result<(), ServerTooOld> {
 
 /// Whether a downgrade from the next release of etcd to this server's version is active. Drystone is then the
 /// older member that such a downgrade is for.
-#[doc(hidden)]
 pub fn is_downgraded_to_own(membership: &Membership) -> bool {
     downgrade(membership).is_some_and(|target| target.release() == OWN.release())
 }

@@ -8,7 +8,6 @@ const REMEDY: &str = "Import a different member's data directory, or restore a s
 
 /// Why a data directory cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// A file or directory cannot be read.
     #[error("cannot read {}", path.display())]

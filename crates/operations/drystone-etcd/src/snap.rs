@@ -16,7 +16,6 @@ const V2_KEYS_MAX: usize = 5;
 
 /// The members at a snapshot of raft.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SnapshotMembers {
     /// The last entry in the snapshot; 0 if the log begins with the cluster.
     pub index: LogIndex,

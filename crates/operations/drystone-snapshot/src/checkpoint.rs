@@ -11,7 +11,6 @@ pub const MANIFEST: &str = "drystone-checkpoint.json";
 /// Version of the archive's format.
 pub const FORMAT: u64 = 1;
 /// The same archive of a store with deltas or deferred deletes, which earlier releases would misread.
-#[doc(hidden)]
 pub const FORMAT_WITH_DELTAS: u64 = 2;
 const MANIFEST_BYTES_MAX: u64 = 64 << 10;
 

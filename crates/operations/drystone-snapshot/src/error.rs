@@ -5,7 +5,6 @@ use std::io;
 
 /// Why a snapshot cannot be written or read.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The file cannot be read.
     #[error("cannot read the snapshot")]
@@ -29,7 +28,6 @@ pub enum Error {
     #[error("the store changed while the snapshot was being written")]
     Changed,
     /// A newer etcd wrote the snapshot.
-    #[doc(hidden)]
     #[error(
         "the snapshot is from etcd {found}, but the newest supported version is 3.7. If its \
          cluster is lost, first restore the snapshot with etcd's own etcdutl, and start that etcd. \

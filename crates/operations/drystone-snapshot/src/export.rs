@@ -65,7 +65,6 @@ impl Export {
 
     /// [`Export::plan`] for the base image of a backup. It has all history and the standby states, because later log
     /// entries may need them.
-    #[doc(hidden)]
     pub fn plan_image(view: &dyn Read, storage_version: Option<&str>) -> Result<Self, Error> {
         let contents = Contents {
             storage_version: storage_version.map(str::to_owned),

@@ -49,9 +49,7 @@ mod file;
 mod restore;
 mod standby;
 mod status;
-#[doc(hidden)]
 pub mod tenant;
-#[doc(hidden)]
 pub mod version;
 
 pub use drystone_bolt::trailer::Trailer;

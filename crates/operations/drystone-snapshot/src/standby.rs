@@ -34,7 +34,6 @@ pub(crate) fn write(view: &dyn Read, writer: &mut Writer<impl Write>) -> Result<
 
 impl SnapshotFile {
     /// Durably adds the standby states of a base image to the result of [`copy`](crate::copy). It can be repeated.
-    #[doc(hidden)]
     pub fn copy_standby(&self, store: &dyn Backend) -> Result<(), Error> {
         let Some(bucket) = self.database().bucket(BUCKET)? else { return Ok(()) };
 

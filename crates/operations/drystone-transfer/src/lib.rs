@@ -7,8 +7,6 @@
 //! * Keys are deleted and shrunk before any is created or grown, so a transfer needs room only for its result.
 //! * An interrupted procedure can always be completed by running it again.
 
-#![doc(hidden)]
-
 mod difference;
 mod relocate;
 mod replace;

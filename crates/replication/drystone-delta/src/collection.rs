@@ -26,6 +26,7 @@ const STEP_REMOVALS: usize = 4_096;
 /// Sorts after all records.
 const END_KEY: [u8; 1] = [u8::MAX];
 
+/// Which files a collection reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// Reports the files with much garbage.
@@ -35,14 +36,18 @@ pub enum Mode {
     Erase,
 }
 
+/// The result of one step of a collection.
 #[derive(Debug)]
 pub enum Progress {
+    /// More steps are needed.
     More,
     /// The engine is in the middle of a large delete or a purge. Try again shortly.
     Blocked,
+    /// The collection has finished.
     Done(Report),
 }
 
+/// What a finished collection has found.
 #[derive(Debug)]
 pub struct Report {
     /// The key ranges to rewrite.

@@ -27,11 +27,15 @@ pub(crate) const GROWTH_MAX: usize = 2;
 /// What a key of the table `key` names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
+    /// A version with a value.
     Put = 0,
+    /// The deletion of a key.
     Tombstone = 1,
+    /// A value that deltas refer to.
     Base = 2,
 }
 
+/// The revision and the kind in a key of the table `key`; `None` if it is malformed.
 pub fn parse_key(key: &[u8]) -> Option<(Revision, Kind)> {
     match Revision::from_key(key) {
         Some((revision, false)) => Some((revision, Kind::Put)),
@@ -64,12 +68,16 @@ pub(crate) fn is_encoded(stored: &[u8]) -> bool {
 /// A stored value of the table `key`.
 #[derive(Clone, Copy, Debug)]
 pub enum Record<'a> {
+    /// Stored whole.
     Plain(&'a [u8]),
+    /// Stored as the difference from another value.
     Delta(Delta<'a>),
 }
 
+/// A value that is stored as the difference from a base.
 #[derive(Clone, Copy, Debug)]
 pub struct Delta<'a> {
+    /// The revision of the base.
     pub base: Revision,
     /// The length of the value.
     pub length: usize,

@@ -8,8 +8,6 @@
 //! * A new delta and its base belong to the same tenant.
 //! * A decoded value is returned only if it matches its checksum.
 
-#![doc(hidden)]
-
 mod bounded;
 pub mod codec;
 mod collection;

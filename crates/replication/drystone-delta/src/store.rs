@@ -67,6 +67,7 @@ impl<E: Backend> DeltaStore<E> {
         })
     }
 
+    /// The engine underneath, which has the records as they are stored.
     pub fn engine(&self) -> &E {
         &self.engine
     }

@@ -49,6 +49,8 @@ pub struct Author<'a> {
     pub name: &'a [u8],
     /// On whose behalf.
     pub kind: AuthorKind,
+    /// How many failed logins the entry stands for; 0 if it does not count them.
+    pub count: u64,
 }
 
 impl<'a> Author<'a> {
@@ -57,18 +59,12 @@ impl<'a> Author<'a> {
 
     /// Adds the field to an encoded request or change of membership.
     pub fn append_to(&self, data: &mut Vec<u8>) {
-        self.append_with_count(data, 0);
-    }
-
-    /// [`Author::append_to`] for an entry that stands for `count` failed logins.
-    #[doc(hidden)]
-    pub fn append_with_count(&self, data: &mut Vec<u8>, count: u64) {
         let [address, proxy] = &mut [[0; 18]; 2];
         let address = self.address.map_or(&[][..], |it| encode_address(it, address));
         let proxy = self.proxy.map_or(&[][..], |it| encode_address(it, proxy));
         let name = &self.name[..self.name.len().min(NAME_BYTES_MAX)];
 
-        let numbers = [(TIME, self.time_ms), (KIND, self.kind as u64), (COUNT, count)];
+        let numbers = [(TIME, self.time_ms), (KIND, self.kind as u64), (COUNT, self.count)];
         let numbers = numbers.iter().filter(|(_, number)| *number != 0);
         let texts = [(ADDRESS, address), (NAME, name), (PROXY, proxy)];
         let texts = texts.iter().filter(|(_, text)| !text.is_empty());
@@ -118,25 +114,12 @@ impl<'a> Author<'a> {
         author
     }
 
-    /// The count of [`Author::append_with_count`] in the data of an entry.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn count_of(data: &[u8]) -> Option<u64> {
-        let author = field::iter(data).find_map(|field| match field {
-            Ok((AUTHOR, Value::Bytes(fields))) => Some(fields),
-            _ => None,
-        });
-        field::iter(author?).find_map(|field| match field {
-            Ok((COUNT, Value::Number(count))) => Some(count),
-            _ => None,
-        })
-    }
-
     fn decode(fields: &'a [u8]) -> Self {
         let mut author = Self::default();
         for field in field::iter(fields).flatten() {
             match field {
                 (TIME, Value::Number(time_ms)) => author.time_ms = time_ms,
+                (COUNT, Value::Number(count)) => author.count = count,
                 (ADDRESS, Value::Bytes(address)) => author.address = decode_address(address),
                 (PROXY, Value::Bytes(address)) => author.proxy = decode_address(address),
                 (NAME, Value::Bytes(name)) => author.name = name,
@@ -203,7 +186,7 @@ mod tests {
         #[test]
         fn it_is_read_back_and_changes_nothing_else(time_ms in 1u64.., ip: IpAddr, port: u16, name: Vec<u8>) {
             let address = Some(SocketAddr::new(ip.to_canonical(), port));
-            let author = Author { time_ms, address, proxy: address, name: &name, kind: AuthorKind::FailedLogin };
+            let author = Author { time_ms, address, proxy: address, name: &name, kind: AuthorKind::FailedLogin, count: 3 };
             let mut data = request(None).encode_to_vec();
             let before = data.len();
             author.append_to(&mut data);

@@ -31,6 +31,7 @@ pub struct Proposal {
     pub id: u64,
     /// The user whose permissions are checked.
     pub caller: Option<Identity>,
+    /// What it asks for.
     pub command: Command,
 }
 
@@ -43,22 +44,32 @@ pub enum Command {
     Membership(Change, Option<usize>),
     /// Only old etcd logs contain reads.
     Range(pb::RangeRequest),
+    /// Writes a key.
     Put(pb::PutRequest),
+    /// Deletes a range of keys.
     DeleteRange(pb::DeleteRangeRequest),
+    /// A transaction.
     Txn(pb::TxnRequest),
     /// A transaction from etcd that is too deeply nested to decode on an ordinary stack.
     DeepTxn {
+        /// How deeply it is nested.
         depth: usize,
     },
+    /// Drops the history before a revision.
     Compact(pb::CompactionRequest),
     /// With the proposer's minimum TTL.
     LeaseGrant(pb::LeaseGrantRequest, Option<i64>),
+    /// Ends a lease and deletes its keys.
     LeaseRevoke(pb::LeaseRevokeRequest),
+    /// Records the remaining time of leases.
     LeaseCheckpoint(pb::LeaseCheckpointRequest),
+    /// Lists, raises or clears alarms.
     Alarm(pb::AlarmRequest),
+    /// A request about users, roles or authentication.
     Auth(AuthCommand),
     /// Changes nothing. Its [`Author`](crate::Author) records a failed login or a JWT login for the audit log.
     LoginAttempt,
+    /// Changes a tenant or a quota.
     Tenancy(TenancyChange),
     /// A step of a tenant's restore, import or move.
     Transfer(Box<Step>),
@@ -66,7 +77,9 @@ pub enum Command {
     Restore(Box<RestoreStep>),
     /// A member's name and client URLs, and any changes to the cluster. The first change names the operation.
     Publish(membershippb::ClusterMemberAttrSetRequest, Vec<ClusterChange>),
+    /// Sets the cluster's etcd version.
     ClusterVersion(membershippb::ClusterVersionSetRequest),
+    /// Begins or cancels a downgrade.
     Downgrade(membershippb::DowngradeInfoSetRequest),
     /// From etcd's own tests. Changes nothing.
     DowngradeTest(pb::DowngradeVersionTestRequest),
@@ -80,16 +93,21 @@ pub enum Command {
 pub enum ClusterChange {
     /// Leaves mixed mode, unless a member that is not in `supported_by` has been added meanwhile.
     FinishMigration {
+        /// The IDs of the members that were asked.
         supported_by: Vec<u64>,
     },
     /// Enters mixed mode. `fallback` applies to the entries that etcd proposes.
     ReopenMigration {
+        /// The settings that etcd's entries do not carry.
         fallback: EntrySettings,
+        /// Whether tenants and quotas may be dropped.
         discards_tenancy: bool,
     },
     /// Has the same condition as [`ClusterChange::FinishMigration`].
     RaiseLevel {
+        /// The new level.
         level: FeatureLevel,
+        /// The IDs of the members that support it.
         supported_by: Vec<u64>,
     },
     /// Gives the cluster a history ID if it has none.
@@ -98,6 +116,7 @@ pub enum ClusterChange {
     ReplaceHistory(HistoryId),
     /// Skips to at least this revision and compacts there, because clients may have seen writes that a recovery has lost.
     SkipRevisions(i64),
+    /// Sets a member's leader priority.
     SetPriority(SetPriority),
 }
 

@@ -255,7 +255,6 @@ pub fn permission_message(permission: Permission) -> authpb::Permission {
 }
 
 /// A member as clients get it.
-#[doc(hidden)]
 #[must_use]
 pub fn member_message(member: Member) -> etcdserverpb::Member {
     etcdserverpb::Member {
@@ -268,7 +267,6 @@ pub fn member_message(member: Member) -> etcdserverpb::Member {
 }
 
 /// The answer about the lease `id`. One that does not exist is no error, and has the time -1.
-#[doc(hidden)]
 #[must_use]
 pub fn time_to_live_response(
     header: Option<ResponseHeader>,

@@ -34,27 +34,20 @@ impl FeatureLevel {
     /// Entries do what they did before.
     pub const FAST_FAILOVER: Self = Self(4);
     /// Entries can set quotas on prefixes, and add tenants.
-    #[doc(hidden)]
     pub const TENANTS: Self = Self(5);
     /// Entries can set leader priorities, and a follower says when it should not lead.
-    #[doc(hidden)]
     pub const LEADER_PRIORITIES: Self = Self(5);
     /// Entries can restore and move a tenant with the create revisions and versions of its keys.
-    #[doc(hidden)]
     pub const TENANT_TRANSFERS: Self = Self(6);
     /// Stores may have deltas and deferred deletes (`drystone-delta`). Entries do what they did before.
-    #[doc(hidden)]
     pub const DELTAS: Self = Self(7);
     /// Entries can restore the whole cluster while it runs.
-    #[doc(hidden)]
     pub const ONLINE_RESTORE: Self = Self(8);
     /// A restore, a rollback or a recovery lowers no key's modification revision, and does not change where a
     /// tenant is served. A recovery ends all leases.
-    #[doc(hidden)]
     pub const SAFE_SWITCH: Self = Self(9);
     /// A switch keeps the API servers' compaction key, gives the keys that it changes new revisions, and gives no tenant
     /// the keys of another. The lease ID of a lost lock stays taken. etcd gets no history from before a tenant restore.
-    #[doc(hidden)]
     pub const CLIENT_SAFE_SWITCH: Self = Self(10);
     /// The rules of release 0.6, which make the safe outcome the default. Only `auth disable` makes authentication
     /// count as disabled on purpose, and only enabling it, or a restore of users that have it enabled, undoes that.
@@ -92,7 +85,6 @@ impl FeatureLevel {
     }
 
     /// Makes programs below [`FeatureLevel::TENANTS`] refuse a restored store. Its level stays 0.
-    #[doc(hidden)]
     pub fn store_initial_with_tenants(out: &mut Batch) {
         out.put(Table::Meta, KEY, INITIAL_WITH_TENANTS);
     }

@@ -68,7 +68,6 @@ mod author;
 mod call;
 mod change;
 mod checksum;
-#[doc(hidden)]
 pub mod command;
 pub mod convert;
 mod corrupt;
@@ -85,30 +84,23 @@ mod outcome;
 mod priority;
 mod privilege;
 pub mod quota;
-#[doc(hidden)]
 pub mod restore;
-#[doc(hidden)]
 pub mod seal;
 mod settings;
-#[doc(hidden)]
 pub mod tenancy;
 
 pub use alarm::{Alarm, Alarms, RaisedBy};
-#[doc(hidden)]
 pub use audit::{AppliedEntry, Auditor};
 pub use auth_reader::AuthReader;
-#[doc(hidden)]
 pub use author::{Author, AuthorKind};
 pub use call::{Attachments, Call, NoAttachments, header, identity, needs};
 pub use checksum::checksum_of_tables;
 pub use decode::{decode_request, translate_v2, writes_v2_key};
 pub use drystone_auth::{Auth, Denied, Identity, Need};
 pub use drystone_lease::{Renewed, TimeToLive};
-#[doc(hidden)]
 pub use extension::SetPriority;
 pub use history::HistoryId;
 pub use leases::NotPrimary;
-#[doc(hidden)]
 pub use leases::{LeaseEffect, LeaseTable, SharedLeases};
 pub use level::FeatureLevel;
 pub use machine::{Machine, MachineConfig, MachineError, change_refusal};
@@ -117,11 +109,8 @@ pub use membership::{
     member_id,
 };
 pub use migration::Migration;
-#[doc(hidden)]
 pub use origin::ClusterOrigin;
 pub use outcome::{Answer, AuthReply, Outcome, Output, TokenChange};
-#[doc(hidden)]
 pub use priority::Priorities;
-#[doc(hidden)]
 pub use privilege::Privilege;
 pub use settings::EntrySettings;

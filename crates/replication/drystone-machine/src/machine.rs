@@ -69,7 +69,6 @@ impl Default for MachineConfig {
 /// An error after which the member must stop, because applying more entries could make it differ
 /// from others.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum MachineError {
     /// The key-value store failed.
     #[error(transparent)]
@@ -111,7 +110,6 @@ pub enum MachineError {
 
 impl MachineError {
     /// Whether the store's content is damaged. An error of the disk or of an entry is not.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_damage(&self) -> bool {
         match self {
@@ -212,7 +210,6 @@ impl Machine {
     }
 
     /// Shows all further entries to `auditor`.
-    #[doc(hidden)]
     pub fn audit_with(&mut self, auditor: Arc<dyn Auditor>) {
         auditor.resumed(self.applied.index, self.store.revision());
         self.backend.set_barrier(auditor.clone());
@@ -267,7 +264,6 @@ impl Machine {
     }
 
     /// See [`Store::replaced_bytes`].
-    #[doc(hidden)]
     #[must_use]
     pub fn replaced_bytes(&self) -> u64 {
         self.store.replaced_bytes()
@@ -381,7 +377,6 @@ impl Machine {
     }
 
     /// The metric label for each outcome of the last [`Machine::apply`].
-    #[doc(hidden)]
     #[must_use]
     pub fn labels(&self) -> &[&'static str] {
         &self.labels
@@ -451,7 +446,6 @@ impl Machine {
     }
 
     /// What decides how fast [`Machine::sweep`] must go.
-    #[doc(hidden)]
     #[must_use]
     pub fn sweep_backlog(&self) -> drystone_mvcc::SweepBacklog {
         self.store.sweep_backlog()
@@ -487,20 +481,17 @@ impl Machine {
     }
 
     /// See [`Lessor::extend`].
-    #[doc(hidden)]
     pub fn extend_lease(&mut self, id: LeaseId, now: Duration) {
         self.leases.lock().lessor.extend(id, now);
     }
 
     /// A number that changes after each entry, also in the middle of a batch.
-    #[doc(hidden)]
     #[must_use]
     pub fn progress(&self) -> &Arc<AtomicU64> {
         &self.progress
     }
 
     /// A handle for renewing leases, for any thread.
-    #[doc(hidden)]
     #[must_use]
     pub fn shared_leases(&self) -> &SharedLeases {
         &self.leases

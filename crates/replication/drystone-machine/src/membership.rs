@@ -116,7 +116,6 @@ pub enum Change {
 
 /// Why a change of membership is refused. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ChangeError {
     /// There is no member with this id, or it was removed.
     #[error("the member does not exist or was removed")]
@@ -237,21 +236,18 @@ impl Membership {
     }
 
     /// How the cluster began.
-    #[doc(hidden)]
     #[must_use]
     pub fn origin(&self) -> ClusterOrigin {
         self.origin
     }
 
     /// The leader priorities of the members.
-    #[doc(hidden)]
     #[must_use]
     pub fn priorities(&self) -> &Priorities {
         &self.priorities
     }
 
     /// Whether any member has published its client URLs, which each does at its first start.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_published_member(&self) -> bool {
         self.members().any(|member| !member.client_urls.is_empty())

@@ -45,7 +45,6 @@ const KEY: &[u8] = OwnRecord::Migration.key();
 
 /// Whether a cluster is open to members of etcd.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Migration {
     /// Drystone founded or restored it, and it was never open.
     #[default]

@@ -4,11 +4,6 @@
 //! Nothing here affects how entries are applied: there, only the replicated alarm counts. Members
 //! may have different quotas.
 
-mod deprecated;
-
-#[doc(hidden)]
-pub use deprecated::*;
-
 use crate::alarm::RaisedBy;
 use drystone_api::etcdserverpb::{
     InternalRaftRequest, PutRequest, RequestOp, TxnRequest, request_op::Request,
@@ -135,7 +130,6 @@ pub fn cost(request: &InternalRaftRequest) -> u64 {
 }
 
 /// Whether a request is a put or a transaction, and `is_wanted` holds for all keys that it may put.
-#[doc(hidden)]
 #[must_use]
 pub fn puts_only(request: &InternalRaftRequest, is_wanted: &dyn Fn(&[u8]) -> bool) -> bool {
     fn in_txn(txn: &TxnRequest, is_wanted: &dyn Fn(&[u8]) -> bool) -> bool {

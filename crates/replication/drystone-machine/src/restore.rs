@@ -44,6 +44,7 @@ pub const TABLES: [(Table, &[u8]); 5] = [
 
 /// Why a step is refused.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum Refusal {
     #[error("the cluster is in mixed mode: run `drystone ctl migrate finish` first")]
     Mixed,

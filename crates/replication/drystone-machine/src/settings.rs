@@ -17,7 +17,6 @@ const FALLBACK: &[u8] = OwnRecord::FallbackSettings.key();
 
 /// The settings that decide what an entry does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct EntrySettings {
     /// The most learners in the cluster.
     #[serde(rename = "maxLearners")]

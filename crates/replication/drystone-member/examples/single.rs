@@ -28,7 +28,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let recovered = Recovered { hard_state, entries, ..Recovered::default() };
     let replica = Replica::new(Config::new(id), recovered, Box::new(StdRng::seed_from_u64(1)))?;
     let mut node: Node<()> = Node::new(NodeConfig::default(), replica, LogIndex(0), LogIndex(0));
-    let mut log = LogWriter::new(wal);
+    let mut log = LogWriter::new(wal, None);
     let config = ApplierConfig {
         machine: MachineConfig::default(),
         flush_entries: 10_000,

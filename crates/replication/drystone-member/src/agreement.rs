@@ -1,6 +1,5 @@
 //! Compares a member with others by what etcd shows its peers: a hash, and two revisions.
 
-#[doc(hidden)]
 pub mod decision;
 
 use crate::corruption::PeriodicAnswer;
@@ -19,7 +18,6 @@ pub enum HashVerdict {
 
 /// What differs between two members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Difference {
     /// The hash of their keys.
     Hash,
@@ -46,7 +44,6 @@ impl Difference {
 
 /// A [`HashVerdict`] with its difference as a text. Decide by the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Agreement {
     /// They cannot be compared now.
     Unknown,
@@ -58,7 +55,6 @@ pub enum Agreement {
 
 /// Why a member has no hash for a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum NoSuchRevision {
     /// It has compacted it.
     Compacted,

@@ -61,7 +61,7 @@ pub struct Done<R> {
 pub struct Applier<R> {
     config: ApplierConfig,
     machine: Machine,
-    /// The fallback settings for a snapshot that has none, because an earlier release sent it.
+    /// The fallback settings for a snapshot of a store that has none.
     fallback: EntrySettings,
     reads: BTreeMap<LogIndex, Vec<R>>,
     leadership: Leadership,
@@ -72,7 +72,7 @@ pub struct Applier<R> {
     unflushed_bytes: u64,
     /// Leases whose revocation was requested, and when; only while this member leads.
     ending: BTreeMap<LeaseId, Duration>,
-    /// Without one, leases are timed by the callers' clock.
+    /// Outside a loop there is none, and leases are timed by the callers' clock.
     lease_clock: Option<LeaseClock>,
     auditor: Option<Arc<dyn Auditor>>,
 }
@@ -103,17 +103,13 @@ impl<R> Applier<R> {
         })
     }
 
-    /// Shows all further entries to `auditor`, also after a snapshot.
-    #[doc(hidden)]
-    pub fn audit_with(&mut self, auditor: Arc<dyn Auditor>) {
-        self.machine.audit_with(auditor.clone());
-        self.auditor = Some(auditor);
-    }
-
-    /// Times leases by `clock`. Call it before the first entry is applied.
-    #[doc(hidden)]
-    pub fn time_leases_by(&mut self, clock: LeaseClock) {
-        self.lease_clock = Some(clock);
+    /// Hands this applier to its loop, which times leases by `clock`. `auditor` sees all further entries, also
+    /// after a snapshot.
+    pub(crate) fn in_loop(mut self, clock: LeaseClock, auditor: Option<Arc<dyn Auditor>>) -> Self {
+        if let Some(auditor) = &auditor {
+            self.machine.audit_with(auditor.clone());
+        }
+        Self { lease_clock: Some(clock), auditor, ..self }
     }
 
     pub(crate) fn lease_time(&self, now: Duration) -> Duration {

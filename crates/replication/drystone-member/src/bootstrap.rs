@@ -21,7 +21,6 @@ pub struct Founding {
 
 /// Why a list of members cannot found a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum FoundingError {
     /// The list is empty.
     #[error("a cluster needs at least one member")]

@@ -74,7 +74,6 @@ impl Compactor {
 
     /// The noted revisions, oldest first. To continue after a restart, a new one with the same
     /// retention and the same beginning samples them again.
-    #[doc(hidden)]
     #[must_use]
     pub fn samples(&self) -> Vec<i64> {
         self.samples.iter().copied().collect()

@@ -19,9 +19,6 @@ mod log;
 mod pause;
 mod watch;
 
-#[doc(hidden)]
-#[expect(deprecated, reason = "released items stay")]
-pub use crate::deprecated::{CommitRate, DirectRounds, SyncDelay};
 pub use apply::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyInput, ApplyLoop, ApplyLoopConfig, ApplyStep,
     Swept,

@@ -39,7 +39,6 @@ pub struct ForcedFrom<'a> {
 
 /// Why a member cannot go on alone.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ForceError {
     /// It was removed before, and a removed member never comes back.
     #[error("member {0} was removed from the cluster; use a current member instead")]

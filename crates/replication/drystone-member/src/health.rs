@@ -211,7 +211,9 @@ pub enum Obstacle {
 /// The history that a member's data belongs to, and what it has committed in it.
 #[derive(Clone, Copy, Debug)]
 pub struct Committed<'a> {
+    /// The ID of the history.
     pub history: HistoryId,
+    /// The terms of its committed entries.
     pub terms: &'a CommittedTerms,
 }
 

@@ -15,7 +15,6 @@ pub(crate) fn is_ready(learner: LogIndex, leader: LogIndex) -> bool {
 
 /// Why a learner is not promoted (yet).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum NotReady {
     /// Only the leader knows how far a learner is.
     #[error("this member is not the leader")]
@@ -33,7 +32,6 @@ pub enum NotReady {
 
 impl NotReady {
     /// etcd's error for the refused promotion.
-    #[doc(hidden)]
     #[must_use]
     pub fn refusal(self) -> EtcdError {
         match self {

@@ -65,11 +65,9 @@ mod applier;
 mod bootstrap;
 mod compactor;
 mod corruption;
-mod deprecated;
 mod divergence;
 pub mod drive;
 mod force;
-#[doc(hidden)]
 pub mod health;
 mod lead;
 mod learner;
@@ -78,44 +76,29 @@ mod log;
 mod node;
 mod quarantine;
 mod reads;
-#[doc(hidden)]
 pub mod reconfigure;
 pub mod rejoin;
 pub mod repair;
 mod revokes;
 pub mod start;
-#[doc(hidden)]
 pub mod tenants;
 mod term_limit;
 mod watch;
 
-#[doc(hidden)]
 pub use agreement::decision as open_cluster;
 pub use agreement::{Agreement, Difference, HashVerdict, NoSuchRevision};
 pub use applier::{Applier, ApplierConfig, Done};
 pub use bootstrap::{Founding, FoundingError};
 pub use compactor::{Compactor, Retention};
 pub use corruption::{CompactionVerdict, Fault, PeriodicAnswer, StartVerdict, check_periodic};
-pub use divergence::{Comparison, DigestStatus, compare};
-#[doc(hidden)]
-pub use divergence::{Digests, Position};
+pub use divergence::{Comparison, DigestStatus, Digests, Position, compare};
 pub use force::{ForceError, Forced, ForcedFrom, force_alone};
 pub use lead::{Decision, LeaderCommand};
 pub use learner::NotReady;
-#[doc(hidden)]
 pub use lease_clock::LeaseClock;
-#[doc(hidden)]
-pub use log::LogHold;
-#[doc(hidden)]
 pub use log::erasure::{ErasureObstacle, LogErasure};
-pub use log::{LogReader, LogWriter, Persisted, encode_conf};
-pub use node::{Append, Effects, Leadership, Node, NodeConfig, Work};
-#[doc(hidden)]
-pub use node::{Authors, StalledTicks};
+pub use log::{LogHold, LogReader, LogWriter, Persisted, encode_conf};
+pub use node::{Append, Authors, Effects, Leadership, Node, NodeConfig, StalledTicks, Work};
 pub use quarantine::{Quarantine, QuarantineRecord};
 pub use term_limit::TermLimit;
 pub use watch::{EventBatch, Feed, LazyHistory, watch_create, watch_response};
-
-#[doc(hidden)]
-#[expect(deprecated, reason = "released items stay")]
-pub use deprecated::{Fed, Standing, judge_periodic};

@@ -49,30 +49,23 @@ pub struct LogWriter {
 }
 
 impl LogWriter {
-    /// A writer over an opened log.
+    /// A writer over an opened log. It keeps `term_limit` above the terms in the log.
     #[must_use]
-    pub fn new(wal: Wal) -> Self {
+    pub fn new(wal: Wal, term_limit: Option<TermLimit>) -> Self {
         Self {
             wal,
             waiting: Persisted::default(),
             must_sync: false,
             vote: None,
-            term_limit: None,
+            term_limit,
             hold: None,
             postponed: None,
         }
     }
 
-    /// Keeps this limit above the terms in the log.
-    #[must_use]
-    pub fn with_term_limit(self, limit: TermLimit) -> Self {
-        Self { term_limit: Some(limit), ..self }
-    }
-
-    /// Keeps the entries that `hold` needs when the log is truncated.
-    #[doc(hidden)]
-    pub fn hold_for(&mut self, hold: Arc<dyn LogHold>) {
-        self.hold = Some(hold);
+    /// Hands this writer to its loop, whose truncations keep the entries that `hold` needs.
+    pub(crate) fn in_loop(self, hold: Option<Arc<dyn LogHold>>) -> Self {
+        Self { hold, ..self }
     }
 
     /// A postponed truncation that can now make progress.
@@ -82,7 +75,6 @@ impl LogWriter {
     }
 
     /// Skips syncs until the first append that involves another member. Only for a cluster of one.
-    #[doc(hidden)]
     pub fn skip_syncs_while_alone(&mut self) {
         self.wal.skip_syncs();
     }

@@ -65,6 +65,9 @@ pub struct NodeConfig {
     /// Bytes of applied log that are kept for slow followers, and at most in memory. Older entries stay
     /// on disk only for as long as a member that gets a snapshot needs them.
     pub log_bytes_max: u64,
+    /// The limit that this member's additions of learners carry. Without one, the fallback
+    /// [`EntrySettings`](drystone_machine::EntrySettings) apply, as to the entries of etcd.
+    pub learners_max: Option<usize>,
 }
 
 impl Default for NodeConfig {
@@ -76,6 +79,7 @@ impl Default for NodeConfig {
             first_read_context: 1,
             snapshot_hold_ticks: 300,
             log_bytes_max: 64 << 20,
+            learners_max: None,
         }
     }
 }
@@ -119,13 +123,10 @@ pub struct Node<R> {
     connected: Connected,
     hand_over: Option<HandOver>,
     preference: Preference,
-    /// The limit that this member's additions of learners carry.
-    learners_max: Option<usize>,
     authors: Option<Arc<dyn Authors>>,
 }
 
 /// Knows who is behind the entries that a node encodes itself: changes of membership, and the ends of leases.
-#[doc(hidden)]
 pub trait Authors: std::fmt::Debug + Send + Sync {
     /// Appends the [`Author`](drystone_machine::Author) of a request. Request 0 is the member's own.
     fn append_author(&self, request: u64, data: &mut Vec<u8>);
@@ -170,23 +171,13 @@ impl<R> Node<R> {
             connected: Connected::default(),
             hand_over: None,
             preference: Preference::default(),
-            learners_max: None,
             authors: None,
         }
     }
 
-    /// Lets the additions of learners that this node proposes carry a limit: see
-    /// [`EntrySettings`](drystone_machine::EntrySettings).
-    #[must_use]
-    pub fn with_learners_max(self, learners_max: usize) -> Self {
-        Self { learners_max: Some(learners_max), ..self }
-    }
-
-    /// Lets the entries that this node encodes name their authors.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_authors(self, authors: Arc<dyn Authors>) -> Self {
-        Self { authors: Some(authors), ..self }
+    /// Hands this node to its loop, in which the entries that it encodes name their `authors`.
+    pub(crate) fn in_loop(self, authors: Option<Arc<dyn Authors>>) -> Self {
+        Self { authors, ..self }
     }
 
     fn with_author(&self, request: u64, data: Bytes) -> Bytes {
@@ -302,8 +293,9 @@ impl<R> Node<R> {
         request: u64,
         change: &Change,
     ) -> Result<(), ProposeError> {
-        let change = ConfChange::decode(&change.encode_with_limit(request, self.learners_max))
-            .expect("what the machine writes is raftpb's");
+        let change =
+            ConfChange::decode(&change.encode_with_limit(request, self.config.learners_max))
+                .expect("what the machine writes is raftpb's");
         let data = self.with_author(request, change.encode());
         self.replica.propose_encoded_conf_change(data)
     }
@@ -543,7 +535,6 @@ impl<R> Node<R> {
     }
 
     /// The last entry of the log.
-    #[doc(hidden)]
     #[must_use]
     pub fn log_end(&self) -> drystone_types::Applied {
         drystone_types::Applied { index: self.replica.last_index(), term: self.replica.last_term() }

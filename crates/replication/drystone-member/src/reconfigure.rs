@@ -21,7 +21,9 @@ pub enum Contact {
 /// Checks a change against the members and their connections.
 #[derive(Debug)]
 pub struct QuorumCheck<'a, F> {
+    /// The members before the change.
     pub membership: &'a Membership,
+    /// Tells how well a member is connected.
     pub contact: F,
 }
 

@@ -17,7 +17,6 @@ pub const PERIOD: Duration = Duration::from_secs(24 * 3_600);
 
 /// Why a member is not repaired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Refusal {
     /// Its data or its vote may be needed.
     NoSoundMajority,

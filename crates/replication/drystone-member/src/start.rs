@@ -8,9 +8,7 @@ use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_backend::Backend;
 use drystone_machine::command::{ClusterChange, Command};
-use drystone_machine::{
-    EntrySettings, HistoryId, Machine, MachineConfig, MachineError, Membership,
-};
+use drystone_machine::{EntrySettings, Machine, MachineConfig, MachineError, Membership};
 use drystone_probe::{mark, mutant};
 use drystone_types::{Entry, EntryKind, HardState, LogIndex, MemberId};
 use drystone_wal::{Marker, Recovered, Wal};
@@ -57,7 +55,6 @@ pub enum Start {
 
 /// What a member has lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Loss {
     /// Its identity; the log is there.
     Identity,
@@ -107,7 +104,6 @@ impl OnDisk<'_> {
 
 /// Why a member cannot resume.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ResumeError {
     /// The store failed.
     #[error(transparent)]
@@ -174,23 +170,11 @@ pub fn prepare_log<R>(
 }
 
 /// Makes member `own` the only one of its cluster (`--force-new-cluster`), after [`resume`],
-/// with `history` as the id of its new history. Returns what was appended to the log.
+/// with `changes` in the last entry. They must replace the id of the history. Returns what was appended to the log.
 ///
 /// # Errors
 /// [`ResumeError`]; the member must not start.
 pub fn force(
-    own: MemberId,
-    peer_urls: &[String],
-    history: HistoryId,
-    log: (&mut Wal, &mut Recovered),
-    machine: &Machine,
-) -> Result<Forced, ResumeError> {
-    force_with(own, peer_urls, vec![ClusterChange::ReplaceHistory(history)], log, machine)
-}
-
-/// [`force`] with other `changes` in its last entry.
-#[doc(hidden)]
-pub fn force_with(
     own: MemberId,
     peer_urls: &[String],
     changes: Vec<ClusterChange>,

@@ -9,7 +9,6 @@ pub use drystone_raft::codec::{MessageError, decode_message, encode_message};
 pub use frames::{FRAME_HEARTBEAT, FrameDecoder, encode_frame};
 pub use message::message_bytes;
 pub use msgapp::{MSGAPP_HEARTBEAT, MsgAppDecoder, MsgAppEncoder};
-#[doc(hidden)]
 pub use stream::{StreamDecoder, StreamEncoder};
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -26,7 +25,6 @@ pub enum Item {
 
 /// Invalid bytes on a stream. The connection must be closed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum CodecError {
     /// A length above the bound.
     #[error("an item of {bytes} bytes exceeds the limit of {bytes_max} bytes")]
@@ -46,7 +44,6 @@ pub enum CodecError {
     #[error("cannot decode the message")]
     Message(#[from] MessageError),
     /// An item was damaged on its way.
-    #[doc(hidden)]
     #[error("an item does not match its checksum")]
     Checksum,
 }

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 
 /// A member has synced and applied an entry that it proposed after it was asked.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CommitProof {

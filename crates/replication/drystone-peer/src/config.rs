@@ -82,7 +82,6 @@ pub struct Config {
 
 /// Why a [`Config`] is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ConfigError {
     /// A limit of zero, with which nothing would work.
     #[error("{0} must not be zero")]

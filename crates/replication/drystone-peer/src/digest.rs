@@ -21,7 +21,6 @@ pub(crate) struct DigestRequest {
 }
 
 /// The last entry that a member has applied, and its revision after that.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     /// The index of the entry.
@@ -31,7 +30,6 @@ pub struct Position {
 }
 
 /// The body of the response.
-#[doc(hidden)]
 #[derive(Debug, Serialize, Deserialize)]
 pub struct DigestAnswer {
     /// The marks that the member still has.

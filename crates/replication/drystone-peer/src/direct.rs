@@ -23,7 +23,7 @@ thread_local! {
 
 /// Runs `send`, and then writes what it has given to [`Transport::send`](crate::Transport::send) on this
 /// thread, as far as the sockets take it without waiting. The caller must hold no lock that its
-/// [`Handler`](crate::Handler) needs.
+/// [`Inbox`](crate::Inbox) needs.
 pub fn write_directly(send: impl FnOnce()) {
     if READERS.with_borrow(Option::is_some) {
         return send();

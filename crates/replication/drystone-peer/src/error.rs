@@ -4,7 +4,6 @@ use std::time::Duration;
 
 /// Why a call to a peer failed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum CallError {
     /// The peer has no URL.
     #[error("the peer has no URL")]
@@ -38,7 +37,6 @@ pub enum CallError {
     #[error("cannot read the peer's stream")]
     Codec(#[from] crate::codec::CodecError),
     /// A body was damaged on its way.
-    #[doc(hidden)]
     #[error("the body does not match its checksum")]
     Checksum,
     /// The peer belongs to another cluster.

@@ -6,7 +6,7 @@ mod leases;
 mod pool;
 
 use crate::call::{Connection, Limits, empty, full};
-use crate::digest::{DigestAnswer, DigestMark, DigestRequest, to_json};
+use crate::digest::{DigestAnswer, DigestRequest, to_json};
 use crate::info::{
     common_name_to_json, hash_kv_from_json, hash_kv_request_to_json, members_from_json,
     replacement_to_json,
@@ -17,7 +17,7 @@ use crate::{
     MemberInfo, PeerUrl, PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers,
 };
 use bytes::Bytes;
-use drystone_go::origin::{self, Origin};
+use drystone_go::origin;
 use drystone_net::{race, timeout};
 use drystone_types::{ClusterId, MemberId};
 use futures::future::BoxFuture;
@@ -57,7 +57,6 @@ impl std::fmt::Debug for Fetch {
 
 /// Why a request to a member failed: the call failed, or the member refused.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum FetchError<R: std::error::Error + 'static> {
     /// The call failed; retry, or try another URL.
     #[error(transparent)]
@@ -69,12 +68,9 @@ pub enum FetchError<R: std::error::Error + 'static> {
 
 /// The program that a member runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Program {
     /// etcd of this version.
     Etcd(ApiVersion),
-    /// A release of Drystone that cannot be in a cluster with etcd.
-    EarlierDrystone,
     /// Drystone.
     Drystone {
         /// Whether its cluster is open to etcd.
@@ -126,7 +122,6 @@ impl Fetch {
 
     /// The same for a member with this history. Members with another one give
     /// it no hashes and no digests.
-    #[doc(hidden)]
     #[must_use]
     pub fn sent_by(&self, member: MemberId, history: &str) -> Self {
         let mut sender = HeaderMap::new();
@@ -137,7 +132,6 @@ impl Fetch {
 
     /// Moves the first URL that responds to the front. Use it before trying a member's URLs in turn, so that
     /// a silent one does not take the call's whole timeout, and an expensive call is not sent twice.
-    #[doc(hidden)]
     pub async fn working_first(&self, mut urls: Vec<PeerUrl>) -> Vec<PeerUrl> {
         if urls.len() < 2 {
             return urls;
@@ -157,38 +151,6 @@ impl Fetch {
     /// # Errors
     /// When the call failed, or the response lacks the cluster's id or has no member.
     pub async fn members(&self, url: &PeerUrl) -> Result<ClusterInfo, CallError> {
-        Ok(self.members_and_token(url).await?.0)
-    }
-
-    /// The same, with the hash of the cluster's initial token
-    /// ([`Config::token_hash`](crate::Config::token_hash)); `None` from an etcd.
-    ///
-    /// # Errors
-    /// Those of [`Fetch::members`].
-    pub async fn members_and_token(
-        &self,
-        url: &PeerUrl,
-    ) -> Result<(ClusterInfo, Option<u64>), CallError> {
-        let (info, answer) = self.members_and_headers(url).await?;
-        Ok((info, headers::text(&answer, &headers::TOKEN_HASH).parse().ok()))
-    }
-
-    /// The same, with the id of the member at `url` if it [is sound](crate::Answers::is_sound).
-    ///
-    /// # Errors
-    /// Those of [`Fetch::members`].
-    pub async fn members_and_soundness(
-        &self,
-        url: &PeerUrl,
-    ) -> Result<(ClusterInfo, Option<MemberId>), CallError> {
-        let (info, answer) = self.members_and_headers(url).await?;
-        Ok((info, headers::parse_member(headers::text(&answer, &headers::SOUND_MEMBER))))
-    }
-
-    async fn members_and_headers(
-        &self,
-        url: &PeerUrl,
-    ) -> Result<(ClusterInfo, HeaderMap), CallError> {
         let (answer, body) = self.get(url, "/members").await?;
         let members = parse_members(&body)?;
         let cluster = headers::parse_member(headers::text(&answer.headers, &headers::CLUSTER_ID));
@@ -196,7 +158,14 @@ impl Fetch {
         if members.is_empty() {
             return Err(CallError::Malformed("the member list is empty"));
         }
-        Ok((ClusterInfo { cluster: ClusterId(cluster.0), members }, answer.headers))
+
+        let text = |name| headers::text(&answer.headers, &name);
+        Ok(ClusterInfo {
+            cluster: ClusterId(cluster.0),
+            members,
+            token_hash: text(headers::TOKEN_HASH).parse().ok(),
+            sound_member: headers::parse_member(text(headers::SOUND_MEMBER)),
+        })
     }
 
     /// `GET /version`: the version of the member at `url`.
@@ -225,20 +194,17 @@ impl Fetch {
     pub async fn program(&self, url: &PeerUrl) -> Result<Program, CallError> {
         let (answer, _) = self.get(url, "/raft/probing").await?;
         if headers::native_snapshot(&answer.headers) {
-            return Ok(match headers::text(&answer.headers, &headers::OPEN_TO_ETCD).parse() {
-                Ok(is_open_to_etcd) => Program::Drystone { is_open_to_etcd },
-                Err(_) => Program::EarlierDrystone,
-            });
+            let is_open_to_etcd = headers::text(&answer.headers, &headers::OPEN_TO_ETCD) == "true";
+            return Ok(Program::Drystone { is_open_to_etcd });
         }
         let version = self.version(url).await?.server.parse();
         version.map(Program::Etcd).map_err(|_| CallError::Malformed("expected a version"))
     }
 
-    /// The members that `member` can call. `None` from etcd and Drystone 0.2, which do not report them.
+    /// The members that `member` can call. `None` from etcd, which does not report them.
     ///
     /// # Errors
     /// When the call failed, or a different member responds at `url`.
-    #[doc(hidden)]
     pub async fn reachable_from(
         &self,
         member: MemberId,
@@ -256,7 +222,6 @@ impl Fetch {
     }
 
     /// Whether the member at `url` confirms that it has removed `member`.
-    #[doc(hidden)]
     pub async fn has_removed(&self, url: &PeerUrl, member: MemberId) -> bool {
         let mut request = OutgoingRequest::get("/members");
         request.headers.insert(headers::SERVER_FROM, headers::value(&member));
@@ -265,7 +230,6 @@ impl Fetch {
     }
 
     /// Tells a new member at `url` that `cluster` is running, and where. Other processes ignore that.
-    #[doc(hidden)]
     pub async fn announce(&self, url: &PeerUrl, cluster: ClusterId, own_urls: &[PeerUrl]) {
         let own_urls = Vec::from_iter(own_urls.iter().map(ToString::to_string));
         let mut request = OutgoingRequest::get("/version");
@@ -316,25 +280,11 @@ impl Fetch {
         Ok(hash_kv_from_json(&body).map_err(|_| CallError::Malformed("expected a hash"))?)
     }
 
-    /// `GET /drystone/digest`: the marks that the member has for `revisions`, 256 at most.
+    /// `GET /drystone/digest`: the marks that the member has for `revisions`, 256 at most, and its position.
     ///
     /// # Errors
     /// When the call failed, or the member is no Drystone.
     pub async fn digests(
-        &self,
-        url: &PeerUrl,
-        cluster: ClusterId,
-        revisions: &[i64],
-    ) -> Result<Vec<DigestMark>, CallError> {
-        Ok(self.digests_and_position(url, cluster, revisions).await?.marks)
-    }
-
-    /// [`Fetch::digests`] with the member's position.
-    ///
-    /// # Errors
-    /// Those of [`Fetch::digests`].
-    #[doc(hidden)]
-    pub async fn digests_and_position(
         &self,
         url: &PeerUrl,
         cluster: ClusterId,
@@ -355,8 +305,7 @@ impl Fetch {
     /// `POST /drystone/commit`: makes the member at `url` commit an entry.
     ///
     /// # Errors
-    /// When the call failed, the member could not do it, or it runs an earlier release.
-    #[doc(hidden)]
+    /// When the call failed, or the member could not do it.
     pub async fn prove_commit(
         &self,
         url: &PeerUrl,
@@ -370,15 +319,13 @@ impl Fetch {
             .map_err(|_| CallError::Malformed("expected a commit proof"))
     }
 
-    /// `GET /drystone/report`: an encoded `adminpb.Report`. `None` from etcd and Drystone 0.2.
-    #[doc(hidden)]
+    /// `GET /drystone/report`: an encoded `adminpb.Report`. `None` from etcd.
     pub async fn report(&self, url: &PeerUrl) -> Result<Option<Bytes>, CallError> {
         let (answer, body) = self.send(url, OutgoingRequest::get("/drystone/report")).await?;
         (answer.status != StatusCode::NOT_FOUND).then(|| accept(&answer, &body)).transpose()
     }
 
-    /// `POST /drystone/recovery`: the survivor that may recover the cluster. `None` from Drystone 0.3 and earlier.
-    #[doc(hidden)]
+    /// `POST /drystone/recovery`: the survivor that may recover the cluster. `None` from a member that does not know the request.
     pub async fn promise_recovery(
         &self,
         url: &PeerUrl,
@@ -414,18 +361,6 @@ impl Fetch {
         id: MemberId,
         caller: &ForwardedClient,
     ) -> Result<Vec<MemberInfo>, FetchError<PromoteRefused>> {
-        self.promote_member_for(url, id, caller, None).await
-    }
-
-    /// [`Fetch::promote_member`] with the client that the audit log names.
-    #[doc(hidden)]
-    pub async fn promote_member_for(
-        &self,
-        url: &PeerUrl,
-        id: MemberId,
-        caller: &ForwardedClient,
-        origin: Option<&Origin>,
-    ) -> Result<Vec<MemberInfo>, FetchError<PromoteRefused>> {
         let path = format!("/members/promote/{}", id.0);
         let body = caller.common_name.as_deref().map(common_name_to_json).unwrap_or_default();
         let mut outgoing = OutgoingRequest::post(&path, "application/json", body.into());
@@ -435,7 +370,7 @@ impl Fetch {
             token.set_sensitive(true);
             outgoing.headers.insert(AUTHORIZATION, token);
         }
-        if let Some(origin) = origin {
+        if let Some(origin) = &caller.origin {
             outgoing.headers.insert(origin::HEADER, origin.to_header());
         }
 

@@ -2,6 +2,7 @@
 
 use crate::ApiVersion;
 use bytes::Bytes;
+use drystone_go::origin::Origin;
 use drystone_raft::Message;
 use drystone_types::{Entry, MemberId};
 use std::any::Any;
@@ -32,20 +33,13 @@ pub trait Inbox: Send + Sync + 'static {
     fn report_snapshot(&self, id: MemberId, delivered: bool);
 
     /// Whether an entry differs from what its proposer has encoded.
-    #[doc(hidden)]
-    fn is_damaged(&self, _entry: &Entry) -> bool {
-        false
-    }
+    fn is_damaged(&self, entry: &Entry) -> bool;
 
     /// Whether `id` is a removed member.
     fn is_removed(&self, id: MemberId) -> bool;
 
-    /// A peer reports that this member was removed from the cluster: it should stop. Called once.
-    fn removed_from_cluster(&self);
-
-    /// Called for every such report, with the peer that made it.
-    #[doc(hidden)]
-    fn removal_reported_by(&self, _peer: MemberId) {}
+    /// `peer` reports that this member was removed from the cluster: it should stop. Called for every report.
+    fn removed_from_cluster(&self, peer: MemberId);
 
     /// Why no raft messages are taken from an etcd of this version; `None` if they are.
     fn refuses_etcd(&self, _version: ApiVersion) -> Option<String> {
@@ -55,7 +49,6 @@ pub trait Inbox: Send + Sync + 'static {
 
 /// Why a message was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum StepRefused {
     /// The inbox is full.
     #[error("the member's inbox is full")]
@@ -180,7 +173,6 @@ impl fmt::Debug for SnapshotSource {
 
 /// Why a lease was not renewed or read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum LeaseRefused {
     /// The lease does not exist.
     #[error("lease not found")]
@@ -195,7 +187,6 @@ pub enum LeaseRefused {
 
 /// Why there is no hash.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum HashKvRefused {
     /// The revision is compacted.
     #[error("mvcc: required revision has been compacted")]
@@ -224,6 +215,8 @@ pub struct ForwardedClient {
     pub token: Option<String>,
     /// The common name in the client's certificate, which the sender verified.
     pub common_name: Option<String>,
+    /// The client that the audit log names. It grants no permission.
+    pub origin: Option<Origin>,
 }
 
 /// Shows whether there is a token, but not its value.
@@ -232,13 +225,13 @@ impl fmt::Debug for ForwardedClient {
         f.debug_struct("ForwardedClient")
             .field("has_token", &self.token.is_some())
             .field("common_name", &self.common_name)
+            .field("origin", &self.origin)
             .finish()
     }
 }
 
 /// Why a learner was not promoted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum PromoteRefused {
     /// The member does not exist.
     #[error("membership: ID not found")]
@@ -256,7 +249,6 @@ pub enum PromoteRefused {
 
 /// Why a member that lost its data was not replaced, or its successor not promoted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ReplaceRefused {
     /// Another member is the leader.
     #[error("this member is not the leader")]

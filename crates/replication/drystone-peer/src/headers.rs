@@ -18,7 +18,7 @@ pub(crate) const NATIVE_SNAPSHOT_1: HeaderValue = HeaderValue::from_static("1");
 pub(crate) const SNAPSHOT_BYTES: HeaderName = HeaderName::from_static("x-drystone-snapshot-bytes");
 /// The CRC-32C of a body, or of the raft message in front of a snapshot.
 pub(crate) const CHECKSUM: HeaderName = HeaderName::from_static("x-drystone-checksum");
-/// Asks for a stream with checksums. Drystone 0.4 requires a hexadecimal number as its value.
+/// Asks for a stream with checksums. Its value is a hexadecimal number.
 pub(crate) const CHECKED_STREAM: HeaderName = HeaderName::from_static("x-drystone-stream");
 /// A hash of the cluster's initial token.
 pub(crate) const TOKEN_HASH: HeaderName = HeaderName::from_static("x-drystone-token-hash");
@@ -28,8 +28,6 @@ pub(crate) const FEATURE_LEVEL: HeaderName = HeaderName::from_static("x-drystone
 pub(crate) const OPEN_TO_ETCD: HeaderName = HeaderName::from_static("x-drystone-open-to-etcd");
 /// The id of a member that serves, votes and knows of no damage.
 pub(crate) const SOUND_MEMBER: HeaderName = HeaderName::from_static("x-drystone-sound-member");
-/// A hash of the data that a member's cluster was restored from.
-pub(crate) const RESTORED_STATE: HeaderName = HeaderName::from_static("x-drystone-restored-state");
 /// Where a member's data comes from, as its handler writes it.
 pub(crate) const HISTORY: HeaderName = HeaderName::from_static("x-drystone-history");
 /// The responding member's ID, followed by the IDs of the members that it can call, separated by commas.
@@ -42,29 +40,14 @@ pub(crate) const SENDER_REMOVED: HeaderName = HeaderName::from_static("x-dryston
 pub(crate) const NEW_MEMBER: HeaderName = HeaderName::from_static("x-drystone-new-member");
 pub(crate) const NEW_MEMBER_1: HeaderValue = HeaderValue::from_static("1");
 
-/// What a peer says about where its data comes from.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerHistory<'a> {
-    /// The text of its `Lineage::history`.
-    Named(&'a str),
-    /// Only its `Lineage::restored_state`, as earlier releases do.
-    Restored(u64),
-    /// Nothing.
-    Unknown,
-}
-
 /// The headers of every raft request of this member that never change.
-pub(crate) fn own(config: &Config, restored_state: Option<u64>) -> HeaderMap {
+pub(crate) fn own(config: &Config) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(SERVER_FROM, value(&config.member));
     headers.insert(SERVER_VERSION, value(&config.version));
     headers.insert(MIN_CLUSTER_VERSION, value(&ApiVersion::OLDEST));
     headers.insert(CLUSTER_ID, value(&config.cluster));
     headers.insert(USER_AGENT, HeaderValue::from_static("drystone"));
-    if let Some(hash) = restored_state {
-        headers.insert(RESTORED_STATE, value(&format!("{hash:016x}")));
-    }
     if !config.peer_urls.is_empty() {
         let urls = config.peer_urls.iter().map(ToString::to_string).collect::<Vec<_>>();
         headers.insert(PEER_URLS, value(&urls.join(",")));
@@ -79,13 +62,9 @@ pub(crate) fn add_history(headers: &mut HeaderMap, history: Option<&str>) {
     }
 }
 
-/// What the sender of these headers says about its history.
-pub(crate) fn history(headers: &HeaderMap) -> PeerHistory<'_> {
-    if headers.contains_key(HISTORY) {
-        return PeerHistory::Named(text(headers, &HISTORY));
-    }
-    let restored_state = u64::from_str_radix(text(headers, &RESTORED_STATE), 16);
-    restored_state.map_or(PeerHistory::Unknown, PeerHistory::Restored)
+/// The history that the sender of these headers names. etcd names none.
+pub(crate) fn history(headers: &HeaderMap) -> Option<&str> {
+    headers.contains_key(HISTORY).then(|| text(headers, &HISTORY))
 }
 
 /// Ids, versions and checked URLs are visible ASCII.
@@ -112,7 +91,7 @@ pub(crate) fn parse_member(text: &str) -> Option<MemberId> {
     if sound { u64::from_str_radix(text, 16).ok().map(MemberId) } else { None }
 }
 
-/// Whether etcd sent a request. Earlier releases of Drystone name no user agent.
+/// Whether etcd sent a request.
 pub(crate) fn is_from_etcd(headers: &HeaderMap) -> bool {
     text(headers, &USER_AGENT).starts_with("Go-http-client")
 }

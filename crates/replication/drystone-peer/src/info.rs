@@ -43,6 +43,10 @@ pub struct ClusterInfo {
     pub cluster: ClusterId,
     /// Its members, ascending by id.
     pub members: Vec<MemberInfo>,
+    /// The hash of its initial token ([`Config::token_hash`](crate::Config::token_hash)); `None` from etcd.
+    pub token_hash: Option<u64>,
+    /// The member that responded, if it [is sound](crate::requests::ClusterView::is_sound).
+    pub sound_member: Option<MemberId>,
 }
 
 /// The response of `/version`.

@@ -4,7 +4,7 @@
 //! This crate connects the raft replicas of a cluster. It uses HTTP/1.1 on the peer listener, with
 //! etcd's paths, headers, checks, status codes and framing, so that Drystone and etcd members can
 //! communicate. A [`Transport`] manages the peers of one member. It sends raft messages and never
-//! blocks. Received messages go to a [`Handler`], which the server implements. [`Fetch`] makes
+//! blocks. Received messages go to an [`Inbox`], which the server implements. [`Fetch`] makes
 //! one-off requests to members before a transport exists. [`codec`] contains only the encoding.
 //!
 //! # What it is not
@@ -47,7 +47,6 @@
 //! assert_eq!(item, Some(Item::Message(vote)));
 //! # Ok::<(), drystone_peer::codec::CodecError>(())
 //! ```
-//! `examples/two_members.rs` connects two transports.
 //!
 //! # Invariants
 //! * Messages on a channel arrive in the order in which they were sent, or not at all. A message
@@ -61,14 +60,12 @@
 //! * A snapshot is either passed to the handler complete, verified and synced, or deleted entirely.
 //! * No transport task runs after [`Transport::stop`].
 
-mod answers;
 mod call;
 mod checksum;
 mod clock;
 pub mod codec;
 mod commit;
 mod config;
-mod deprecated;
 mod digest;
 mod direct;
 mod error;
@@ -80,7 +77,6 @@ mod io;
 mod outbox;
 mod peer;
 mod renewals;
-#[doc(hidden)]
 pub mod requests;
 mod reverse;
 mod server;
@@ -93,43 +89,25 @@ mod transport;
 mod url;
 mod version;
 
-#[doc(hidden)]
-pub use answers::parts_of;
-pub use answers::{Answers, Handler};
-#[doc(hidden)]
 pub use commit::CommitProof;
 pub use config::{Config, ConfigError};
-pub use digest::DigestMark;
-#[doc(hidden)]
-pub use digest::{DigestAnswer, Position};
-pub use direct::write_directly;
-#[doc(hidden)]
-pub use direct::{is_polled_by_sender, poll_here, shared_connection};
+pub use digest::{DigestAnswer, DigestMark, Position};
+pub use direct::{is_polled_by_sender, poll_here, shared_connection, write_directly};
 pub use error::CallError;
 pub use fetch::{Fetch, FetchError, Program};
 pub use handler::{
     EtcdSnapshots, ForwardedClient, HashKvRefused, Inbox, LeaseRefused, Phase, PromoteRefused,
     ReplaceRefused, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer,
 };
-#[doc(hidden)]
-pub use headers::PeerHistory;
 pub use info::{
     ClusterInfo, HashKv, MemberInfo, Replacement, VersionInfo, members_from_json, members_to_json,
     version_to_json,
 };
-#[doc(hidden)]
-pub use io::connect;
-pub use io::{AcceptedStream, Dial, Listen, PendingStream, Stream, TcpDialer};
+pub use io::{AcceptedStream, Dial, Listen, PendingStream, Stream, TcpDialer, connect};
 pub use renewals::RENEWALS_MAX;
-#[doc(hidden)]
 pub use reverse::ReverseDialer;
 pub use server::serve_as_new;
-#[doc(hidden)]
-pub use server::serve_as_new_with;
 pub use status::PeerStatus;
 pub use transport::Transport;
 pub use url::{PeerUrl, Scheme, UrlError};
 pub use version::{ApiVersion, VersionError};
-
-#[doc(hidden)]
-pub use deprecated::*;

@@ -96,7 +96,7 @@ impl Shared {
         }
     }
 
-    /// A peer reports that this member was removed. Passed on once.
+    /// A peer reports that this member was removed. It is logged once.
     pub(crate) fn removed(&self, by: MemberId) {
         if let Some(reason) = self.handler.lineage.refuses_history(by) {
             if self.refusal_pace.is_due() {
@@ -109,14 +109,13 @@ impl Shared {
             }
             return;
         }
-        self.handler.inbox.removal_reported_by(by);
         if !self.reported_removed.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 peer = %by,
                 "the member has been permanently removed from the cluster"
             );
-            self.handler.inbox.removed_from_cluster();
         }
+        self.handler.inbox.removed_from_cluster(by);
     }
 }
 

@@ -3,12 +3,10 @@
 use crate::handler::{
     ForwardedClient, HashKvRefused, Inbox, LeaseRefused, PromoteRefused, ReplaceRefused, Snapshots,
 };
-use crate::headers::PeerHistory;
 use crate::{CommitProof, DigestMark, HashKv, MemberInfo, Position, Replacement, VersionInfo};
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
-use drystone_go::origin::Origin;
 use drystone_types::MemberId;
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -16,13 +14,21 @@ use std::sync::Arc;
 /// The parts of a member that its transport calls.
 #[expect(missing_debug_implementations, reason = "it has only trait objects")]
 pub struct Parts {
+    /// Takes raft messages.
     pub inbox: Arc<dyn Inbox>,
+    /// Provides and takes snapshots.
     pub snapshots: Arc<dyn Snapshots>,
+    /// Describes the cluster.
     pub view: Arc<dyn ClusterView>,
+    /// Decides which peers belong to it.
     pub lineage: Arc<dyn Lineage>,
+    /// Renews and reads leases.
     pub leases: Arc<dyn LeaseRequests>,
+    /// Hashes the data.
     pub hashes: Arc<dyn Hashes>,
+    /// Changes the membership.
     pub changes: Arc<dyn MemberChanges>,
+    /// Reports its state, and supports repairs and recoveries.
     pub recovery: Arc<dyn Recovery>,
 }
 
@@ -51,15 +57,11 @@ pub trait ClusterView: Send + Sync {
 
 /// Keeps members with different histories apart. Called for raft traffic.
 pub trait Lineage: Send + Sync {
-    /// A hash of the data that this member's cluster was restored from, if it is known. Peers with
-    /// another one are refused. It is asked for once.
-    fn restored_state(&self) -> Option<u64>;
-
     /// Where this member's data comes from, in visible ASCII. It is sent with every raft request.
     fn history(&self) -> Option<String>;
 
-    /// A peer has named its history.
-    fn set_peer_history(&self, peer: MemberId, history: PeerHistory<'_>);
+    /// A peer has named its history, or has sent a request without one.
+    fn set_peer_history(&self, peer: MemberId, history: Option<&str>);
 
     /// Why the messages and requests of a peer are refused, by the history that it has named last.
     fn refuses_history(&self, peer: MemberId) -> Option<&'static str>;
@@ -103,13 +105,11 @@ pub trait Hashes: Send + Sync {
 
 /// Membership changes that other members forward to the leader.
 pub trait MemberChanges: Send + Sync {
-    /// Promotes a learner, if this member leads and `caller` has the permission. `origin` is the client that the
-    /// audit log names.
+    /// Promotes a learner, if this member leads and `caller` has the permission.
     fn promote_member(
         &self,
         id: MemberId,
         caller: ForwardedClient,
-        origin: Option<Origin>,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>>;
 
     /// Replaces a member that lost its data by a new learner, if this member leads. Idempotent.

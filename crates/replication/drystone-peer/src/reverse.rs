@@ -53,7 +53,7 @@ impl std::fmt::Debug for ReverseDialer {
 }
 
 impl ReverseDialer {
-    /// It receives its offers from [`Transport::with_parts`](crate::Transport::with_parts).
+    /// It receives its offers from [`Transport::new`](crate::Transport::new).
     #[must_use]
     pub fn new(direct: Arc<dyn Dial>) -> Self {
         Self { direct, offers: Arc::default(), offered: Arc::default() }

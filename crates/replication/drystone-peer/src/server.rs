@@ -9,7 +9,7 @@ mod rejoin;
 mod reply;
 
 pub(crate) use connection::{serve, serve_connection};
-pub use new::{serve_as_new, serve_as_new_with};
+pub use new::serve_as_new;
 
 use crate::call::Body;
 use crate::transport::Inner;

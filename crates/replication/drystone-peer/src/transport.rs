@@ -7,9 +7,7 @@ pub(crate) use inner::Inner;
 
 use crate::peer::{LogPace, NEXT_URL_DELAY, Peer, Shared};
 use crate::requests::Parts;
-use crate::{
-    Config, ConfigError, Dial, Handler, Listen, PeerStatus, PeerUrl, ReverseDialer, headers, server,
-};
+use crate::{Config, ConfigError, Listen, PeerStatus, PeerUrl, ReverseDialer, headers, server};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
 use futures::TryFutureExt as _;
@@ -42,33 +40,16 @@ impl std::fmt::Debug for Transport {
 
 impl Transport {
     /// A transport without peers. Deletes the remains of interrupted transfers in the handler's
-    /// snapshot directory.
+    /// snapshot directory. The caller may use `dialer` for its own requests to peers too.
     ///
     /// # Errors
     /// When a setting is invalid, or there is no tokio runtime.
-    pub fn new(
-        config: Config,
-        handler: Arc<dyn Handler>,
-        dialer: Arc<dyn Dial>,
-    ) -> Result<Self, ConfigError> {
-        Self::with_parts(config, crate::parts_of(handler), ReverseDialer::new(dialer))
-    }
-
-    /// [`Transport::new`] with a member in parts, and with a dialer that the caller also uses for its own requests to peers.
-    ///
-    /// # Errors
-    /// Those of [`Transport::new`].
-    #[doc(hidden)]
-    pub fn with_parts(
-        config: Config,
-        handler: Parts,
-        dialer: ReverseDialer,
-    ) -> Result<Self, ConfigError> {
+    pub fn new(config: Config, handler: Parts, dialer: ReverseDialer) -> Result<Self, ConfigError> {
         config.check()?;
         let runtime = tokio::runtime::Handle::try_current().map_err(|_| ConfigError::NoRuntime)?;
         crate::snapshot::dir::remove_partial(&handler.snapshots.snapshot_dir());
         let shared = Shared {
-            headers: headers::own(&config, handler.lineage.restored_state()),
+            headers: headers::own(&config),
             large_message_bytes: Default::default(),
             snapshot_sends: Arc::new(Semaphore::new(config.snapshot_sends_max)),
             config,
@@ -172,14 +153,12 @@ impl Transport {
     }
 
     /// The state of the link with each member.
-    #[doc(hidden)]
     #[must_use]
     pub fn links(&self) -> Vec<drystone_api::adminpb::Link> {
         self.inner.known_peers.read().peers.values().map(|peer| peer.health.link()).collect()
     }
 
     /// The members that this one can call, directly or over a reverse connection.
-    #[doc(hidden)]
     #[must_use]
     pub fn reachable(&self) -> Vec<MemberId> {
         self.inner.reachable()
@@ -196,7 +175,6 @@ impl Transport {
     }
 
     /// A count that grows while a snapshot or a large message is arriving. Heartbeats alone do not change it.
-    #[doc(hidden)]
     #[must_use]
     pub fn large_message_bytes(&self) -> u64 {
         self.inner.shared.large_message_bytes.get()
@@ -206,7 +184,6 @@ impl Transport {
     /// for a moment, the others are tried too, and the one that succeeds is used from then on.
     ///
     /// Returns the first success, or else the last failure. `None` if the peer is unknown or has no URL.
-    #[doc(hidden)]
     pub async fn call<T, E, F: Future<Output = Result<T, E>>>(
         &self,
         id: MemberId,

@@ -26,7 +26,6 @@ pub struct PeerUrl {
 
 /// Why a URL is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum UrlError {
     /// Not one of `http`, `https`, `unix`, `unixs`.
     #[error("URL scheme must be http, https, unix, or unixs: {0}")]

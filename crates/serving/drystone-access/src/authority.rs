@@ -104,7 +104,7 @@ impl Authority {
     }
 
     /// See [`Self::of_failed_logins`]. 0 for any other entry.
-    pub fn count(&self) -> u64 {
+    fn count(&self) -> u64 {
         self.on_behalf.as_ref().map_or(0, |it| it.count)
     }
 
@@ -123,7 +123,7 @@ impl Authority {
             _ => (common_name, AuthorKind::Client),
         };
         let (address, proxy) = origin.map(|it| (it.address, it.proxy)).unwrap_or_default();
-        Author { time_ms, address, proxy, name: name.as_bytes(), kind }
+        Author { time_ms, address, proxy, name: name.as_bytes(), kind, count: self.count() }
     }
 
     /// The same permission for a call that another member has received from `origin`.

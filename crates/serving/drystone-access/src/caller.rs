@@ -97,7 +97,7 @@ impl Caller {
 
     /// The original caller of a request that another member forwarded.
     pub fn passed_on(passed_on: ForwardedClient) -> Self {
-        let ForwardedClient { token, common_name } = passed_on;
+        let ForwardedClient { token, common_name, .. } = passed_on;
         let common_name = common_name.map(Into::into);
         Self { token: token.as_deref().map(strip), common_name, ..Self::default() }
     }
@@ -117,7 +117,8 @@ impl Caller {
         let owned = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
         let token = owned(&self.token);
         let common_name = if token.is_some() { None } else { owned(&self.common_name) };
-        ForwardedClient { token, common_name }
+        let origin = self.record().map(|record| record.origin.clone());
+        ForwardedClient { token, common_name, origin }
     }
 }
 

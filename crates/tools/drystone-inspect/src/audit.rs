@@ -27,7 +27,6 @@ impl Cluster {
     ///
     /// # Errors
     /// If no member has a trail, or the user is not root.
-    #[doc(hidden)]
     pub async fn search_audit(
         &self,
         request: &AuditRequest,

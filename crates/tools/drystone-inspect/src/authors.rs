@@ -79,7 +79,6 @@ impl MemberAuthors {
 
 impl Inspector {
     /// What the members know of some revisions of the cluster. An unknown time is 0.
-    #[doc(hidden)]
     pub async fn authors(&self, revisions: BTreeSet<i64>) -> BTreeMap<i64, Authorship> {
         if revisions.is_empty() {
             return BTreeMap::new();

@@ -17,7 +17,6 @@ use std::sync::OnceLock;
 use tokio::process::Command;
 
 /// What `utl backup export --write-out=json` prints about its choice of a state.
-#[doc(hidden)]
 #[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
 #[serde(default)]
 pub struct ExportReport {
@@ -25,6 +24,7 @@ pub struct ExportReport {
     pub is_missing: bool,
     /// In hexadecimal.
     pub cluster: String,
+    /// The time of the state, in milliseconds since 1970.
     pub time_ms: u64,
     /// False if the state belongs to another cluster lineage than the one that was asked for.
     pub matches_lineage: bool,
@@ -41,7 +41,6 @@ pub fn set_program(path: PathBuf) {
 
 /// A continuous backup, with the flags of `drystone utl backup`.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub struct Backup {
     /// The servers' `--backup-url`.
     pub url: String,
@@ -84,7 +83,6 @@ impl Backup {
     ///
     /// # Errors
     /// When the backup does not have that state.
-    #[doc(hidden)]
     pub async fn records(
         &mut self,
         flags: &[String],
@@ -141,7 +139,6 @@ pub(crate) async fn open_snapshot(path: &Path, progress: &Progress) -> Result<St
 ///
 /// # Errors
 /// When it cannot be read, or is corrupted.
-#[doc(hidden)]
 pub async fn snapshot_records(path: &Path, progress: &Progress) -> Result<(SnapshotFile, String)> {
     open_snapshot_with(path, progress, records).await
 }

@@ -74,7 +74,6 @@ impl Cluster {
     }
 
     /// Fails unless the user may read all of a range.
-    #[doc(hidden)]
     pub async fn check_readable(&self, range: &KeyRange) -> Result<ResponseHeader> {
         let response = self.range(RangeRequest { count_only: true, ..request(range, 0) }).await?;
         Ok(response.header.unwrap_or_default())

@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 /// A key in two states.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Change {
     /// The key.
     pub key: Bytes,
@@ -25,7 +24,6 @@ pub struct Change {
 
 impl Change {
     /// The change that a put of `value` would make.
-    #[doc(hidden)]
     #[must_use]
     pub fn by_put(before: KeyValue, value: Bytes) -> Self {
         let after = KeyValue { value, ..before.clone() };

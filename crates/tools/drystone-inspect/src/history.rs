@@ -120,7 +120,6 @@ impl History {
     }
 
     /// Asks the members who made the versions, and when.
-    #[doc(hidden)]
     pub async fn add_authors(&mut self, inspector: &Inspector) {
         if inspector.has_history_of(&self.view) && !self.revisions.is_empty() {
             self.authors = MemberAuthors::of(inspector)
@@ -131,7 +130,6 @@ impl History {
     }
 
     /// Whether the backup may have versions or authors that are missing here.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_be_in_backup(&self, inspector: &Inspector) -> bool {
         let lacks_authors = self.revisions.iter().any(|it| self.author(*it).operation.is_empty());
@@ -145,7 +143,6 @@ impl History {
     ///
     /// # Errors
     /// If the backup cannot be read.
-    #[doc(hidden)]
     pub async fn add_backup(&mut self, inspector: &Inspector) -> Result<()> {
         let selection =
             KeySelection::new(self.key.clone(), Vec::new()).with_keys([self.key.clone()]);
@@ -203,7 +200,6 @@ impl History {
     }
 
     /// What may be missing, as a sentence.
-    #[doc(hidden)]
     #[must_use]
     pub fn limit_of_history(&self) -> Option<String> {
         if self.logged.is_some() {
@@ -214,7 +210,6 @@ impl History {
     }
 
     /// The revision at which a history of the older versions ends, if there may be some.
-    #[doc(hidden)]
     #[must_use]
     pub fn older(&self) -> Option<i64> {
         match self.revisions.front() {
@@ -224,7 +219,6 @@ impl History {
     }
 
     /// Who made one of the revisions. What is unknown is 0 or empty.
-    #[doc(hidden)]
     #[must_use]
     pub fn author(&self, revision: i64) -> Authorship {
         let logged = self.logged(revision).ok().flatten().map(|change| change.author);

@@ -56,7 +56,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Those of the calls.
-    #[doc(hidden)]
     pub async fn identity(&self, key: &[u8]) -> Result<Identity> {
         self.identify(self.header(key, true).await?.cluster_id).await
     }
@@ -65,7 +64,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Those of the call.
-    #[doc(hidden)]
     pub async fn identify(&self, id: u64) -> Result<Identity> {
         Ok(match self.introduce().await? {
             Some(response) => {
@@ -79,7 +77,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Those of the call.
-    #[doc(hidden)]
     pub async fn introduce(&self) -> Result<Option<IdentifyResponse>> {
         let attempt = |transport, request| async move {
             ActivityClient::new(transport).identify(request).await

@@ -87,14 +87,12 @@ impl Inspector {
     }
 
     /// For a user who cannot read the backup's files: it then shows authors only to root.
-    #[doc(hidden)]
     #[must_use]
     pub fn protecting_authors(self) -> Self {
         Self { protects_authors: true, ..self }
     }
 
     /// Makes this act as if it had no backup. A tenant could not use it anyway.
-    #[doc(hidden)]
     pub fn hide_backup(&self, is_hidden: bool) {
         self.is_backup_hidden.store(is_hidden, Ordering::Relaxed);
     }
@@ -131,7 +129,6 @@ impl Inspector {
     }
 
     /// When a view's state was current or began, if that is known.
-    #[doc(hidden)]
     pub async fn time_of(&self, view: &View) -> Option<u64> {
         if view.time_ms.is_some() || !self.has_history_of(view) {
             return view.time_ms;
@@ -159,7 +156,6 @@ impl Inspector {
     ///
     /// # Errors
     /// If the snapshot cannot be read.
-    #[doc(hidden)]
     pub fn prefix_in_snapshot(&self, tenant: &str) -> Result<Option<String>> {
         let Source::File(file) = &self.source else { return Ok(None) };
         Ok(file.tenants()?.into_iter().find(|it| it.name == tenant).map(|it| it.prefix))

@@ -37,7 +37,6 @@ pub mod revert;
 mod roots;
 mod survey;
 mod temp_table;
-#[doc(hidden)]
 pub mod tenancy;
 pub mod text;
 mod time;
@@ -45,7 +44,6 @@ mod times;
 mod usage;
 mod view;
 
-#[doc(hidden)]
 pub use backup::ExportReport;
 pub use backup::{Backup, set_program};
 pub use cluster::Cluster;
@@ -68,7 +66,6 @@ pub use times::Times;
 pub use view::{Page, View};
 
 // For `drystone ctl` and the console.
-#[doc(hidden)]
 pub use {
     audit::{AuditLine, AuditSearch},
     authors::{DiffAuthors, by_whom, client_of},

@@ -13,7 +13,6 @@ const LINES_MAX: usize = 100_000;
 
 /// What changed in a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ValueDiff {
     /// The format of the value, such as `JSON`.
     pub format: String,

@@ -21,7 +21,6 @@ const POLLS_PER_SECOND_MAX: f64 = 100.0;
 
 /// The load of a cluster.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Load {
     /// Their figures are for one second.
     samples: Vec<CallSample>,
@@ -35,7 +34,6 @@ pub struct Load {
 
 /// What calls are added up by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Grouping {
     /// User and host.
     Client,
@@ -75,7 +73,6 @@ impl Grouping {
 
 /// What groups are sorted by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Measure {
     /// The greater of the shares in all calls and in all bytes.
     Share,
@@ -99,7 +96,6 @@ impl Measure {
 
 /// The calls of a group in one second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Rate {
     /// Calls that ended, and messages that were sent on streams.
     pub calls: f64,
@@ -166,7 +162,6 @@ impl Cluster {
     ///
     /// # Errors
     /// If no member reports its load.
-    #[doc(hidden)]
     pub async fn past_load(&self, from_ms: u64, to_ms: u64) -> Result<(Load, u64)> {
         let attempt = |transport, request| async move {
             ActivityClient::new(transport).recent(request).await
@@ -227,7 +222,6 @@ impl Load {
     }
 
     /// Keeps only the calls and the watch streams of one group.
-    #[doc(hidden)]
     pub fn narrow_to(&mut self, Scope { grouping, name }: &Scope) {
         let is_in_scope = |sample: &CallSample| grouping.name_of(sample).as_ref() == Some(name);
         self.samples.retain(is_in_scope);

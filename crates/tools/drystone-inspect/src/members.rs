@@ -14,7 +14,6 @@ const STATUS_MAX: Duration = Duration::from_millis(1_500);
 
 /// A member of a cluster.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Member {
     /// Its id.
     pub id: u64,
@@ -28,7 +27,6 @@ pub struct Member {
 
 /// A member that answers.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Reached {
     /// A client of this member alone.
     pub client: Client,

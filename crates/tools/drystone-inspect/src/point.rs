@@ -8,7 +8,6 @@ use std::str::FromStr;
 
 /// A state of the keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Point {
     /// The newest state.
     Now,
@@ -57,7 +56,6 @@ impl Point {
     ///
     /// # Errors
     /// The same.
-    #[doc(hidden)]
     pub fn parse_in(text: &str, zone: Option<Zone>) -> Result<Self> {
         match text.trim().strip_prefix("backup:") {
             Some(text) => Ok(Self::Backup(Box::new(Self::revision_or_time(text.trim(), zone)?))),

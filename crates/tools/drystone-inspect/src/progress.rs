@@ -22,7 +22,7 @@ impl Progress {
         self.set("", 0);
     }
 
-    #[doc(hidden)]
+    /// Sets the current step, and how much it has counted.
     pub fn set(&self, step: &'static str, count: u64) {
         *self.0.lock() = (step, count);
     }

@@ -15,12 +15,9 @@ mod step;
 mod undo;
 
 pub use apply::{Outcome, Report};
-#[doc(hidden)]
 pub use plan::DeletedNearby;
 pub use plan::{Options, Plan, Recreated};
-#[doc(hidden)]
 pub use record::{Header, RecordWriter};
 pub(crate) use recorded_deletions::{Fingerprint, RecordedDeletions};
-#[doc(hidden)]
 pub use records::{Recorded, Records};
 pub use step::{Action, Step};

@@ -40,7 +40,6 @@ impl Inspector {
     ///
     /// # Errors
     /// If the cluster cannot be read.
-    #[doc(hidden)]
     pub async fn belongs_to_kubernetes(&self, key: &[u8]) -> Result<bool> {
         let now = match self.now(key).await {
             Err(error) if error.is_denied() => return Ok(false),

@@ -30,7 +30,6 @@ impl Cluster {
     ///
     /// A basic survey assumes that the links work. If a member might have known better, its error is returned too.
     /// Each request gets at least the time `patience`.
-    #[doc(hidden)]
     pub async fn surveys(
         &self,
         patience: Duration,

@@ -157,7 +157,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Those of the call.
-    #[doc(hidden)]
     pub async fn tenancy(&self) -> Result<Tenancy> {
         let attempt = |to, request| async { service(to).list(request).await };
         let list = self.client.read_with("tenancy", pb::TenancyListRequest {}, attempt).await;
@@ -177,7 +176,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Those of the call, which say why a change is not possible.
-    #[doc(hidden)]
     pub async fn change_tenancy(&self, change: Change) -> Result<i64> {
         let attempt = |to, request| async { service(to).change(request).await };
         let request = pb::TenancyChange { change: Some(change) };
@@ -188,7 +186,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Those of [`Cluster::change_tenancy`]. It can be run again.
-    #[doc(hidden)]
     pub async fn purge_tenant(&self, name: &str, progress: &Progress) -> Result<()> {
         let import_id = new_id();
         let begin = pb::TenantImport { name: name.to_owned(), import_id, ..Default::default() };

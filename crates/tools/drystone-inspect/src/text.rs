@@ -44,7 +44,6 @@ pub fn unescape(text: &str) -> Result<Vec<u8>> {
 }
 
 /// A key up to its last slash.
-#[doc(hidden)]
 #[must_use]
 pub fn folder(key: &Bytes) -> Bytes {
     key.slice(..key.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1))

@@ -26,7 +26,6 @@ pub struct Times {
 
 impl Member {
     /// How far its clock is certainly ahead of this machine's; negative if it is behind.
-    #[doc(hidden)]
     pub async fn clock_offset_ms(&self) -> Option<i64> {
         let client = &self.reached.as_ref().ok()?.client;
         let attempt = |transport, request| async move {

@@ -43,7 +43,6 @@ pub struct View {
 
 /// The first keys of a range.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Page {
     /// In the order of keys.
     pub pairs: Vec<KeyValue>,
@@ -123,7 +122,6 @@ impl View {
     }
 
     /// Its revision and its source, without its time.
-    #[doc(hidden)]
     #[must_use]
     pub fn name(&self) -> String {
         match &self.source {
@@ -133,14 +131,12 @@ impl View {
     }
 
     /// When it was current, if a time has chosen it.
-    #[doc(hidden)]
     #[must_use]
     pub fn time_ms(&self) -> Option<u64> {
         self.time_ms
     }
 
     /// Why this may not be the state that was meant.
-    #[doc(hidden)]
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         if self.may_be_stale {
@@ -183,7 +179,6 @@ impl View {
     ///
     /// # Errors
     /// If the source cannot be read.
-    #[doc(hidden)]
     pub async fn oldest_revision_below(&self, prefix: &[u8]) -> Result<i64> {
         match &self.source {
             Source::Cluster(cluster) => cluster.oldest_revision_below(prefix).await,
@@ -253,7 +248,6 @@ impl View {
     }
 
     /// Whether any key is selected.
-    #[doc(hidden)]
     pub async fn has_any(&self, selection: &KeySelection) -> Result<bool> {
         let mut pages = Pages { keys_only: true, ..Pages::new(self, selection.range()) };
         while let Some(pairs) = pages.next().await? {

@@ -239,8 +239,7 @@ impl Checker {
                 }
             };
             let open = |settings| {
-                let replay =
-                    Replay::with_settings(Arc::new(store.clone()), choice.target, settings);
+                let replay = Replay::new(Arc::new(store.clone()), choice.target, settings);
                 Ok(replay?.after_image(&header))
             };
             let reached = archive.replay(CLUSTER, (&plan, choice.target), name.index, open, |_| {});

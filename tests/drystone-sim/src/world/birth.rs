@@ -10,6 +10,7 @@ use crate::random::{Draw, Purpose, stream};
 use crate::requests::{self, Seen};
 use drystone_backend::{Backend, MemBackend};
 use drystone_judge::{Operation, Outcome};
+use drystone_machine::command::ClusterChange;
 use drystone_machine::{Machine, MachineConfig, header};
 use drystone_member::start::{self, Origin, ResumeError};
 use drystone_snapshot::RestoreOptions;
@@ -161,7 +162,8 @@ impl World {
     ) -> anyhow::Result<()> {
         self.hosts[m].is_forced = false;
         let history = drystone_machine::HistoryId(self.now + 1);
-        let forced = match start::force(self.hosts[m].id, &[], history, log, machine) {
+        let changes = vec![ClusterChange::ReplaceHistory(history)];
+        let forced = match start::force(self.hosts[m].id, &[], changes, log, machine) {
             Err(ResumeError::Force(_)) => return Ok(()),
             forced => forced?,
         };

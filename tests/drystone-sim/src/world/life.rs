@@ -17,7 +17,7 @@ use drystone_member::drive::{
 use drystone_member::start::{self, OnDisk, Origin, Start};
 use drystone_member::tenants::Grace;
 use drystone_member::{
-    ApplierConfig, Feed, Leadership, LogWriter, Node, NodeConfig, Quarantine, TermLimit,
+    ApplierConfig, Feed, Leadership, LogHold, LogWriter, Node, NodeConfig, Quarantine, TermLimit,
 };
 use drystone_raft::{Recovered, Replica};
 use drystone_types::{Applied, Entry, HardState, LogIndex, MemberId};
@@ -216,10 +216,8 @@ impl World {
         let deltas = Deltas::open(disks.store.clone())?;
         let store = deltas.store.clone();
         let log = (&mut wal, &mut recovered);
-        let mut applier = start::resume(disks.origin, store, log, self.applier_config(flags))?;
-        if let Some(trail) = self.checkers.audit.started(m, applier.machine().applied().index) {
-            applier.audit_with(trail);
-        }
+        let applier = start::resume(disks.origin, store, log, self.applier_config(flags))?;
+        let trail = self.checkers.audit.started(m, applier.machine().applied().index);
         if self.hosts[m].is_forced {
             self.force(m, (&mut wal, &mut recovered), applier.machine())?;
         }
@@ -257,11 +255,9 @@ impl World {
             first_read_context,
             snapshot_hold_ticks: self.knobs.snapshot_hold_ticks,
             log_bytes_max: self.knobs.log_bytes_max,
+            learners_max: (!is_earlier_release).then_some(flags.learners_max),
         };
-        let mut node = Node::new(node_config, replica, applied.index, applied.index);
-        if !is_earlier_release {
-            node = node.with_learners_max(flags.learners_max);
-        }
+        let node = Node::new(node_config, replica, applied.index, applied.index);
         // Members that start together do not tick together.
         let wait = self.timing.random_range(1..=self.knobs.tick_ms * MILLISECOND);
         let clock = self.hosts[m].clock.duration(self.now);
@@ -271,18 +267,18 @@ impl World {
         let compacted = snapshot.compacted();
         let hub = Hub::new(self.hub_config(), hub_seed, revision, compacted);
         let auth = applier.machine().auth_reader().latest();
-        let mut log = LogWriter::new(wal).with_term_limit(limit);
+        let log = LogWriter::new(wal, Some(limit));
         let released = Arc::new(Released::default());
-        if self.knobs.holds_logs {
-            log.hold_for(released.clone());
-        }
+        let hold = self.knobs.holds_logs.then(|| released.clone() as Arc<dyn LogHold>);
         let lease_clock = drystone_member::LeaseClock::default();
-        applier.time_leases_by(lease_clock.clone());
-        let mut consensus = ConsensusLoop::new(self.consensus_config(), node, first_tick);
-        consensus.wind_lease_clock(lease_clock.clone());
-        if self.knobs.hastens_first_election {
-            consensus.hasten_first_election();
-        }
+        let consensus = ConsensusLoop::new(
+            self.consensus_config(),
+            node,
+            lease_clock.clone(),
+            None,
+            first_tick,
+        );
+        let apply = ApplyLoop::new(self.apply_config(), applier, lease_clock.clone(), trail, clock);
         Ok(Process {
             awake: [false; 4],
             timers: [Timer::default(); 4],
@@ -302,10 +298,10 @@ impl World {
             differs_after: None,
             log_reader: log.reader(),
             log_erasure: Default::default(),
-            log: LogLoop::new(log, self.log_config()),
+            log: LogLoop::new(log, self.log_config(), hold),
             log_inputs: VecDeque::new(),
             syncing: false,
-            apply: ApplyLoop::new(self.apply_config(), applier, clock),
+            apply,
             apply_inputs: VecDeque::new(),
             apply_busy_until: 0,
             unreported: None,
@@ -337,6 +333,7 @@ impl World {
         ConsensusLoopConfig {
             round_inputs_max: self.knobs.round_inputs_max,
             round_bytes_max: self.knobs.round_bytes_max,
+            hastens_first_election: self.knobs.hastens_first_election,
             ..ConsensusLoopConfig::new(Duration::from_millis(self.knobs.tick_ms))
         }
     }
@@ -353,6 +350,7 @@ impl World {
             batch_entries_max: self.knobs.apply_entries_max,
             sweep_revisions: self.knobs.compaction_batch_revisions,
             sweep_pause: Duration::from_millis(self.knobs.compaction_sleep_ms),
+            keeps_sweep_pauses: false,
         }
     }
 

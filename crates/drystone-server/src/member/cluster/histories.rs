@@ -3,7 +3,7 @@
 use super::Cluster;
 use drystone_machine::Member;
 use drystone_member::health::{CommittedTerms, History, Mismatch};
-use drystone_peer::{Fetch, PeerHistory};
+use drystone_peer::Fetch;
 use drystone_types::MemberId;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -110,16 +110,9 @@ impl PeerHistories {
         self.0.read().get(&peer).is_some_and(|named| own.contradicts(&named.terms))
     }
 
-    pub(crate) fn set(&self, peer: MemberId, named: PeerHistory<'_>) {
-        let history = match named {
-            PeerHistory::Named(text) => History::parse(text),
-            PeerHistory::Restored(state) => Some(History::restored_from(state)),
-            PeerHistory::Unknown => None,
-        };
-        let terms = match named {
-            PeerHistory::Named(text) => CommittedTerms::parse(text),
-            PeerHistory::Restored(_) | PeerHistory::Unknown => CommittedTerms::default(),
-        };
+    pub(crate) fn set(&self, peer: MemberId, named: Option<&str>) {
+        let history = named.and_then(History::parse);
+        let terms = named.map(CommittedTerms::parse).unwrap_or_default();
         let mut histories = self.0.write();
         let Some(history) = history else {
             histories.remove(&peer);

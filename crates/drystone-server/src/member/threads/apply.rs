@@ -23,7 +23,7 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_backend::Backend;
 use drystone_machine::quota::QuotaMonitor;
-use drystone_machine::{Alarm, Answer, Machine, MachineError, TokenChange};
+use drystone_machine::{Alarm, Answer, Auditor, Machine, MachineError, TokenChange};
 use drystone_member::drive::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
@@ -89,7 +89,8 @@ pub(crate) type OnApplied = Box<dyn Fn(&[Entry], &Machine) + Send>;
 impl ApplyThread {
     pub(crate) fn new(
         proposer: Arc<Proposer>,
-        mut applier: Applier<ReadToken>,
+        applier: Applier<ReadToken>,
+        auditor: Option<Arc<dyn Auditor>>,
         inputs: Receiver<ApplyInput>,
         links: ApplyLinks,
     ) -> Self {
@@ -99,15 +100,14 @@ impl ApplyThread {
         let config = ApplyLoopConfig {
             sweep_revisions: cluster.config.compaction_batch_revisions / steps,
             sweep_pause: cluster.config.compaction_sleep.div_f64(steps as f64),
+            // An operator who has lengthened the pause wants slow compactions.
+            keeps_sweep_pauses: cluster.config.compaction_sleep
+                > ApplyLoopConfig::default().sweep_pause,
             ..ApplyLoopConfig::default()
         };
         let now = proposer.consensus.runtime_now();
-        applier.time_leases_by(proposer.consensus.lease_clock.clone());
-        let mut apply = ApplyLoop::new(config, applier, now);
-        // An operator who has lengthened the pause wants slow compactions.
-        if cluster.config.compaction_sleep > ApplyLoopConfig::default().sweep_pause {
-            apply.keep_sweep_pauses();
-        }
+        let lease_clock = proposer.consensus.lease_clock.clone();
+        let apply = ApplyLoop::new(config, applier, lease_clock, auditor, now);
         Self {
             apply,
             inputs,

@@ -11,7 +11,7 @@ use drystone_machine::Answer;
 use drystone_member::drive::{
     ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput, Progress,
 };
-use drystone_member::{Append, Leadership, LeaseClock, Node};
+use drystone_member::{Append, Authors, Leadership, LeaseClock, Node};
 use drystone_raft::{Message, StepError};
 use drystone_types::{Entry, LeaseId, LogIndex, Term};
 use parking_lot::Mutex;
@@ -35,19 +35,22 @@ pub(crate) trait OnAppend: Send + Sync {
 }
 
 impl Rounds {
-    pub(crate) fn new(consensus: &Consensus, node: Node<ReadToken>, log: Sender<LogInput>) -> Self {
+    pub(crate) fn new(
+        consensus: &Consensus,
+        node: Node<ReadToken>,
+        authors: Arc<dyn Authors>,
+        log: Sender<LogInput>,
+    ) -> Self {
         let cluster = &consensus.cluster;
         let tick = cluster.config.heartbeat_interval;
         let config = ConsensusLoopConfig {
             campaign_alone: cluster.config.initial_election_tick_advance,
+            hastens_first_election: cluster.config.initial_election_tick_advance,
             ..ConsensusLoopConfig::new(tick)
         };
 
-        let mut core = ConsensusLoop::new(config, node, tick);
-        core.wind_lease_clock(consensus.lease_clock.clone());
-        if cluster.config.initial_election_tick_advance {
-            core.hasten_first_election();
-        }
+        let lease_clock = consensus.lease_clock.clone();
+        let core = ConsensusLoop::new(config, node, lease_clock, Some(authors), tick);
         Self { core, log, on_append: None }
     }
 

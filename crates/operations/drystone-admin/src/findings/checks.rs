@@ -8,7 +8,9 @@ use drystone_api::adminpb::Member;
 pub enum Severity {
     /// Worth knowing, but no reason to stop a script: a past event, or an early sign.
     Notice = 0,
+    /// It needs attention, but the cluster serves its clients.
     Warning = 1,
+    /// Clients or data are affected, or soon will be.
     Critical = 2,
 }
 
@@ -28,6 +30,7 @@ macro_rules! checks {
         /// What a finding is about. Alerts and scripts rely on the names, so they never change.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
         #[strum(serialize_all = "snake_case")]
+        #[expect(missing_docs, reason = "the messages and the runbook describe the variants")]
         pub enum Check { $($check),* }
 
         const TABLE: &[(Check, Severity, Scope, &str)] =
@@ -101,14 +104,17 @@ checks! {
 }
 
 impl Check {
+    /// Every check, in the order of the table.
     pub fn all() -> impl Iterator<Item = Self> {
         TABLE.iter().map(|(check, ..)| *check)
     }
 
+    /// The name in the runbook and in the metric.
     pub fn name(self) -> &'static str {
         self.into()
     }
 
+    /// Who can find it.
     pub fn scope(self) -> Scope {
         TABLE[self as usize].2
     }
@@ -133,9 +139,12 @@ impl Check {
     }
 }
 
+/// One thing that needs attention.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
+    /// What it is about.
     pub check: Check,
+    /// How urgent it is.
     pub severity: Severity,
     /// The ID of the member that needs attention. `None` for the cluster as a whole.
     pub member: Option<u64>,

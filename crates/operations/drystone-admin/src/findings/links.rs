@@ -23,6 +23,7 @@ impl Edge<'_> {
     }
 }
 
+/// Whether the link has been failing for longer than an election or a restart takes.
 pub fn is_failing(link: &Link) -> bool {
     link.failing_ms >= LASTING_MS
 }

@@ -21,7 +21,6 @@ const IN_FLIGHT_MS_MAX: u64 = 1_000;
 
 /// The circumstances under which entries were applied.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Applied {
     /// When.
     pub at: Now,

@@ -427,11 +427,11 @@ async fn the_download_of_an_image_continues_as_long_as_it_makes_progress() {
         let archive = bucket.archive();
         let timeline = archive.newest(CLUSTER).await.unwrap().unwrap();
         let mut bytes = 0;
-        let count = |piece: &[u8]| {
+        let count = |_: &crate::ImageHeader, piece: &[u8]| {
             bytes += piece.len();
             Ok(())
         };
-        let read = archive.base(CLUSTER, timeline.id, timeline.bases[0].name, count).await;
+        let read = archive.image(CLUSTER, timeline.id, timeline.bases[0].name, count).await;
         assert_eq!((read.is_ok(), bytes), (succeeds, if succeeds { 20_000 } else { 0 }));
     }
 }

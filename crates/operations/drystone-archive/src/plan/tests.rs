@@ -1,8 +1,4 @@
-#![expect(deprecated, reason = "released items stay tested")]
-
 use super::*;
-use crate::deprecated::expired;
-use crate::retention::Expired;
 use proptest::prelude::*;
 
 /// Timelines with images and overlapping batches; each entry takes one revision and 10 ms.
@@ -60,15 +56,6 @@ fn reaches(plan: &Plan, index: LogIndex) -> bool {
     plan.base.name.index <= index && index <= end
 }
 
-fn remove(timelines: &mut Vec<Timeline>, expired: &[Expired]) {
-    for timeline in &mut *timelines {
-        let id = timeline.id;
-        timeline.bases.retain(|base| !expired.contains(&Expired::Base(id, base.name)));
-        timeline.logs.retain(|log| !expired.contains(&Expired::Log(id, log.name)));
-    }
-    timelines.retain(|timeline| !timeline.bases.is_empty() || !timeline.logs.is_empty());
-}
-
 proptest! {
     #[test]
     fn every_moment_and_revision_is_reached(timelines in timelines(), pick: prop::sample::Selector) {
@@ -102,20 +89,6 @@ proptest! {
             }
             Err(error) => prop_assert!(false, "{error}"),
         }
-    }
-
-    #[test]
-    fn what_is_kept_stays_reachable(timelines in timelines(), since in 0_u64..900, later in 0_u64..900) {
-        let mut kept = timelines.clone();
-        let expired = expired(&timelines, since);
-        remove(&mut kept, &expired);
-        let target = Target::Time(since + later);
-        prop_assert_eq!(plan(&kept, target), plan(&timelines, target));
-        prop_assert_eq!(plan(&kept, Target::Newest), plan(&timelines, Target::Newest));
-        // Nothing else is left to remove, and at most one image is older than the window.
-        prop_assert_eq!(crate::deprecated::expired(&kept, since), []);
-        let old = kept.iter().flat_map(|line| &line.bases).filter(|base| base.name.time_ms < since);
-        prop_assert!(old.count() <= 1);
     }
 }
 

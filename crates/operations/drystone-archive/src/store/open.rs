@@ -51,7 +51,6 @@ impl Archive {
 
     /// [`Archive::open`] for a member, with the variables of this process. But a directory is not accessed until it is
     /// used, like a bucket. The first write creates it.
-    #[doc(hidden)]
     pub fn open_lazily(url: &str, key: Option<Key>) -> Result<Self, Error> {
         archive(url, key, Env::new(Self::environment()), |_| Ok(()), Opener::Member)
     }

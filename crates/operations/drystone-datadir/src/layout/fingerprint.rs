@@ -14,7 +14,6 @@ use std::time::SystemTime;
 type Stamp = (u64, SystemTime);
 
 /// Identifies the data of a member that is not running. See [`Layout::refuse_replaced`].
-#[doc(hidden)]
 #[derive(Debug, PartialEq, Eq)]
 pub struct Fingerprint {
     identity_inode: Option<u64>,
@@ -26,7 +25,6 @@ pub struct Fingerprint {
 
 impl Layout {
     /// Take it before you read the directory.
-    #[doc(hidden)]
     pub fn fingerprint(&self) -> Fingerprint {
         let mut files = list(&self.wal, is_segment).unwrap_or_default();
         files.extend([self.identity_path(), self.etcd_database()]);
@@ -52,7 +50,6 @@ impl Layout {
 
     /// Fails if other data has arrived since `before`. A start can wait for its peers for a long time,
     /// and its decision to discard data applies only to the data that it has read.
-    #[doc(hidden)]
     pub fn refuse_replaced(&self, before: &Fingerprint) -> anyhow::Result<()> {
         ensure!(
             !self.is_replaced(before),

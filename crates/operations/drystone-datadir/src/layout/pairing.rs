@@ -61,7 +61,6 @@ fn relabel(labels: [Label; 2], unused_id: u64) -> impl Iterator<Item = (usize, u
 
 impl Layout {
     /// Records durably that the log and the store belong together.
-    #[doc(hidden)]
     pub fn pair_log_and_store(&self) -> anyhow::Result<()> {
         if self.storage.is_some() {
             return Ok(());
@@ -75,7 +74,6 @@ impl Layout {
 
     /// Makes the next [`Layout::pair_log_and_store`] choose a new ID. A log that has moved may have left a copy behind,
     /// which will lack all later writes.
-    #[doc(hidden)]
     pub fn unpair_log_and_store(&self) -> anyhow::Result<()> {
         if self.storage.is_some() {
             return Ok(());
@@ -86,7 +84,6 @@ impl Layout {
     }
 
     /// Fails if `log` is not the log of the store, which has applied the entries up to `applied`.
-    #[doc(hidden)]
     pub fn refuse_unrelated_log(&self, log: &Recovered, applied: LogIndex) -> anyhow::Result<()> {
         if self.storage.is_some() {
             return Ok(());

@@ -150,13 +150,11 @@ enum Scope {
 impl Layout {
     /// This layout, bound to the directories that its paths name now. A missing directory is bound
     /// through its parent.
-    #[doc(hidden)]
     pub fn pin(&self) -> anyhow::Result<Self> {
         self.pin_through(Path::new(DESCRIPTORS), Scope::All)
     }
 
     /// Runs `work`, which moves or deletes stores, with `member` and the log directory pinned.
-    #[doc(hidden)]
     pub fn with_pinned<T>(
         &self,
         work: impl FnOnce(&Self) -> anyhow::Result<T>,
@@ -202,7 +200,6 @@ impl Layout {
 
     /// Pins the store in `dir`, and creates that directory if it is missing. From now on this store
     /// shows whether the other files in `member/store` are still this member's.
-    #[doc(hidden)]
     pub fn pin_store(&self, dir: &Path) -> anyhow::Result<PinnedDir> {
         self.own_stores()?;
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
@@ -223,32 +220,27 @@ impl Layout {
     }
 
     /// Whether this layout comes from [`Layout::pin`], and its member keeps its data in files.
-    #[doc(hidden)]
     pub fn is_pinned(&self) -> bool {
         !self.pins.is_empty()
     }
 
     /// Whether the paths of this layout stay valid when its directories are moved.
-    #[doc(hidden)]
     pub fn follows_moves(&self) -> bool {
         self.pins.iter().all(|pin| pin.path != pin.configured)
     }
 
     /// The configured path of a directory that was moved, deleted or replaced since it was pinned.
-    #[doc(hidden)]
     pub fn moved(&self) -> Option<&Path> {
         self.pins.iter().find(|pin| pin.has_left(&pin.configured)).map(|pin| &*pin.configured)
     }
 
     /// Fails if a pinned directory is no longer in its place.
-    #[doc(hidden)]
     pub fn refuse_moved(&self) -> anyhow::Result<()> {
         self.pins.iter().chain(self.pinned_store().iter()).try_for_each(PinnedDir::refuse_moved)
     }
 
     /// Whether optional files may be written. They would get in the way of a removal in progress,
     /// which can begin with any file. The log does not count: without it, a flush saves the only copy.
-    #[doc(hidden)]
     pub fn accepts_new_files(&self) -> bool {
         if !self.is_pinned() {
             return true;
@@ -264,7 +256,6 @@ impl Layout {
     }
 
     /// The directory `member/store`, for a write. Fails if its contents were replaced.
-    #[doc(hidden)]
     pub fn own_stores(&self) -> anyhow::Result<&Path> {
         let is_own = self.pinned_store().as_ref().is_none_or(|store| {
             let path = &store.configured;

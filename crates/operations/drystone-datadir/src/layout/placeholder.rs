@@ -16,7 +16,6 @@ not a backup. To save a snapshot, run one of these commands:
 ";
 
 /// Whether `path` is the placeholder, or a copy of it.
-#[doc(hidden)]
 #[must_use]
 pub fn is_placeholder(path: &Path) -> bool {
     let mut head = [0; HEADING.len()];
@@ -27,7 +26,6 @@ pub fn is_placeholder(path: &Path) -> bool {
 
 impl Layout {
     /// Whether `member/snap/db` exists and is not Drystone's placeholder.
-    #[doc(hidden)]
     pub fn has_etcd_database(&self) -> bool {
         let path = self.etcd_database();
         path.exists() && !is_placeholder(&path)
@@ -41,7 +39,6 @@ impl Layout {
     }
 
     /// Creates the placeholder, unless a file is in its place. The member can run without it.
-    #[doc(hidden)]
     pub fn write_placeholder(&self) {
         if !self.etcd_database().exists()
             && let Err(error) =

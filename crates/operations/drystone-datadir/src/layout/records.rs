@@ -25,7 +25,6 @@ const SUPERSEDED: &str = "superseded.json";
 const CHECKSUM: &str = "idsChecksum";
 
 /// Why a small file of the data directory cannot be used.
-#[doc(hidden)]
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
     /// Its content is not what was written.
@@ -69,7 +68,6 @@ impl Layout {
     }
 
     /// Reads the files that a start needs beside the log and the store, and returns whose data this is.
-    #[doc(hidden)]
     pub fn check_records(&self) -> Result<Option<Identity>, RecordError> {
         self.read_current_store()?;
         self.read_quarantine()?;
@@ -110,7 +108,6 @@ impl Layout {
     }
 
     /// Adds the checksum to an identity that an earlier release wrote.
-    #[doc(hidden)]
     pub fn upgrade_identity(&self) -> anyhow::Result<()> {
         let has_checksum = read(&self.identity_path(), |json| Some(json.get(CHECKSUM).is_some()))?;
         if has_checksum == Some(false)
@@ -203,13 +200,11 @@ impl Layout {
     }
 
     /// The file that exists if the last start had `--force-new-cluster`.
-    #[doc(hidden)]
     pub fn forced_path(&self) -> PathBuf {
         self.member.join(FORCED)
     }
 
     /// Durably records whether this start has `--force-new-cluster`.
-    #[doc(hidden)]
     pub fn set_forced(&self, is_forced: bool) -> anyhow::Result<()> {
         let member = self.own_member()?;
         if is_forced { write(member, FORCED, &json!({})) } else { remove(member, FORCED) }
@@ -227,13 +222,11 @@ impl Layout {
     }
 
     /// Durably records that the member at `peer_url` was forced into a cluster without this one.
-    #[doc(hidden)]
     pub fn set_superseded(&self, peer_url: &str) -> anyhow::Result<()> {
         write(self.own_member()?, SUPERSEDED, &json!({"peer": peer_url}))
     }
 
     /// Fails after [`Layout::set_superseded`].
-    #[doc(hidden)]
     pub fn refuse_superseded(&self) -> anyhow::Result<()> {
         let path = self.member.join(SUPERSEDED);
         if let Some(peer) = read(&path, |json| json["peer"].as_str().map(str::to_owned))? {

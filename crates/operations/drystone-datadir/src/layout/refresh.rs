@@ -12,7 +12,6 @@ const AGE_MAX: Duration = Duration::from_secs(12 * 3600);
 
 impl Layout {
     /// Sets the times of the member's old files to the present. Failures are ignored.
-    #[doc(hidden)]
     pub fn refresh_file_times(&self) {
         // The files may be another member's by now.
         if !self.accepts_new_files() {

@@ -36,7 +36,6 @@ impl Layout {
 
     /// The history id of the data of `owner` when it last ran; [`HistoryId::NONE`] if that is unknown. A
     /// damaged store may not tell.
-    #[doc(hidden)]
     pub fn history(&self, owner: Identity) -> HistoryId {
         let id = read(&self.member.join(HISTORY), |json| {
             let is_own = hex(json, "member")? == owner.member.0;
@@ -46,7 +45,6 @@ impl Layout {
     }
 
     /// Stores it.
-    #[doc(hidden)]
     pub fn set_history(&self, owner: Identity, id: HistoryId) -> anyhow::Result<()> {
         let json = json!({"member": owner.member.to_string(), "id": id.to_string()});
         write(self.own_member()?, HISTORY, &json)
@@ -54,7 +52,6 @@ impl Layout {
 
     /// What this member has committed in `history`. Nothing is known if the file is missing or damaged, or
     /// is of another history.
-    #[doc(hidden)]
     pub fn committed_terms(&self, history: HistoryId) -> CommittedTerms {
         let terms = read(&self.stores().join(TERMS), |json| {
             let terms = CommittedTerms::parse(json["terms"].as_str()?);
@@ -64,7 +61,6 @@ impl Layout {
     }
 
     /// Stores that.
-    #[doc(hidden)]
     pub fn set_committed_terms(
         &self,
         history: HistoryId,
@@ -97,7 +93,6 @@ impl Layout {
     }
 
     /// Moves the stores into a data directory of their own, which nothing removes, and returns that.
-    #[doc(hidden)]
     pub fn keep_stores(&self, owner: Identity) -> anyhow::Result<PathBuf> {
         let dir = self.member.join(format!("replaced-{}", owner.member));
         let kept = Layout::new(&dir, None);
@@ -116,7 +111,6 @@ impl Layout {
     }
 
     /// Links the log into a subdirectory, which nothing removes, and returns that. `None` without a log.
-    #[doc(hidden)]
     pub fn keep_log(&self, owner: Identity) -> anyhow::Result<Option<PathBuf>> {
         if !Wal::exists(&FsDisk, &self.wal)? {
             return Ok(None);
@@ -200,7 +194,6 @@ impl Layout {
     }
 
     /// Whether the member was repaired, and has not caught up since.
-    #[doc(hidden)]
     pub fn is_incomplete(&self) -> bool {
         self.member.join(INCOMPLETE).exists()
     }

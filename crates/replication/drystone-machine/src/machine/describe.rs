@@ -24,7 +24,6 @@ impl Fingerprint {
 
 impl Machine {
     /// Describes the tenant `name`. With `scan`, it visits the index entries of all the tenant's keys.
-    #[doc(hidden)]
     #[must_use]
     pub fn describe(&self, name: &str, scan: bool) -> Description {
         let mut found = Description {

@@ -9,7 +9,6 @@ use prost::Message as _;
 
 const FORMER_MEMBERS_MAX: usize = 16;
 
-#[doc(hidden)]
 impl From<&Member> for pb::Member {
     fn from(member: &Member) -> Self {
         let Member { id, name, peer_urls, client_urls, is_learner } = member.clone();
@@ -19,7 +18,6 @@ impl From<&Member> for pb::Member {
 
 impl Machine {
     /// The most recently removed members, oldest first. No entry depends on them.
-    #[doc(hidden)]
     pub fn former_members(&self) -> &[pb::Member] {
         &self.former_members.members
     }

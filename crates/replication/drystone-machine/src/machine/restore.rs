@@ -123,14 +123,12 @@ impl Standby {
 
 impl Machine {
     /// The staged restore and the kept states.
-    #[doc(hidden)]
     pub fn restores(&self) -> &Restores {
         &self.standby.state
     }
 
     /// Changes whenever a restore, a rollback or a recovery has replaced the keys. Earlier [`Machine::reader`]s and
     /// [`Machine::auth_reader`]s then stay at the old state.
-    #[doc(hidden)]
     pub fn restored_at(&self) -> Option<i64> {
         self.standby.replaced_at
     }

@@ -33,7 +33,6 @@ impl Leases for AnyLease {
     }
 }
 
-#[doc(hidden)]
 impl Machine {
     /// The leases of a tenant by the ids that it sees, with their granted TTLs.
     #[must_use]

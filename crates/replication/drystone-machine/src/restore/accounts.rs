@@ -14,11 +14,13 @@ use std::collections::BTreeSet;
 /// Where the state comes from that a switch makes live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
+    /// A snapshot or a backup of this cluster.
     ThisCluster,
     /// Or this cluster before a recovery. Its clients may have seen revisions that this cluster has not reached.
     AnotherCluster,
     /// A restore or a rollback has replaced it. Making it live uses it up.
     Kept {
+        /// Whether that switch replaced the users, roles, tenants and quotas too.
         accounts_were_replaced: bool,
     },
 }

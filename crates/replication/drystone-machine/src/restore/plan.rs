@@ -28,7 +28,9 @@ const MARGIN_REVISIONS: i64 = 10_000;
 /// What is known about the keys of an [`Earlier`] state.
 #[derive(Clone, Copy, Debug)]
 pub enum Keys<'a> {
+    /// The keys themselves.
     All(&'a Snapshot),
+    /// What was recorded about them when the state was kept.
     Recorded(&'a Contents),
     /// The state was kept below feature level 11.
     Unknown,
@@ -37,13 +39,17 @@ pub enum Keys<'a> {
 /// The state that a switch would make live.
 #[derive(Debug)]
 pub struct Earlier<'a> {
+    /// Where it comes from.
     pub origin: Origin,
     /// It is staged, or a rollback has begun to copy it.
     pub has_begun: bool,
     /// Its users, roles, tenants and quotas.
     pub records: &'a [Record],
+    /// What is known about its keys.
     pub keys: Keys<'a>,
+    /// How many keys it has.
     pub key_count: u64,
+    /// The size of its keys.
     pub bytes: u64,
     /// The size of its keys that have leases. The switch copies them again if their leases have ended.
     pub leased_bytes: u64,
@@ -78,19 +84,26 @@ pub struct Cost {
     pub copied_bytes: u64,
 }
 
+/// What a switch would do.
 #[derive(Debug, Default)]
 pub struct Plan {
-    /// The accounts of the two states.
+    /// The accounts of the live state.
     pub present: Auth,
+    /// The accounts of the state that becomes live.
     pub source: Auth,
+    /// Whether the present users, roles, tenants and quotas stay.
     pub keeps_users: bool,
+    /// What becomes of each tenant.
     pub tenants: Vec<(Tenant, Fate)>,
+    /// The prefixes whose keys stay as they are.
     pub untouched: Untouched,
     /// How many of Kubernetes' Lease objects stay as they are.
     pub lease_objects: u64,
+    /// What the switch costs.
     pub cost: Cost,
-    /// The size of the state that the switch replaces, and the cost of switching back to it.
+    /// The size of the state that the switch replaces.
     pub replaced_bytes: u64,
+    /// What switching back costs.
     pub way_back: Cost,
 }
 

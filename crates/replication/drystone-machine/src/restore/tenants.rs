@@ -19,7 +19,10 @@ pub enum Fate {
     /// It keeps its keys and its record.
     Untouched,
     /// Only the source has the tenant, and its keys are not restored. If it `has_left`, another cluster may serve it.
-    LeftOut { has_left: bool },
+    LeftOut {
+        /// Whether the tenant has been handed over.
+        has_left: bool,
+    },
     /// Only the source has the tenant, and it comes back with the source's accounts.
     Returns,
     /// It left this cluster and was then deleted here. Its keys come back with this record, as a stale copy.
@@ -99,11 +102,13 @@ impl Untouched {
         outermost
     }
 
+    /// Whether `key` has one of the prefixes.
     pub fn contains(&self, key: &[u8]) -> bool {
         let up_to_key = (Bound::Unbounded, Bound::Included(key));
         self.0.range::<[u8], _>(up_to_key).next_back().is_some_and(|prefix| key.starts_with(prefix))
     }
 
+    /// The prefixes, in ascending order.
     pub fn prefixes(&self) -> impl Iterator<Item = &[u8]> {
         self.0.iter().map(Vec::as_slice)
     }

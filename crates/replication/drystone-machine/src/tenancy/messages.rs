@@ -12,6 +12,7 @@ use prost::Message as _;
 const PAGE_REVISIONS_MAX: usize = 1_000;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
+/// A tenant as the API describes it.
 #[must_use]
 pub fn tenant_message(tenant: &Tenant) -> drystonepb::Tenant {
     drystonepb::Tenant {

@@ -70,10 +70,12 @@ pub trait Tenancy {
     /// All tenants, by ascending name.
     fn tenants(&self) -> impl Iterator<Item = &Arc<Tenant>>;
 
+    /// Whether there is at least one tenant.
     fn has_tenants(&self) -> bool {
         self.tenants().next().is_some()
     }
 
+    /// Whether there are at least two tenants.
     fn has_several_tenants(&self) -> bool;
 
     /// Whether another cluster serves any tenant.

@@ -17,7 +17,9 @@ use drystone_probe::mutant;
 /// Whether a permitted step has anything left to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
+    /// It is to be applied.
     Apply,
+    /// It was applied before.
     Repeated,
 }
 

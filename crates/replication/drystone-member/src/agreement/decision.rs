@@ -13,30 +13,40 @@ use std::time::Duration;
 /// One comparison with one member.
 #[derive(Clone, Copy, Debug)]
 pub struct Compared {
+    /// The other member.
     pub member: MemberId,
+    /// Whether it votes.
     pub is_voter: bool,
+    /// Whether it runs etcd.
     pub is_etcd: bool,
+    /// How the two hashes compare.
     pub verdict: HashVerdict,
+    /// The revision that was hashed.
     pub revision: i64,
     /// How long the hashes took; `None` for those that were taken during a compaction.
     pub hashing: Option<Duration>,
 }
 
 impl Compared {
+    /// Whether the data of the two members differs.
     pub fn differs(&self) -> bool {
         matches!(self.verdict, HashVerdict::Differs(_))
     }
 
+    /// Whether the other member votes and has the same data.
     pub fn is_equal_voter(&self) -> bool {
         self.is_voter && self.verdict == HashVerdict::Equal
     }
 }
 
+/// What a member does about its comparisons.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Decision {
+    /// It keeps running.
     Nothing,
     /// The data of this member is wrong at that revision.
     Quarantine {
+        /// The revision that was compared.
         revision: i64,
     },
     /// The keys of these members of etcd are wrong. A Drystone would find that out by itself.

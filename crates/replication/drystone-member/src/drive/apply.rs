@@ -8,12 +8,13 @@ pub use input::ApplyInput;
 use super::{Input, Read, Replies};
 use crate::applier::{Applier, Done};
 use crate::lead::LeaderCommand;
+use crate::lease_clock::LeaseClock;
 use crate::node::Work;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseLeasesRequest;
 use drystone_backend::Backend;
 use drystone_machine::{
-    Alarm, Answer, Call, Machine, MachineError, Renewed, TimeToLive, TokenChange,
+    Alarm, Answer, Auditor, Call, Machine, MachineError, Renewed, TimeToLive, TokenChange,
 };
 use drystone_probe::mark;
 use drystone_raft::{ConfChange, SnapshotMeta};
@@ -43,6 +44,8 @@ pub struct ApplyLoopConfig {
     /// Pause between two steps of a compaction, in which entries are applied. There is none while the
     /// compaction is behind, or a caller waits for it.
     pub sweep_pause: Duration,
+    /// Whether a compaction pauses also while a caller waits for it, as long as it keeps up.
+    pub keeps_sweep_pauses: bool,
 }
 
 impl Default for ApplyLoopConfig {
@@ -51,6 +54,7 @@ impl Default for ApplyLoopConfig {
             batch_entries_max: 4_096,
             sweep_revisions: 1_000,
             sweep_pause: Duration::from_millis(10),
+            keeps_sweep_pauses: false,
         }
     }
 }
@@ -212,10 +216,23 @@ pub struct ApplyLoop<C: Replies> {
 
 impl<C: Replies> ApplyLoop<C> {
     /// A loop that starts at the time `now`. Times are those of one monotonic clock.
+    /// Leases expire by `lease_clock`, and `auditor` sees each entry that is applied.
     #[must_use]
-    pub fn new(config: ApplyLoopConfig, applier: Applier<Read<C>>, now: Duration) -> Self {
+    pub fn new(
+        config: ApplyLoopConfig,
+        applier: Applier<Read<C>>,
+        lease_clock: LeaseClock,
+        auditor: Option<Arc<dyn Auditor>>,
+        now: Duration,
+    ) -> Self {
+        let applier = applier.in_loop(lease_clock, auditor);
         Self {
-            sweep_pace: SweepPace::new(config.sweep_revisions, config.sweep_pause, now),
+            sweep_pace: SweepPace::new(
+                config.sweep_revisions,
+                config.sweep_pause,
+                config.keeps_sweep_pauses,
+                now,
+            ),
             config,
             work: VecDeque::new(),
             membership_since: applier.machine().applied().index,
@@ -224,12 +241,6 @@ impl<C: Replies> ApplyLoop<C> {
             swept_waiters: Vec::new(),
             applier,
         }
-    }
-
-    /// Makes a compaction pause also while a caller waits for it, as long as it keeps up.
-    #[doc(hidden)]
-    pub fn keep_sweep_pauses(&mut self) {
-        self.sweep_pace.keep_pauses();
     }
 
     /// The machine, for reading.

@@ -8,7 +8,7 @@ use super::{ApplyInput, LogInput, Read, Replies};
 use crate::lead::LeaderCommand;
 use crate::learner::NotReady;
 use crate::lease_clock::LeaseClock;
-use crate::node::{Append, Effects, Leadership, Node};
+use crate::node::{Append, Authors, Effects, Leadership, Node};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_machine::{Answer, Change};
@@ -20,6 +20,7 @@ use drystone_raft::{
 use drystone_types::{ConfState, Entry, EntryKind, LeaseId, LogIndex, MemberId};
 use failover::Failover;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 use unanswered::Proposal;
 
@@ -94,13 +95,21 @@ pub struct ConsensusLoopConfig {
     pub round_bytes_max: usize,
     /// Whether a member that votes alone stands for election at once when it starts.
     pub campaign_alone: bool,
+    /// Whether a member asks for pre-votes as soon as it has applied its log, unless it has heard a leader by then.
+    pub hastens_first_election: bool,
 }
 
 impl ConsensusLoopConfig {
     /// The usual settings.
     #[must_use]
     pub fn new(tick: Duration) -> Self {
-        Self { tick, round_inputs_max: 4_096, round_bytes_max: 8 << 20, campaign_alone: true }
+        Self {
+            tick,
+            round_inputs_max: 4_096,
+            round_bytes_max: 8 << 20,
+            campaign_alone: true,
+            hastens_first_election: false,
+        }
     }
 }
 
@@ -253,9 +262,9 @@ pub struct ConsensusLoop<C: Replies> {
     deferred: Option<Append>,
     next_tick: Duration,
     has_campaigned: bool,
-    /// See [`ConsensusLoop::hasten_first_election`].
+    /// See [`ConsensusLoopConfig::hastens_first_election`].
     should_hasten_election: bool,
-    lease_clock: Option<LeaseClock>,
+    lease_clock: LeaseClock,
     /// Ticks for which the lease clock still waits for [`ConsensusLoop::serves_clients`].
     starting_ticks: usize,
     has_lost_entries: bool,
@@ -264,10 +273,22 @@ pub struct ConsensusLoop<C: Replies> {
 
 impl<C: Replies> ConsensusLoop<C> {
     /// A loop whose first tick comes at `next_tick`. Times are those of one monotonic clock.
+    ///
+    /// It keeps `lease_clock` running while this member leads and can renew leases. The entries that it encodes itself
+    /// name their `authors`.
     #[must_use]
-    pub fn new(config: ConsensusLoopConfig, node: Node<Read<C>>, next_tick: Duration) -> Self {
+    pub fn new(
+        config: ConsensusLoopConfig,
+        node: Node<Read<C>>,
+        lease_clock: LeaseClock,
+        authors: Option<Arc<dyn Authors>>,
+        next_tick: Duration,
+    ) -> Self {
+        let mut node = node.in_loop(authors);
         Self {
             has_campaigned: !config.campaign_alone,
+            should_hasten_election: config.hastens_first_election,
+            starting_ticks: START_TIMEOUTS_MAX * node.replica().election_ticks(),
             config,
             node,
             inputs: 0,
@@ -279,9 +300,7 @@ impl<C: Replies> ConsensusLoop<C> {
             reported: Progress::default(),
             deferred: None,
             next_tick,
-            should_hasten_election: false,
-            lease_clock: None,
-            starting_ticks: 0,
+            lease_clock,
             has_lost_entries: false,
             failover: Failover::default(),
         }
@@ -312,56 +331,36 @@ impl<C: Replies> ConsensusLoop<C> {
     }
 
     /// Continues an erasure, if there is one. Call it before each round with a tick.
-    #[doc(hidden)]
     pub fn erase_log(&mut self, erasure: &crate::log::erasure::LogErasure) {
         self.node.erase_log(erasure);
     }
 
     /// See [`Node::set_priorities`]. Call it before each round with a tick.
-    #[doc(hidden)]
     pub fn set_priorities(&mut self, priorities: drystone_types::LeaderPriorities) {
         self.node.set_priorities(priorities);
     }
 
     /// See [`Node::set_unreachable_voters`].
-    #[doc(hidden)]
     pub fn set_unreachable_voters(&mut self, count: usize) {
         self.node.set_unreachable_voters(count);
     }
 
     /// See [`Node::set_bytes_arrived`]. Call it before each round with a tick.
-    #[doc(hidden)]
     pub fn set_bytes_arrived(&mut self, bytes: u64) {
         self.node.set_bytes_arrived(bytes);
     }
 
     /// See [`Node::set_apply_progress`]. Call it before each round with a tick.
-    #[doc(hidden)]
     pub fn set_apply_progress(&mut self, progress: u64) {
         self.node.set_apply_progress(progress);
     }
 
-    /// Lets this member ask for pre-votes as soon as it has applied its log, unless it has heard a leader by then.
-    #[doc(hidden)]
-    pub fn hasten_first_election(&mut self) {
-        self.should_hasten_election = true;
-    }
-
-    /// Keeps `clock` running while this member leads and can renew leases.
-    #[doc(hidden)]
-    pub fn wind_lease_clock(&mut self, clock: LeaseClock) {
-        self.lease_clock = Some(clock);
-        self.starting_ticks = START_TIMEOUTS_MAX * self.node.replica().election_ticks();
-    }
-
     /// This member has finished starting, so clients can reach it with their renewals.
-    #[doc(hidden)]
     pub fn serves_clients(&mut self) {
         self.starting_ticks = 0;
     }
 
     /// Takes a renewal into the round; see [`Node::confirm_renewal`]. It is answered like [`Input::Read`].
-    #[doc(hidden)]
     pub fn confirm_renewal(&mut self, leases: Vec<LeaseId>, renewal: Read<C>) {
         if let Err(renewal) = self.node.confirm_renewal(leases, renewal) {
             self.answers
@@ -571,12 +570,11 @@ impl<C: Replies> ConsensusLoop<C> {
     }
 
     fn tick_lease_clock(&mut self, now: Duration) {
-        let Some(clock) = &self.lease_clock else { return };
         if !self.node.can_confirm_renewals() {
             return;
         }
         match self.starting_ticks {
-            0 => clock.wind(now, self.config.tick * LEASE_CLOCK_TICKS),
+            0 => self.lease_clock.wind(now, self.config.tick * LEASE_CLOCK_TICKS),
             _ => self.starting_ticks -= 1,
         }
     }

@@ -1,10 +1,11 @@
 //! The log loop: everything that waits goes into one write and one sync.
 
 use crate::log::erasure::LogErasure;
-use crate::log::{LogWriter, Persisted};
+use crate::log::{LogHold, LogWriter, Persisted};
 use crate::node::Append;
 use drystone_types::{Applied, LogIndex};
 use drystone_wal::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long an idle log waits before it prepares more of the next segment.
@@ -78,8 +79,10 @@ pub struct LogLoop {
 
 impl LogLoop {
     /// A loop over an opened log.
+    /// Truncations keep the entries that `hold` needs.
     #[must_use]
-    pub fn new(log: LogWriter, config: LogLoopConfig) -> Self {
+    pub fn new(log: LogWriter, config: LogLoopConfig, hold: Option<Arc<dyn LogHold>>) -> Self {
+        let log = log.in_loop(hold);
         let idle_work = IdleWork::Prepare { then_attest: false };
         Self { log, config, idle_work, compact: None }
     }
@@ -145,7 +148,6 @@ impl LogLoop {
     }
 
     /// Continues an erasure, if there is one. Call it after [`LogLoop::compact`].
-    #[doc(hidden)]
     pub fn erase(&mut self, erasure: &LogErasure) -> Result<(), Error> {
         self.log.erase(erasure)
     }

@@ -138,13 +138,11 @@ impl<O> WatchLoop<O> {
     }
 
     /// The hub, for setting its meters.
-    #[doc(hidden)]
     pub fn hub_mut(&mut self) -> &mut Hub {
         &mut self.hub
     }
 
     /// The number of watchers of each tenant that has any, by tenant ID.
-    #[doc(hidden)]
     #[must_use]
     pub fn watchers_by_tenant(&self) -> &BTreeMap<i64, usize> {
         &self.watchers_of_tenants
@@ -180,7 +178,6 @@ impl<O> WatchLoop<O> {
     }
 
     /// Paces a new stream as if it were a tenant's, for the simulator.
-    #[doc(hidden)]
     pub fn set_allowance(&mut self, stream: StreamId, allowance: Allowance) {
         self.hub.set_allowance(stream, allowance);
     }

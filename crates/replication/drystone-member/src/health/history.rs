@@ -64,12 +64,6 @@ impl History {
         }
     }
 
-    /// The history of a peer of an earlier release, which only names the data that it was restored from.
-    #[must_use]
-    pub fn restored_from(state: u64) -> Self {
-        Self { has_data: true, restored_state: Some(state), ..Self::default() }
-    }
-
     /// The history id; [`HistoryId::NONE`] while it is unknown.
     #[must_use]
     pub fn id(&self) -> HistoryId {
@@ -77,15 +71,15 @@ impl History {
     }
 
     /// Why this member must drop the messages of a peer. `None` for the peer's history if it has not
-    /// named one: it runs etcd or an earlier release, or has not connected yet.
+    /// named one: it runs etcd, or has not connected yet.
     #[must_use]
     pub fn refuses(&self, peer: Option<&Self>) -> Option<Mismatch> {
         if mutant!("member.other_history_accepted") {
             return None;
         }
         let Some(peer) = peer else {
-            // A member of an earlier release that has joined a restored cluster may name nothing. But it
-            // has no business in one that has not run yet, or that has begun under this release.
+            // A cluster that has run without recording its first request may have members that name nothing.
+            // Any other restored cluster has none, unless it has been open to etcd.
             let is_recent = !self.has_run || self.first_request.is_some();
             let needs_proof = self.restored_state.is_some() && is_recent && !self.has_migrated;
             return needs_proof.then_some(Mismatch::NotShownRestored);
@@ -221,7 +215,7 @@ mod tests {
     fn only_a_member_that_was_restored_under_this_release_refuses_a_peer_that_names_no_history() {
         let restored = history("data restored=7");
         assert_eq!(restored.refuses(None), Some(Mismatch::NotShownRestored));
-        assert_eq!(restored.refuses(Some(&History::restored_from(7))), None);
+        assert_eq!(restored.refuses(Some(&parse("data restored=7"))), None);
         let has_run = history("data restored=7 first=1 id=2");
         assert_eq!(has_run.refuses(None), Some(Mismatch::NotShownRestored));
         for text in
@@ -236,7 +230,7 @@ mod tests {
         let full =
             parse("data migrated open etcdutl restored=7 first=ffffffffffffffff id=2 later=x");
         assert_eq!(full.first_request, Some(u64::MAX));
-        for history in [full, History::default(), History::restored_from(0)] {
+        for history in [full, History::default(), parse("data restored=0")] {
             assert_eq!(parse(&history.to_string()), history);
         }
         assert_eq!(History::parse("data id=x"), None);

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Why old entries are still on the disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, thiserror::Error)]
-#[doc(hidden)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum ErasureObstacle {
     #[default]
     #[error("this member has not applied and flushed all of its entries yet")]

@@ -45,14 +45,12 @@ struct Attempts {
 impl<R> Node<R> {
     /// Sets the priorities of the cluster. Any but the default ones need
     /// [`FeatureLevel::LEADER_PRIORITIES`](drystone_machine::FeatureLevel::LEADER_PRIORITIES).
-    #[doc(hidden)]
     pub fn set_priorities(&mut self, priorities: LeaderPriorities) {
         self.replica.set_priorities(priorities);
     }
 
     /// Sets the number of other voters to which the transport has no connection. Raft cannot tell, since followers
     /// send each other no messages.
-    #[doc(hidden)]
     pub fn set_unreachable_voters(&mut self, count: usize) {
         self.preference.report.unreachable_voters = count as u64;
     }
@@ -65,7 +63,6 @@ impl<R> Node<R> {
     }
 
     /// True if this member leads, and the voters that keep up are no majority without an arbiter.
-    #[doc(hidden)]
     #[must_use]
     pub fn needs_arbiter(&self) -> bool {
         self.preference.needs_arbiter

@@ -60,7 +60,6 @@ impl<R> Node<R> {
     ///
     /// # Errors
     /// The renewal itself, when too many reads wait.
-    #[doc(hidden)]
     pub fn confirm_renewal(&mut self, leases: Vec<LeaseId>, renewal: R) -> Result<(), R> {
         if self.reads.is_full() {
             return Err(renewal);
@@ -89,7 +88,6 @@ impl<R> Node<R> {
 
     /// Whether this member can confirm renewals: it leads, a quorum is responding, and no entry has been holding up
     /// all renewals since the last tick. Call it at each tick.
-    #[doc(hidden)]
     pub fn can_confirm_renewals(&mut self) -> bool {
         let status = self.replica.status();
         if status.role != Role::Leader {

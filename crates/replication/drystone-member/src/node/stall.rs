@@ -53,7 +53,6 @@ impl Stall {
 impl<R> Node<R> {
     /// Sets a number that changes after each applied entry. Without it, a batch of expensive entries would look like
     /// a stall.
-    #[doc(hidden)]
     pub fn set_apply_progress(&mut self, progress: u64) {
         if std::mem::replace(&mut self.stall.apply_progress, progress) != progress {
             self.stall.apply.advanced();

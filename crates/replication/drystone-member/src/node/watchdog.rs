@@ -43,10 +43,11 @@ impl Notice {
 }
 
 /// What has had work and has finished none of it, and for how many ticks.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StalledTicks {
+    /// The log has not synced what it was given.
     pub log: usize,
+    /// The apply side has not applied what it was given.
     pub apply: usize,
     /// No leader has committed a write.
     pub commits: usize,
@@ -89,12 +90,11 @@ impl Watchdog {
 impl<R> Node<R> {
     /// Sets a count that grows while a large message or a snapshot is arriving. It tells a slow link from one that
     /// drops large packets.
-    #[doc(hidden)]
     pub fn set_bytes_arrived(&mut self, bytes: u64) {
         self.watchdog.bytes_arrived = bytes;
     }
 
-    #[doc(hidden)]
+    /// For how long the work of this member has made no progress.
     #[must_use]
     pub fn stalled_ticks(&self) -> StalledTicks {
         StalledTicks {

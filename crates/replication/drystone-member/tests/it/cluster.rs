@@ -150,7 +150,7 @@ impl Cluster {
             ..NodeConfig::default()
         };
         let node = Node::new(node_config, replica, applied, applied);
-        let log = LogWriter::new(wal);
+        let log = LogWriter::new(wal, None);
         let (reader, snapshots) = (log.reader(), BTreeMap::new());
         let member = Member { id, disk, store, node, log, reader, applier, snapshots };
         self.members.insert(id, Some(member));

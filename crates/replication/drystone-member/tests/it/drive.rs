@@ -12,7 +12,8 @@ use drystone_member::drive::{
     Progress, Replies,
 };
 use drystone_member::{
-    Append, Applier, ApplierConfig, Founding, Leadership, LogWriter, Node, NodeConfig, Work,
+    Append, Applier, ApplierConfig, Founding, Leadership, LeaseClock, LogWriter, Node, NodeConfig,
+    Work,
 };
 use drystone_raft::{ConfChange, Config, Message, MessageKind, Recovered, Replica};
 use drystone_types::{
@@ -55,7 +56,14 @@ fn consensus(names: &[&str]) -> ConsensusLoop<ByNumber> {
     let replica =
         Replica::new(Config::new(id), recovered, Box::new(StdRng::seed_from_u64(1))).unwrap();
     let node = Node::new(NodeConfig::default(), replica, applied, applied);
-    ConsensusLoop::new(ConsensusLoopConfig::new(TICK), node, TICK)
+    ConsensusLoop::new(ConsensusLoopConfig::new(TICK), node, LeaseClock::default(), None, TICK)
+}
+
+/// A clock that needs no consensus loop to wind it.
+fn running_clock() -> LeaseClock {
+    let clock = LeaseClock::default();
+    clock.never_stop();
+    clock
 }
 
 fn applier_config() -> ApplierConfig {
@@ -65,7 +73,7 @@ fn applier_config() -> ApplierConfig {
 fn apply(batch_entries_max: usize) -> ApplyLoop<ByNumber> {
     let applier = Applier::open(Arc::new(MemBackend::new()), applier_config()).unwrap();
     let config = ApplyLoopConfig { batch_entries_max, ..ApplyLoopConfig::default() };
-    ApplyLoop::new(config, applier, Duration::ZERO)
+    ApplyLoop::new(config, applier, running_clock(), None, Duration::ZERO)
 }
 
 fn put(index: u64) -> Entry {
@@ -159,7 +167,7 @@ fn an_idle_log_prepares_the_next_segment_then_attests_once_then_waits() {
     let config = drystone_wal::Config { segment_bytes: 16 << 10, ..Default::default() };
     let wal = Wal::create(Arc::new(SimDisk::new(1)), Path::new("/wal"), config, identity).unwrap();
     let config = LogLoopConfig { prepare_bytes: 4 << 10, ..LogLoopConfig::default() };
-    let mut log = LogLoop::new(LogWriter::new(wal), config);
+    let mut log = LogLoop::new(LogWriter::new(wal, None), config, None);
     let append = Append {
         number: 1,
         snapshot: None,
@@ -190,7 +198,7 @@ fn a_full_batch_leaves_the_next_append_where_it_is() {
         identity,
     );
     let config = LogLoopConfig { batch_bytes_max: 1, ..LogLoopConfig::default() };
-    let mut log = LogLoop::new(LogWriter::new(wal.unwrap()), config);
+    let mut log = LogLoop::new(LogWriter::new(wal.unwrap(), None), config, None);
     let append = |number| {
         LogInput::Append(Append {
             number,
@@ -480,7 +488,7 @@ fn compactions_keep_up_with_writers_that_never_pause() {
     for (keys, per_batch) in [(10, 1), (10, 500), (5_000, 100)] {
         let applier = Applier::open(Arc::new(MemBackend::new()), applier_config()).unwrap();
         let config = ApplyLoopConfig { sweep_revisions: 10, ..ApplyLoopConfig::default() };
-        let mut apply = ApplyLoop::new(config, applier, Duration::ZERO);
+        let mut apply = ApplyLoop::new(config, applier, running_clock(), None, Duration::ZERO);
         let mut index = 0;
         for round in 0..16_u64 {
             let revision = apply.machine().reader().revision();

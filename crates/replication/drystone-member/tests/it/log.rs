@@ -29,7 +29,7 @@ fn full(entries: u64) -> (LogWriter, SimDisk) {
     let disk = SimDisk::new(1);
     let config = Config { buffer_bytes_max: 256, ..Config::default() };
     let wal = Wal::create(Arc::new(disk.clone()), Path::new(DIR), config, identity()).unwrap();
-    let mut log = LogWriter::new(wal);
+    let mut log = LogWriter::new(wal, None);
     for index in 1..=entries {
         log.append(append(index, None, vec![entry(index)])).unwrap();
     }
@@ -106,10 +106,9 @@ fn held_entries_stay_on_disk_until_they_are_released_or_exceed_the_budget() {
     let config = Config { segment_bytes: 1024, ..Config::default() };
     let wal = Wal::create(Arc::new(SimDisk::new(1)), Path::new(DIR), config, identity()).unwrap();
     let hold = Arc::new(Hold(AtomicU64::new(0)));
-    let mut writer = LogWriter::new(wal);
-    writer.hold_for(hold.clone());
+    let writer = LogWriter::new(wal, None);
     let mut reader = writer.reader();
-    let mut log = LogLoop::new(writer, LogLoopConfig::default());
+    let mut log = LogLoop::new(writer, LogLoopConfig::default(), Some(hold.clone()));
 
     // Each entry fills a segment. A truncation takes effect with the next write.
     let mut last = 0;

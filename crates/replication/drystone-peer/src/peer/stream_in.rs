@@ -5,7 +5,7 @@ use super::{Peer, StreamKind};
 use crate::call::{Connection, empty, refusal};
 use crate::codec::{Item, MsgAppDecoder, StreamDecoder};
 use crate::headers;
-use crate::{ApiVersion, CallError, Fetch, PeerHistory, PeerUrl, Program};
+use crate::{ApiVersion, CallError, Fetch, PeerUrl, Program};
 use bytes::BytesMut;
 use drystone_raft::Message;
 use http::{Method, StatusCode};
@@ -99,7 +99,7 @@ async fn open(
     let answer = connection.send(Method::GET, &path, request, empty(), 0).await?;
     // A peer that cannot dial this member, or has removed it, names its history only here.
     if headers::text(answer.headers(), &headers::CLUSTER_ID) == config.cluster.to_string()
-        && let named @ PeerHistory::Named(_) = headers::history(answer.headers())
+        && let named @ Some(_) = headers::history(answer.headers())
     {
         peer.shared.handler.lineage.set_peer_history(peer.id, named);
     }
@@ -115,7 +115,7 @@ async fn open(
             return Err(CallError::Incompatible(text.chars().take(64).collect()));
         }
     };
-    // Earlier releases of Drystone lack the header too, so a probe decides.
+    // A missing header does not prove that the peer is etcd, so a probe decides.
     if !headers::native_snapshot(answer.headers())
         && let Some(reason) = peer.shared.handler.inbox.refuses_etcd(version)
         && let Program::Etcd(_) =

@@ -245,8 +245,8 @@ pub(crate) async fn promote(
         );
     }
     let common_name = if is_proven { common_name } else { None };
-    let caller = ForwardedClient { token, common_name };
-    match shared.handler.changes.promote_member(MemberId(id), caller, origin).await {
+    let caller = ForwardedClient { token, common_name, origin };
+    match shared.handler.changes.promote_member(MemberId(id), caller).await {
         Ok(members) => Ok(reply::body("application/json", members_to_json(&members))),
         Err(error) => Err(refuse_promote(&error)),
     }

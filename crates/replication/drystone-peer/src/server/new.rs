@@ -34,13 +34,9 @@ type Callers = mpsc::Sender<Option<(ClusterId, Vec<PeerUrl>)>>;
 /// cluster yet, so that others do not wait for it
 /// ([`CallError::NewMember`](crate::CallError::NewMember)). Runs until it is dropped; the listeners
 /// can be used by a transport then.
-pub async fn serve_as_new(listeners: &mut [Box<dyn Listen>]) -> Infallible {
-    serve_as_new_with(listeners, mpsc::channel(1).0).await
-}
-
-/// [`serve_as_new`] that reports the members that expect a member of their cluster at this address.
-#[doc(hidden)]
-pub async fn serve_as_new_with(listeners: &mut [Box<dyn Listen>], callers: Callers) -> Infallible {
+///
+/// `callers` receives the members that expect a member of their cluster at this address.
+pub async fn serve_as_new(listeners: &mut [Box<dyn Listen>], callers: Callers) -> Infallible {
     join_all(listeners.iter_mut().map(|listener| accept(listener, &callers))).await;
     // Without listeners there are no requests.
     pending().await

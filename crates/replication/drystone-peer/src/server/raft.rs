@@ -5,8 +5,8 @@ use crate::call::{collect, empty};
 use crate::codec::decode_message;
 use crate::headers::{
     CHECKSUM, HISTORY, MIN_CLUSTER_VERSION, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, PEER_URLS, RAFT_TO,
-    RESTORED_STATE, SERVER_FROM, SERVER_VERSION, add_history, history, is_from_etcd,
-    native_snapshot, parse_member, text, value, version,
+    SERVER_FROM, SERVER_VERSION, add_history, history, is_from_etcd, native_snapshot, parse_member,
+    text, value, version,
 };
 use crate::peer::deliver::{NotDelivered, admit, deliver};
 use crate::peer::{Peer, Shared, StreamKind};
@@ -84,27 +84,8 @@ fn check_sender(shared: &Shared, headers: &HeaderMap) -> Result<(), Answer> {
     }
 
     // Clusters that were bootstrapped or restored with the same flags share their ID. Raft cannot
-    // tell their logs apart, so the remaining checks must.
-    if let Some(refused) = refuse_history(shared, headers) {
-        return Err(refused);
-    }
-
-    let remote = text(headers, &RESTORED_STATE);
-    let local = text(&shared.headers, &RESTORED_STATE);
-    if remote != local && !remote.is_empty() && !local.is_empty() {
-        if shared.refusal_pace.is_due() {
-            tracing::error!(
-                remote_member = text(headers, &SERVER_FROM),
-                remote_state = remote,
-                local_state = local,
-                "rejected a member that was restored from other data: the remote member and this \
-                 member were not restored to the same state. Restore all members from the same \
-                 snapshot file, or restore them all with the flags that `backup restore` prints"
-            );
-        }
-        return Err(reply::text(StatusCode::PRECONDITION_FAILED, "restored from other data"));
-    }
-    Ok(())
+    // tell their logs apart, so the histories must.
+    refuse_history(shared, headers).map_or(Ok(()), Err)
 }
 
 /// Tells the handler the history of the sender, and refuses a sender with another one.

@@ -137,7 +137,7 @@ async fn a_learner_of_a_real_etcd_receives_its_log() {
 
     // After its removal, etcd answers with 410 or 403.
     assert!(etcd.ctl(&["member", "remove", id]).is_some());
-    let reports = || node.member.seen.lock().unwrap().removed_from_cluster;
-    eventually("a report that it was removed", || reports() == 1).await;
+    let is_reported = || !node.member.seen.lock().unwrap().removed_by.is_empty();
+    eventually("a report that it was removed", is_reported).await;
     node.stop().await;
 }

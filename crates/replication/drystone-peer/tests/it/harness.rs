@@ -3,11 +3,13 @@
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
-use drystone_peer::requests::{Lineage, Parts};
+use drystone_peer::requests::{
+    ClusterView, Hashes, LeaseRequests, Lineage, MemberChanges, Parts, Recovery,
+};
 use drystone_peer::{
-    Answers, Config, ForwardedClient, HashKv, HashKvRefused, Inbox, LeaseRefused, MemberInfo,
-    PeerStatus, PeerUrl, PromoteRefused, ReplaceRefused, Replacement, SnapshotSource, Snapshots,
-    StepRefused, TcpDialer, Transport, VersionInfo,
+    CommitProof, Config, DigestMark, ForwardedClient, HashKv, HashKvRefused, Inbox, LeaseRefused,
+    MemberInfo, PeerStatus, PeerUrl, Position, PromoteRefused, ReplaceRefused, Replacement,
+    ReverseDialer, SnapshotSource, Snapshots, StepRefused, TcpDialer, Transport, VersionInfo,
 };
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, MemberId, Term};
@@ -36,7 +38,8 @@ pub(crate) struct Seen {
     pub(crate) messages: Vec<Message>,
     pub(crate) unreachable: BTreeSet<MemberId>,
     pub(crate) snapshots: Vec<(MemberId, bool)>,
-    pub(crate) removed_from_cluster: usize,
+    /// The peers that have reported its removal.
+    pub(crate) removed_by: BTreeSet<MemberId>,
     pub(crate) received: Vec<(Message, PathBuf)>,
     /// What a peer has named last.
     pub(crate) history: Option<String>,
@@ -69,6 +72,19 @@ impl Member {
         let slow_hashes = Arc::new(Semaphore::new(0));
         Arc::new(Self { id, seen: Mutex::default(), script: Mutex::default(), dir, slow_hashes })
     }
+
+    pub(crate) fn parts(self: &Arc<Self>) -> Parts {
+        Parts {
+            inbox: self.clone(),
+            snapshots: self.clone(),
+            view: self.clone(),
+            lineage: self.clone(),
+            leases: self.clone(),
+            hashes: self.clone(),
+            changes: self.clone(),
+            recovery: self.clone(),
+        }
+    }
 }
 
 /// A revision whose hash does not end before it gets a permit.
@@ -99,8 +115,8 @@ impl Inbox for Member {
         self.script.lock().unwrap().removed.contains(&id)
     }
 
-    fn removed_from_cluster(&self) {
-        self.seen.lock().unwrap().removed_from_cluster += 1;
+    fn removed_from_cluster(&self, peer: MemberId) {
+        self.seen.lock().unwrap().removed_by.insert(peer);
     }
 }
 
@@ -128,16 +144,12 @@ impl Snapshots for Member {
 }
 
 impl Lineage for Member {
-    fn restored_state(&self) -> Option<u64> {
-        None
-    }
-
     fn history(&self) -> Option<String> {
         self.script.lock().unwrap().history.clone()
     }
 
-    fn set_peer_history(&self, _: MemberId, history: drystone_peer::PeerHistory<'_>) {
-        if let drystone_peer::PeerHistory::Named(text) = history {
+    fn set_peer_history(&self, _: MemberId, history: Option<&str>) {
+        if let Some(text) = history {
             self.seen.lock().unwrap().history = Some(text.to_owned());
         }
     }
@@ -147,7 +159,7 @@ impl Lineage for Member {
     }
 }
 
-impl Answers for Member {
+impl ClusterView for Member {
     fn members(&self) -> Vec<MemberInfo> {
         vec![MemberInfo {
             id: self.id.0,
@@ -163,6 +175,31 @@ impl Answers for Member {
             cluster: "not_decided".into(),
             storage: String::new(),
         }
+    }
+
+    fn is_sound(&self) -> bool {
+        false
+    }
+
+    fn feature_level(&self) -> u32 {
+        0
+    }
+
+    fn is_open_to_etcd(&self) -> bool {
+        false
+    }
+
+    fn downgrade_enabled(&self) -> BoxFuture<'static, Result<bool, String>> {
+        Box::pin(ready(Ok(false)))
+    }
+}
+
+impl LeaseRequests for Member {
+    fn renew_leases(
+        &self,
+        _: Vec<i64>,
+    ) -> Option<BoxFuture<'static, Result<Vec<i64>, LeaseRefused>>> {
+        None
     }
 
     fn lease_keep_alive(
@@ -193,6 +230,16 @@ impl Answers for Member {
             _ => Err(LeaseRefused::NotFound),
         }))
     }
+}
+
+impl Hashes for Member {
+    fn digests(&self, _: &[i64]) -> Vec<DigestMark> {
+        Vec::new()
+    }
+
+    fn position(&self) -> Option<Position> {
+        None
+    }
 
     fn hash_kv(&self, revision: i64) -> BoxFuture<'static, Result<HashKv, HashKvRefused>> {
         let slow = Arc::clone(&self.slow_hashes);
@@ -215,7 +262,9 @@ impl Answers for Member {
             }
         })
     }
+}
 
+impl MemberChanges for Member {
     fn promote_member(
         &self,
         id: MemberId,
@@ -253,10 +302,24 @@ impl Answers for Member {
             _ => Err(ReplaceRefused::Later("behind".into())),
         }))
     }
+}
 
-    fn downgrade_enabled(&self) -> BoxFuture<'static, Result<bool, String>> {
-        Box::pin(async { Ok(false) })
+impl Recovery for Member {
+    fn report(&self) -> BoxFuture<'static, Option<Vec<u8>>> {
+        Box::pin(ready(None))
     }
+
+    fn promise_recovery(&self, _: MemberId) -> Option<MemberId> {
+        None
+    }
+
+    fn prove_commit(&self) -> BoxFuture<'static, Result<CommitProof, String>> {
+        Box::pin(ready(Err("not supported".to_owned())))
+    }
+}
+
+pub(crate) fn tcp_dialer() -> ReverseDialer {
+    ReverseDialer::new(Arc::new(TcpDialer))
 }
 
 /// A member that listens.
@@ -294,9 +357,7 @@ impl Node {
         let address = listener.local_addr().unwrap().to_string();
         config.peer_urls = vec![format!("http://{address}").parse().unwrap()];
         let member = Member::new(config.member);
-        let parts = Parts { lineage: member.clone(), ..drystone_peer::parts_of(member.clone()) };
-        let dialer = drystone_peer::ReverseDialer::new(Arc::new(TcpDialer));
-        let transport = Transport::with_parts(config, parts, dialer).unwrap();
+        let transport = Transport::new(config, member.parts(), tcp_dialer()).unwrap();
         let serving = transport.clone();
         let accept = tokio::spawn(async move { serving.serve(listener).await });
         Self { member, transport, address, accept }

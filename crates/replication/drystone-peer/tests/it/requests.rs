@@ -176,7 +176,7 @@ async fn a_new_member_is_marked_as_new() {
         }
     };
     tokio::select! {
-        never = drystone_peer::serve_as_new(&mut listeners) => match never {},
+        never = drystone_peer::serve_as_new(&mut listeners, tokio::sync::mpsc::channel(1).0) => match never {},
         () = asked => {}
     }
 }
@@ -218,7 +218,7 @@ async fn a_member_that_lost_its_data_is_replaced_by_the_leader() {
 async fn promotions() {
     let a = Node::start(A).await;
     let promote = async |id, token: Option<&str>| {
-        let caller = ForwardedClient { token: token.map(str::to_owned), common_name: None };
+        let caller = ForwardedClient { token: token.map(str::to_owned), ..Default::default() };
         fetch().promote_member(&a.url(), MemberId(id), &caller).await
     };
     assert_eq!(promote(1, Some("secret")).await.unwrap().len(), 1);
@@ -264,7 +264,7 @@ async fn a_common_name_is_taken_from_who_has_proven_to_be_a_member_alone() {
     let promote = async |is_proven, name: &str| {
         let dialer = Arc::new(To { transport: a.transport.clone(), is_proven });
         let fetch = Fetch::new(dialer, Duration::from_secs(5));
-        let caller = ForwardedClient { token: None, common_name: Some(name.to_owned()) };
+        let caller = ForwardedClient { common_name: Some(name.to_owned()), ..Default::default() };
         fetch.promote_member(&a.url(), MemberId(5), &caller).await
     };
     assert_eq!(promote(true, "root \u{e9}\n").await.unwrap().len(), 1);

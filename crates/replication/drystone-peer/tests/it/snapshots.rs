@@ -265,9 +265,7 @@ async fn leftovers_of_a_crash_are_deleted_at_the_start() {
     std::fs::create_dir(dir.join("1-2-0.partial")).unwrap();
     std::fs::write(dir.join("1-2-0.partial/f"), b"x").unwrap();
     std::fs::create_dir(dir.join("1-2-0.snapshot")).unwrap();
-    let member = std::sync::Arc::clone(&b.member);
-    let dialer = std::sync::Arc::new(drystone_peer::TcpDialer);
-    let again = drystone_peer::Transport::new(fast(B), member, dialer).unwrap();
+    let again = drystone_peer::Transport::new(fast(B), b.member.parts(), tcp_dialer()).unwrap();
     assert_eq!(entries(&dir), ["1-2-0.snapshot"]);
     again.stop().await;
     b.stop().await;

@@ -1,10 +1,9 @@
 //! Messages between two members.
 
 use crate::harness::*;
-use drystone_peer::{Config, PeerUrl, TcpDialer, Transport};
+use drystone_peer::{Config, PeerUrl, Transport};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{MemberId, Term};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -153,11 +152,10 @@ async fn a_removed_peer_is_disconnected_and_notified() {
     b.member.script.lock().unwrap().removed.insert(A);
     b.transport.remove_peer(A);
     assert!(b.transport.peer(A).is_none());
-    let reports = || a.member.seen.lock().unwrap().removed_from_cluster;
-    eventually("410", || reports() == 1).await;
+    let reporters = || Vec::from_iter(a.member.seen.lock().unwrap().removed_by.clone());
+    eventually("410", || reporters() == [B]).await;
     a.transport.send(vec![heartbeat(A, B, 1)]);
     eventually("403", || a.status(B).sent_failures > 0).await;
-    assert_eq!(reports(), 1, "reported once");
     assert!(b.messages().is_empty());
     a.stop().await;
     b.stop().await;
@@ -173,7 +171,7 @@ async fn another_member_at_a_peers_address_does_not_end_the_sender() {
     a.transport.send(vec![heartbeat(A, gone, 1)]);
     eventually("403", || a.status(gone).sent_failures > 0 && a.status(gone).dropped_messages > 0)
         .await;
-    assert_eq!(a.member.seen.lock().unwrap().removed_from_cluster, 0);
+    assert!(a.member.seen.lock().unwrap().removed_by.is_empty());
     a.stop().await;
     b.stop().await;
 }
@@ -274,7 +272,7 @@ async fn nothing_runs_after_the_end() {
 
 #[test]
 fn a_runtime_is_needed() {
-    let made = Transport::new(fast(A), Member::new(A), Arc::new(TcpDialer));
+    let made = Transport::new(fast(A), Member::new(A).parts(), tcp_dialer());
     assert!(matches!(made, Err(drystone_peer::ConfigError::NoRuntime)));
 }
 

@@ -60,7 +60,8 @@ async fn a_renewal_passes_a_broken_url_and_the_next_one_avoids_it() {
     let leader = Node::start(B).await;
     for fault in FAULTS {
         let (network, broken) = Network::with(fault);
-        let transport = Transport::new(fast(A), Member::new(A), network.clone()).unwrap();
+        let dialer = ReverseDialer::new(network.clone());
+        let transport = Transport::new(fast(A), Member::new(A).parts(), dialer).unwrap();
         // A remote has no streams that could find the working URL.
         transport.add_remote(B, vec![broken.clone(), leader.url()]);
         let fetch = &Fetch::new(network, FOREVER);
@@ -96,7 +97,8 @@ async fn a_message_or_snapshot_is_not_lost_to_a_url_that_cannot_be_dialed() {
         for message in [heartbeat(A, B, 1), snapshot_at(17)] {
             let receiver = Node::start(B).await;
             let (network, broken) = Network::with(fault);
-            let transport = Transport::new(fast(A), Member::new(A), network).unwrap();
+            let dialer = ReverseDialer::new(network);
+            let transport = Transport::new(fast(A), Member::new(A).parts(), dialer).unwrap();
             transport.add_remote(B, vec![broken, receiver.url()]);
 
             transport.send(vec![message]);
@@ -119,9 +121,7 @@ async fn a_reverse_connection_is_used_before_the_dead_streams_time_out() {
         let network = Arc::new(Network::default());
         let dialer = ReverseDialer::new(network.clone());
         let config = Config { read_timeout: FOREVER, ..fast(A) };
-        let follower =
-            Transport::with_parts(config, drystone_peer::parts_of(Member::new(A)), dialer.clone());
-        let follower = follower.unwrap();
+        let follower = Transport::new(config, Member::new(A).parts(), dialer.clone()).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url: PeerUrl = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
         let serving = follower.clone();

@@ -358,7 +358,7 @@ impl<'a> List<'a> {
     fn card(&mut self, plan: &Plan, action: Action) -> Result<Html> {
         let mut folders = BTreeMap::<Bytes, Vec<Html>>::new();
         let mut unlisted = plan.counts[&action];
-        for (at, step) in plan.steps_with(move |it| it == action)?.enumerate() {
+        for (at, step) in plan.steps(move |it| it == action)?.enumerate() {
             let step = step?;
             // Including more keys can push an unchecked one out of the first rows.
             if at < ROWS_MAX || self.unchecked.contains(&step.key) {

@@ -134,7 +134,7 @@ fn result_link(visit: &Visit, id: &str) -> String {
 async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Result<RevertResult> {
     let user = visit.visitor.name.as_ref().unwrap_or(&visit.settings.owner);
     let mut record = visit.settings.records.begin(&plan.header, user)?;
-    let skipped = plan.steps_with(|action| !action.writes())?.take(ROWS_MAX);
+    let skipped = plan.steps(|action| !action.writes())?.take(ROWS_MAX);
     let mut rows = skipped
         .map(|step| step.map(|step| row(&step.key, step.action.name())))
         .collect::<Result<Vec<_>>>()?;
@@ -163,7 +163,7 @@ async fn write(visit: &Visit, plan: &Plan, unchecked: &BTreeSet<Bytes>) -> Resul
     };
     let details = json!({ "record": header.id, "selection": header.selection, "to": header.target, "keys": plan.writes() });
     visit.visitor.log(action, &details);
-    let ended = plan.apply_recorded(Some(&mut record), &mut report, &mut unplanned).await;
+    let ended = plan.apply(Some(&mut record), &mut report, &mut unplanned).await;
     let error = ended.as_ref().err().map(Error::to_string);
     visit.visitor.log(
         &format!("{action}_end"),

@@ -23,7 +23,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// How a step ended, if not as planned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Outcome {
     /// Someone else changed the key after the plan. It is left so.
     Changed,
@@ -58,7 +57,6 @@ impl Outcome {
 
 /// What a revert has done so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Report {
     /// Keys that were brought to the wanted state.
     pub reverted: u64,
@@ -72,25 +70,12 @@ pub struct Report {
 
 impl Plan {
     /// Writes the plan. `report` is kept current, also for a caller that gives up. `unplanned` gets each
-    /// key that does not end as planned.
+    /// key that does not end as planned. Each key is written to `record` first.
     ///
     /// # Errors
-    /// If the cluster refuses writes, or is unavailable for a minute. One more transaction than in the
-    /// report may have been written.
+    /// If the cluster refuses writes or is unavailable for a minute, or the record cannot be written. One more
+    /// transaction than in the report may have been written.
     pub async fn apply(
-        &self,
-        report: &mut Report,
-        unplanned: &mut (dyn FnMut(&Step, Outcome) + Send),
-    ) -> Result<()> {
-        self.apply_recorded(None, report, unplanned).await
-    }
-
-    /// [`Plan::apply`] that writes each key to `record` first.
-    ///
-    /// # Errors
-    /// The same, and those of the record.
-    #[doc(hidden)]
-    pub async fn apply_recorded(
         &self,
         record: Option<&mut RecordWriter>,
         report: &mut Report,
@@ -100,7 +85,7 @@ impl Plan {
         let mut writer = Writer { plan: self, record, report, unplanned, has_lost_response: false };
         let mut batch = Vec::new();
         let mut bytes = 0;
-        for step in self.steps_with(Action::writes)? {
+        for step in self.steps(Action::writes)? {
             let step = step?;
             let values = [&step.current, &step.wanted].into_iter().flatten();
             // The guard has the key too.

@@ -39,7 +39,6 @@ impl Plan {
     ///
     /// # Errors
     /// If neither the cluster nor the backup has those revisions, or their record cannot be read.
-    #[doc(hidden)]
     pub async fn restore_deleted(
         inspector: &Inspector,
         selection: &KeySelection,
@@ -105,7 +104,6 @@ impl Plan {
     }
 
     /// The one of [`Plan::warnings`] that says that it restores only part of a deletion.
-    #[doc(hidden)]
     #[must_use]
     pub fn only_a_part(&self) -> Option<&'static str> {
         self.warnings.contains(ONLY_A_PART).then_some(ONLY_A_PART)

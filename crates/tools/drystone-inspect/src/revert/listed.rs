@@ -103,7 +103,6 @@ impl<'a> Draft<'a> {
     }
 }
 
-#[doc(hidden)]
 impl Plan {
     /// Deletes the selected keys.
     ///

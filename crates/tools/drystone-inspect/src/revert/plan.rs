@@ -31,7 +31,6 @@ pub(super) type Row = (u8, Option<&'static [u8]>, Option<&'static [u8]>);
 
 /// Settings of a revert.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// Keys that changed after this revision or time are left as they are.
     pub unchanged_since: Option<Point>,
@@ -41,19 +40,14 @@ pub struct Options {
     /// them get their state at `unchanged_since`.
     pub undo: bool,
     /// Whether keys are written that a running program owns ([`Action::Owned`]).
-    #[doc(hidden)]
     pub include_owned: bool,
     /// Whether values are written that may no longer be readable ([`Action::Unreadable`]).
-    #[doc(hidden)]
     pub include_unreadable: bool,
     /// Whether only missing keys are put back, and all others are left as they are.
-    #[doc(hidden)]
     pub only_deleted: bool,
     /// Any other cluster is refused.
-    #[doc(hidden)]
     pub cluster: Option<Identity>,
     /// Where an undo looks for the record of its revert.
-    #[doc(hidden)]
     pub records: Records,
 }
 
@@ -131,15 +125,12 @@ pub struct Plan {
     /// These keys have no step.
     pub recreated: Recreated,
     /// Whether selected keys were deleted just before or after the deletion to restore, and stay missing.
-    #[doc(hidden)]
     pub deleted_nearby: Option<DeletedNearby>,
     /// What else the writes may cause.
     pub warnings: BTreeSet<&'static str>,
     /// More warnings, which name resources.
-    #[doc(hidden)]
     pub notes: BTreeSet<String>,
     /// What its record begins with, without user and time.
-    #[doc(hidden)]
     pub header: Header,
     pub(super) cluster: Cluster,
     pub(super) steps: TempTable<Order, Row>,
@@ -147,7 +138,6 @@ pub struct Plan {
 
 impl Plan {
     /// Why a selection may have no key.
-    #[doc(hidden)]
     #[must_use]
     pub fn hint(selection: &KeySelection) -> &'static str {
         if selection.namespace().is_some() {
@@ -170,7 +160,6 @@ impl Plan {
     }
 
     /// The number of keys that it deletes, if a person must type that to confirm the plan.
-    #[doc(hidden)]
     #[must_use]
     pub fn many_deletions(&self) -> Option<u64> {
         self.counts.get(&Action::Delete).copied().filter(|count| *count >= MANY_DELETIONS)
@@ -186,20 +175,11 @@ impl Plan {
             .unwrap_or_else(|| "no key differs".into())
     }
 
-    /// All steps, in the order in which they are written.
+    /// The steps that have a wanted action, in the order in which they are written.
     ///
     /// # Errors
     /// If the temporary file cannot be read.
-    pub fn steps(&self) -> Result<impl Iterator<Item = Result<Step>> + Send> {
-        self.steps_with(|_| true)
-    }
-
-    /// Those of [`Plan::steps`] that have a wanted action.
-    ///
-    /// # Errors
-    /// The same.
-    #[doc(hidden)]
-    pub fn steps_with(
+    pub fn steps(
         &self,
         is_wanted: impl Fn(Action) -> bool + Send,
     ) -> Result<impl Iterator<Item = Result<Step>> + Send> {

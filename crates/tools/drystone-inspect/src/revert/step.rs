@@ -10,7 +10,6 @@ use drystone_values::{is_being_deleted, is_encrypted, stored_as};
 
 /// What happens to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Action {
     /// It was deleted, and is put again.
     Create,
@@ -25,10 +24,8 @@ pub enum Action {
     /// It is left as it is, because it changed after [`Options::unchanged_since`](super::Options).
     Newer,
     /// It is left as it is, because a running program owns it, as with a lock.
-    #[doc(hidden)]
     Owned,
     /// It is left as it is, because Kubernetes may no longer be able to read its old value.
-    #[doc(hidden)]
     Unreadable,
 }
 
@@ -148,7 +145,6 @@ impl Step {
     }
 
     /// From the key's current state to the wanted one.
-    #[doc(hidden)]
     #[must_use]
     pub fn change(&self) -> Change {
         Change { key: self.key.clone(), before: self.current.clone(), after: self.wanted.clone() }

@@ -27,7 +27,6 @@ impl Plan {
     ///
     /// # Errors
     /// If there is no such record, it is of another cluster, or the cluster has no quorum.
-    #[doc(hidden)]
     pub async fn undo(
         inspector: &Inspector,
         id: &str,

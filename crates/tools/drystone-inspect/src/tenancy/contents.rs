@@ -53,7 +53,9 @@ pub struct Contents {
     pub(super) snapshot: Snapshot<FileKeys>,
     /// The quota that the keys need.
     pub(super) bytes: u64,
+    /// How many keys it has.
     pub keys: u64,
+    /// Where the export was made, if the file records that.
     pub origin: Option<Origin>,
 }
 

@@ -28,14 +28,19 @@ pub enum Method {
 /// An import that was found possible, and has changed nothing yet.
 #[derive(Debug)]
 pub struct Import {
+    /// The tenant that receives the keys.
     pub site: TenantSite,
+    /// What the file contains.
     pub contents: Contents,
+    /// How the keys are written.
     pub method: Method,
+    /// The phase of the import.
     pub phase: Phase,
     /// Whether the file is an export of this tenant, and not a handover from another cluster.
     pub is_own: bool,
     /// The cluster that receives the import.
     pub cluster_id: u64,
+    /// Whether any imported key has a lease.
     pub has_leases: bool,
     /// The Kubernetes Lease objects that stay as they are.
     pub lease_objects: u64,

@@ -36,7 +36,6 @@ pub struct TenantSite {
     page_keys: AtomicUsize,
     began: Instant,
     /// The upper half of its transfer IDs, which the cluster keeps for a later command to read.
-    #[doc(hidden)]
     pub id_tag: Option<u64>,
 }
 
@@ -87,7 +86,8 @@ pub(super) fn service(transport: Transport) -> TransferClient<Transport> {
 
 /// Far above the limit, gRPC refuses the message before the member sees it.
 fn is_too_large(error: &drystone_client::Error) -> bool {
-    error.is(EtcdError::RequestTooLarge) || error.to_string().contains("larger than max")
+    error.is(EtcdError::RequestTooLarge)
+        || matches!(error, drystone_client::Error::RequestTooLarge { .. })
 }
 
 pub(super) fn to_transfer(error: Error) -> transfer::Error {
@@ -102,7 +102,6 @@ pub(super) fn to_transfer(error: Error) -> transfer::Error {
     }
 }
 
-#[doc(hidden)]
 impl From<transfer::Error> for Error {
     fn from(error: transfer::Error) -> Self {
         Self::Unreadable(error.to_string())
@@ -191,7 +190,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Those of the call.
-    #[doc(hidden)]
     pub async fn describe_tenant(&self, name: &str, scan: bool) -> crate::Result<Description> {
         let request = DescribeRequest { name: name.to_owned(), scan };
         let attempt = |to, request| async { service(to).describe(request).await };

@@ -140,7 +140,7 @@ pub(super) fn replay(
 
     let applying = progress("applying entries", plan.logs.iter().map(|log| log.bytes).sum())?;
     let open = |settings| {
-        let load = || anyhow::Ok(Replay::with_settings(store.clone(), target, settings));
+        let load = || anyhow::Ok(Replay::new(store.clone(), target, settings));
         let loaded = reading("loading the keys", store.size().allocated_bytes, load);
         let replay = loaded.map_err(|error| Error::Member(error.into()))??.after_image(&header);
         Ok(observer.into_iter().fold(replay, Replay::observed_by))

@@ -173,7 +173,7 @@ fn read_all(opened: &Opened, listing: &Listing) -> anyhow::Result<Vec<String>> {
     };
     runtime.block_on(async {
         for base in bases {
-            note(archive.base(*cluster, *id, base.name, |_| Ok(())).await)?;
+            note(archive.image(*cluster, *id, base.name, |_, _| Ok(())).await.map(drop))?;
         }
         let logs: Vec<_> = logs.iter().collect();
         let mut batches = std::pin::pin!(archive.fetch_ahead(*cluster, *id, &logs));

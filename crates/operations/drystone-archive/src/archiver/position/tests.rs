@@ -94,7 +94,7 @@ impl Leader {
         let choice = self.archive.choose(CLUSTER, &listings, Target::Newest, 0).await.unwrap();
         let plan = choice.plans().next().unwrap();
         let target = choice.target;
-        let open = |_| Replay::new(Arc::new(MemBackend::new()), target);
+        let open = |_| Replay::new(Arc::new(MemBackend::new()), target, Default::default());
         let reached =
             self.archive.replay(CLUSTER, (&plan, target), LogIndex(0), open, |_| {}).await;
         reached.map(|reached| reached.revision).map_err(|error| error.to_string())

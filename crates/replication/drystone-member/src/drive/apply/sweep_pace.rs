@@ -37,20 +37,21 @@ pub(super) struct SweepPace {
 }
 
 impl SweepPace {
-    pub(super) fn new(step_revisions: usize, pause: Duration, now: Duration) -> Self {
+    pub(super) fn new(
+        step_revisions: usize,
+        pause: Duration,
+        keeps_pauses: bool,
+        now: Duration,
+    ) -> Self {
         Self {
             step_revisions: step_revisions.max(1),
             pause,
-            keeps_pauses: false,
+            keeps_pauses,
             next_step: now,
             backlog: SweepBacklog::default(),
             new_records: 0,
             is_blocked: false,
         }
-    }
-
-    pub(super) fn keep_pauses(&mut self) {
-        self.keeps_pauses = true;
     }
 
     pub(super) fn next_step(&self) -> Duration {
@@ -123,7 +124,7 @@ mod tests {
     }
 
     fn begun() -> SweepPace {
-        let mut pace = SweepPace::new(100, PAUSE, Duration::ZERO);
+        let mut pace = SweepPace::new(100, PAUSE, false, Duration::ZERO);
         pace.begin(backlog(1_000, 0), NOW);
         pace
     }

@@ -50,7 +50,7 @@ impl Choices {
 
     /// Whether `plan` skips a key that the visitor wanted to write.
     pub(in crate::pages) fn are_skipped_by(&self, plan: &Plan) -> Result<bool> {
-        for step in plan.steps_with(|action| !action.writes())? {
+        for step in plan.steps(|action| !action.writes())? {
             if self.checked.contains_key(&step?.key) {
                 return Ok(true);
             }
@@ -64,7 +64,7 @@ impl Choices {
         let mut missing = self.checked.clone();
         let mut unseen = 0;
         let mut added = Vec::new();
-        for step in plan.steps_with(Action::writes)? {
+        for step in plan.steps(Action::writes)? {
             let step = step?;
             match missing.get(&step.key) {
                 Some(action) if action == step.action.name() => drop(missing.remove(&step.key)),

@@ -130,8 +130,8 @@ async fn show(
     inspector: &Inspector,
     plan: &Plan,
 ) -> Result<(), Failure> {
-    let deletions = plan.steps_with(|action| action == Action::Delete)?;
-    for step in deletions.chain(plan.steps_with(|action| action != Action::Delete)?) {
+    let deletions = plan.steps(|action| action == Action::Delete)?;
+    for step in deletions.chain(plan.steps(|action| action != Action::Delete)?) {
         // A long list can be interrupted too.
         let step = waiter.wait(tokio::task::coop::cooperative(async { step })).await?;
         print_key(context, records, "step", &step, step.action.name())?;
@@ -226,8 +226,7 @@ async fn apply(
         first = first.or((outcome != Outcome::Detached).then_some(outcome));
         drop(print_key(context, records, "unplanned", step, outcome.name()))
     };
-    let ended =
-        waiter.wait(plan.apply_recorded(Some(&mut record), &mut report, &mut unplanned)).await;
+    let ended = waiter.wait(plan.apply(Some(&mut record), &mut report, &mut unplanned)).await;
     let Report { reverted, not_reverted, .. } = report;
     // The last transaction may have been written too.
     let at_least = if ended.is_err() { "at least " } else { "" };
