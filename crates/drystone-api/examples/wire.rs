@@ -16,7 +16,7 @@ fn main() -> Result<(), prost::DecodeError> {
         create_revision: 2,
         mod_revision: 2,
         version: 1,
-        lease: 0,
+        ..Default::default()
     };
     let stored = Bytes::from(pair.encode_to_vec());
     println!("the pair as etcd stores it: {}", hex(&stored));

@@ -12,7 +12,8 @@
 //! JSON encoding is implemented in the gateway.
 //!
 //! # The model
-//! Messages are plain structs with public fields. `bytes` fields are [`bytes::Bytes`], so a decoded
+//! Messages are plain structs with public fields. They gain the fields that etcd adds, so build them with
+//! `..Default::default()`. `bytes` fields are [`bytes::Bytes`], so a decoded
 //! request shares the buffer it arrived in. Enum fields hold the raw `i32` and have typed
 //! accessors, so unknown values are preserved. Generated service clients and servers are available
 //! with the `grpc` feature. Without that feature, the crate does not depend on an async runtime.
@@ -113,7 +114,8 @@ generated!(
     "grpc.health.v1.rs"
 );
 generated!(
-    /// Drystone's own services.
+    /// Tenants, migration, leadership and inspection. Only Drystone's own programs use it.
+    #[doc(hidden)]
     drystonepb,
     "drystonepb.rs"
 );
@@ -150,6 +152,6 @@ mod secrets;
 pub use bytes;
 pub use prost;
 
-/// The compiled descriptors of everything in `proto/` but [`drystonepb`]: a serialized
+/// The compiled descriptors of everything in `proto/` but Drystone's own packages: a serialized
 /// `google.protobuf.FileDescriptorSet` without source information.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("generated/descriptor.bin");

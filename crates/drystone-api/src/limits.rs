@@ -59,19 +59,6 @@ pub const APPLY_LAG_ENTRIES_MAX_URGENT: u64 = 10_000;
 /// The size at which a watch response is split, for watchers that accept fragments.
 pub const WATCH_FRAGMENT_BYTES: usize = 2_097_152;
 
-/// The size of each snapshot chunk except the last.
-#[deprecated(note = "this is etcd's default; the server does not use this constant")]
-pub const SNAPSHOT_CHUNK_BYTES: usize = 32_768;
-
-/// The interval between progress notifications on an idle watch
-/// (`--watch-progress-notify-interval`).
-#[deprecated(note = "this is etcd's default; the server does not use this constant")]
-pub const WATCH_PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
-
-/// The interval between heartbeats (`--heartbeat-interval`).
-#[deprecated(note = "this is etcd's default; the server does not use this constant")]
-pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
-
 /// How long a follower waits without hearing from a leader before it campaigns
 /// (`--election-timeout`).
 pub const ELECTION_TIMEOUT: Duration = Duration::from_millis(1000);

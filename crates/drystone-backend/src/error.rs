@@ -2,6 +2,8 @@
 
 use drystone_types::Applied;
 use std::fmt::Display;
+use std::io;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 /// Why an operation of a store failed.
@@ -17,6 +19,8 @@ pub enum BackendError {
     Io {
         /// What was being done, as a verb phrase.
         action: &'static str,
+        /// The kind of failure, such as [`io::ErrorKind::StorageFull`]. It is `Other` if unknown.
+        kind: io::ErrorKind,
         /// The engine's error text.
         reason: String,
     },
@@ -55,9 +59,15 @@ pub enum BackendError {
 }
 
 impl BackendError {
-    /// A failure of `action` (a verb phrase) for which the engine or the system gave `reason`.
+    /// A failure of `action` (a verb phrase) for which the engine gave `reason`.
     pub fn io(action: &'static str, reason: impl Display) -> Self {
-        Self::Io { action, reason: reason.to_string() }
+        Self::Io { action, kind: io::ErrorKind::Other, reason: reason.to_string() }
+    }
+
+    /// A failure of `action` (a verb phrase) on a file or directory. It keeps the kind of `error`.
+    #[must_use]
+    pub fn file(action: &'static str, path: &Path, error: &io::Error) -> Self {
+        Self::Io { action, kind: error.kind(), reason: format!("{}: {error}", path.display()) }
     }
 
     /// Corruption at `place`.

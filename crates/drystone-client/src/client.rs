@@ -19,8 +19,9 @@ use tracing::Instrument as _;
 use crate::config::DURATION_MAX;
 use crate::kv::OwnWrites;
 use crate::lease::Renewals;
+use crate::transport::Transport;
 use crate::watch::SharedWatches;
-use crate::{Config, Credentials, Dial, Endpoint, Error, Transport};
+use crate::{Config, Credentials, Dial, Endpoint, Error};
 
 /// A client for one cluster. Cloning is cheap, and clones share the connections and the auth token.
 #[derive(Clone, Debug)]
@@ -108,6 +109,12 @@ impl Client {
         let client = Client::new(config)?;
         client.log_in().await?;
         Ok(client)
+    }
+
+    /// [`Client::connect`] with [`Config::with_tls`].
+    #[cfg(feature = "tls")]
+    pub async fn connect_with_tls(config: Config, tls: crate::Tls) -> Result<Client, Error> {
+        Client::connect(config.with_tls(tls)).await
     }
 
     /// The second step of [`Client::connect`], for a client from [`Client::new`] or [`Client::over`].
@@ -290,7 +297,7 @@ impl Client {
         let bytes_max = self.inner.config.request_bytes_max;
         let bytes = request.encoded_len();
         if bytes > bytes_max {
-            return Err(Error::RequestTooLarge { bytes, bytes_max });
+            return Err(Error::request_too_large(bytes, bytes_max));
         }
         let sent = Arc::default();
         // Boxed, or each caller's future would hold several copies of it.
@@ -344,7 +351,7 @@ impl Client {
     ) -> Result<T, Error> {
         match self.with_deadline(call).await {
             Err(Error::Deadline) if !sent.load(Ordering::Relaxed) => {
-                Err(Error::never_sent(self.inner.transport.connection_errors()))
+                Err(Error::never_sent(self.inner.transport.failures()))
             }
             done => done,
         }

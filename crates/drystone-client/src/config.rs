@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+#[cfg(feature = "tls")]
+use crate::Tls;
 use crate::{Endpoint, Error, Target};
 #[cfg(feature = "tls")]
 use drystone_tls::Settings as TlsSettings;
@@ -21,7 +23,7 @@ pub struct Config {
     /// The maximum encoded size of a response, in bytes. etcd's client uses 2³¹−1.
     pub response_bytes_max: usize,
     /// HTTP/2 receive windows.
-    pub windows: Windows,
+    pub windows: FlowControl,
     /// Makes every request fail immediately if the server has no leader, instead of waiting for an
     /// election (metadata `hasleader: true`).
     pub require_leader: bool,
@@ -30,6 +32,10 @@ pub struct Config {
     /// TLS settings. If set, endpoints without a scheme use TLS. If not set, `https` and `unixs`
     /// endpoints trust the system's CAs.
     pub tls: Option<TlsSettings>,
+    /// Certificates or a rustls configuration that replace the files of [`Config::tls`]. Set it with
+    /// [`Config::with_tls`].
+    #[cfg(feature = "tls")]
+    pub in_memory_tls: Option<Tls>,
     /// Sends the credentials to `http` endpoints even if [`Config::tls`] is set, as etcd's client
     /// does. By default, such endpoints are refused.
     pub allow_plaintext_credentials: bool,
@@ -71,7 +77,7 @@ pub struct Retries {
 
 /// HTTP/2 flow control: how many bytes the server may send before it must wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Windows {
+pub struct FlowControl {
     /// Per call.
     pub stream_bytes: u32,
     /// Per connection. Watches and streamed lists do not count.
@@ -143,11 +149,11 @@ impl Default for Retries {
     }
 }
 
-impl Default for Windows {
-    fn default() -> Windows {
+impl Default for FlowControl {
+    fn default() -> FlowControl {
         // h2 closes a connection that has one short unread frame for each 512 bytes of its window.
         // Each answer that its caller has not taken yet is such a frame.
-        Windows { stream_bytes: 2 << 20, connection_bytes: 64 << 20 }
+        FlowControl { stream_bytes: 2 << 20, connection_bytes: 64 << 20 }
     }
 }
 
@@ -160,10 +166,12 @@ impl Config {
             retries: Retries::default(),
             request_bytes_max: 2 << 20,
             response_bytes_max: i32::MAX as usize,
-            windows: Windows::default(),
+            windows: FlowControl::default(),
             require_leader: false,
             credentials: Credentials::None,
             tls: None,
+            #[cfg(feature = "tls")]
+            in_memory_tls: None,
             allow_plaintext_credentials: false,
         }
     }
@@ -186,6 +194,15 @@ impl Config {
     #[must_use]
     pub fn with_attempts(mut self, attempts: u32) -> Config {
         self.retries.attempts_max = attempts;
+        self
+    }
+
+    /// Uses TLS with these settings for every endpoint except those with an `http` or `unix` scheme.
+    #[cfg(feature = "tls")]
+    #[must_use]
+    pub fn with_tls(mut self, tls: Tls) -> Config {
+        self.tls.get_or_insert_default();
+        self.in_memory_tls = Some(tls);
         self
     }
 
@@ -221,7 +238,7 @@ impl Config {
                 "TLS is configured, but {endpoint} would receive the credentials unencrypted. Use \
                  an https URL, or connect to this endpoint without TLS settings"
             );
-            return Err(Error::Tls { message });
+            return Err(Error::Tls { message, cause: None });
         }
         Ok(())
     }

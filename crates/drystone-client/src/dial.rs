@@ -19,12 +19,12 @@ use crate::endpoint::Target;
 use crate::{Config, Endpoint, Error};
 
 /// A byte stream to a server.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
 /// A connection that is being established.
-pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>;
+pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Connection>>> + Send>>;
 
 /// Opens connections to servers. [`SystemDialer`] uses the system's sockets; tests use a simulated
 /// network.
@@ -70,8 +70,8 @@ async fn connect_tcp(address: String) -> io::Result<TcpStream> {
     drystone_net::connect(address.host(), address.port()).await
 }
 
-pub(crate) async fn connect(target: Target) -> io::Result<Box<dyn Stream>> {
-    let stream: Box<dyn Stream> = match target {
+pub(crate) async fn connect(target: Target) -> io::Result<Box<dyn Connection>> {
+    let stream: Box<dyn Connection> = match target {
         Target::Tcp(address) => Box::new(connect_tcp(address).await?),
         #[cfg(unix)]
         Target::Unix(path) => Box::new(tokio::net::UnixStream::connect(path).await?),
@@ -96,6 +96,7 @@ pub(crate) fn of(config: &Config) -> Result<Arc<dyn Dial>, Error> {
     match config.endpoints.iter().find(|endpoint| endpoint.is_secure(false)) {
         Some(endpoint) => Err(Error::Tls {
             message: format!("{endpoint} requires the `tls` feature of drystone-client"),
+            cause: None,
         }),
         None => Ok(Arc::new(SystemDialer)),
     }

@@ -9,7 +9,7 @@
 //! if nothing was sent, which the transport always knows.
 //!
 //! Lease renewals share one stream, and the watchers of [`Kv`] share another. Background tasks read
-//! both streams. A [`Watch`] or a [`RangeStream`] is read by its caller, so these streams use
+//! both streams. A [`raw::Watch`] or a [`RangeStream`] is read by its caller, so these streams use
 //! separate connections, with 64 streams per connection. Once the client has sent 32 KiB to an
 //! endpoint, renewals move to a connection of their own too, so that they do not queue behind uploads.
 //!
@@ -54,10 +54,10 @@ pub use concurrency::{
 };
 #[cfg(not(feature = "tls"))]
 pub use config::TlsSettings;
-pub use config::{Config, Credentials, Retries, Timeouts, Windows};
+pub use config::{Config, Credentials, FlowControl, Retries, Timeouts};
 #[doc(hidden)]
 pub use dial::set_tcp_connector;
-pub use dial::{Dial, Dialing, Stream, SystemDialer};
+pub use dial::{Connection, Dial, Dialing, SystemDialer};
 pub use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 pub use drystone_api::mvccpb::{Event, KeyValue};
 /// etcd's messages and errors.
@@ -66,14 +66,13 @@ pub use drystone_api::{errors::EtcdError, etcdserverpb, mvccpb};
 #[cfg(feature = "tls")]
 pub use drystone_tls::{Connector, Pair, Settings as TlsSettings, Version as TlsVersion, rustls};
 pub use endpoint::{Endpoint, EndpointError, Target};
-pub use error::{Error, ErrorKind};
+pub use error::{Cause, Error, ErrorKind};
 /// Methods for the streams of this crate, such as `try_next`.
 #[doc(no_inline)]
 pub use futures::TryStreamExt;
 #[cfg(feature = "serde")]
 pub use kv::JsonValue;
 pub use kv::{Call, Compare, Field, Keys, Kv, ListUpdate, Update, Watcher};
-pub use lease::KeepAlive;
 pub use list::RangeStream;
 pub use snapshot::SnapshotStream;
 #[cfg(feature = "dns")]
@@ -82,17 +81,19 @@ pub use srv::{Resolver, SrvError, SrvTarget, discover_endpoints, lookup_srv};
 pub use tls::Tls;
 /// gRPC's status codes, as returned by [`Error::code`].
 pub use tonic::Code;
-pub use transport::Transport;
-pub use watch::{Watch, WatchOptions};
+pub use watch::WatchOptions;
 
 /// A transaction condition, as built by [`Compare`] or returned by [`LockGuard::is_owner`].
 pub type Condition = etcdserverpb::Compare;
-/// A clearer name for [`Windows`].
-pub type FlowControl = Windows;
-/// A clearer name for [`Stream`].
-pub use dial::Stream as Connection;
+
+/// The streams and connections below [`Kv`], with etcd's messages.
+pub mod raw {
+    pub use crate::lease::KeepAlive;
+    pub use crate::transport::Transport;
+    pub use crate::watch::Watch;
+}
 
 /// Crates whose types appear in this crate's API.
 #[cfg(feature = "serde")]
 pub use serde_json;
-pub use {futures, http, prost, tonic, tower};
+pub use {futures, http, metrics, prost, tonic, tower};

@@ -11,7 +11,8 @@ use tonic::Streaming;
 
 use crate::client::Backoff;
 use crate::transport::Slot;
-use crate::{Client, Error, Transport};
+use crate::transport::Transport;
+use crate::{Client, Error};
 
 /// The largest accepted piece in bytes. Servers send much smaller ones.
 const PIECE_BYTES_MAX: usize = 16 << 20;

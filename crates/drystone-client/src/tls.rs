@@ -2,12 +2,11 @@
 
 use std::fmt;
 
-use crate::dial::secure::invalid;
-use crate::{Client, Config, Connector, Error, TlsSettings, Transport, rustls};
+use crate::{Connector, Error, TlsSettings, rustls};
 
 /// TLS settings from in-memory PEM data or a rustls configuration, for
-/// [`Client::connect_with_tls`]. By default, the client trusts the system's CAs and presents no
-/// certificate. For certificate files that get rotated, use [`Config::tls`].
+/// [`Config::with_tls`](crate::Config::with_tls). By default, the client trusts the system's CAs and presents no
+/// certificate. For certificate files that get rotated, use [`Config::tls`](crate::Config::tls).
 #[derive(Clone, Default)]
 #[must_use]
 pub struct Tls {
@@ -39,7 +38,7 @@ impl Tls {
         Tls { server_name: Some(name.into()), ..self }
     }
 
-    fn connector(self, mut settings: TlsSettings) -> Result<Connector, Error> {
+    pub(crate) fn connector(self, mut settings: TlsSettings) -> Result<Connector, Error> {
         settings.server_name = self.server_name.or(settings.server_name);
         let own = self.identity.as_ref().map(|[certificate, key]| (&certificate[..], &key[..]));
         match self.rustls {
@@ -47,12 +46,12 @@ impl Tls {
                 let message =
                     "PEM certificates cannot be combined with a rustls configuration; use one or \
                      the other";
-                return Err(Error::Tls { message: message.into() });
+                return Err(Error::Tls { message: message.into(), cause: None });
             }
             Some(config) => Connector::from_rustls(&settings, &["h2"], config),
             None => Connector::from_pem(&settings, &["h2"], self.ca.as_deref(), own),
         }
-        .map_err(|error| invalid(&error))
+        .map_err(Error::from)
     }
 }
 
@@ -60,21 +59,5 @@ impl Tls {
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tls").field("server_name", &self.server_name).finish_non_exhaustive()
-    }
-}
-
-impl Client {
-    /// Like [`Client::new`], but uses TLS for every endpoint except those with an `http` or `unix`
-    /// scheme.
-    pub fn new_with_tls(mut config: Config, tls: Tls) -> Result<Client, Error> {
-        let connector = tls.connector(config.tls.get_or_insert_default().clone())?;
-        Client::from_transport(Transport::with_connector(&config, connector)?)
-    }
-
-    /// [`Client::new_with_tls`], then [`Client::log_in`].
-    pub async fn connect_with_tls(config: Config, tls: Tls) -> Result<Client, Error> {
-        let client = Client::new_with_tls(config, tls)?;
-        client.log_in().await?;
-        Ok(client)
     }
 }

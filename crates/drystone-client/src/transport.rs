@@ -23,7 +23,7 @@ use parking_lot::RwLock;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::error::NotSent;
+use crate::error::{Failure, NotSent};
 use crate::{Config, Dial, Endpoint, Error};
 #[cfg(feature = "tls")]
 use crate::{Connector, dial::secure::SecureDialer};
@@ -120,10 +120,7 @@ impl Transport {
 
     /// Opens a connection to one endpoint if none is open. Requests do this automatically.
     pub async fn connect(&self) -> Result<(), Error> {
-        match self.acquire(0).await {
-            Ok(_) => Ok(()),
-            Err(message) => Err(Error::Unreachable { message }),
-        }
+        self.acquire(0).await.map(drop).map_err(Failure::into_unreachable)
     }
 
     /// Directs the first requests to the first endpoint that responds, if any. Without this, they
@@ -150,6 +147,10 @@ impl Transport {
     /// The last error from each endpoint, if every endpoint has failed since it last responded. Use
     /// it to explain an [`Error::Deadline`] from a request that could not connect.
     pub fn connection_errors(&self) -> Option<Vec<String>> {
+        Some(self.failures()?.into_iter().map(|failure| failure.message).collect())
+    }
+
+    pub(crate) fn failures(&self) -> Option<Vec<Failure>> {
         self.shared.nodes.read().iter().map(|node| node.last_error()).collect()
     }
 
@@ -198,7 +199,7 @@ impl Transport {
     }
 
     /// A connection for a call, starting with endpoint number `turn`, or why there is none.
-    async fn acquire(&self, turn: usize) -> Result<(Arc<Node>, Sender), String> {
+    async fn acquire(&self, turn: usize) -> Result<(Arc<Node>, Sender), Failure> {
         let nodes = self.shared.nodes.read().clone();
         let in_turn = nodes.iter().cycle().skip(turn % nodes.len()).take(nodes.len());
         let (healthy, suspected): (Vec<_>, Vec<_>) =
@@ -233,7 +234,8 @@ impl Transport {
             |node: Arc<Node>| async move { node.connect(Lane::Calls).await.map(|it| (node, it)) };
         let attempts = still_connecting.into_iter().map(finish).collect();
         let connected = drystone_net::race(attempts, Duration::ZERO).await.and_then(Result::ok);
-        connected.ok_or_else(|| nodes[turn % nodes.len()].last_error().unwrap_or_default())
+        let first = &nodes[turn % nodes.len()];
+        connected.ok_or_else(|| first.last_error().unwrap_or_else(|| Failure::text("")))
     }
 
     async fn send(self, turn: usize, request: Request<Body>) -> Result<Response<Incoming>, Status> {
@@ -283,7 +285,7 @@ impl Transport {
                 }
             }
         }
-        Err(NotSent::status("every connection closed before the request was sent".into()))
+        Err(NotSent::status(Failure::text("every connection closed before the request was sent")))
     }
 }
 

@@ -15,8 +15,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
 use crate::client::Backoff;
+use crate::transport::Transport;
 use crate::transport::{Node, Slot};
-use crate::{Client, Error, EtcdError, Transport};
+use crate::{Client, Error, EtcdError};
 use shared::Subscription;
 
 /// Options of a watch in addition to its [`pb::WatchCreateRequest`].
@@ -100,16 +101,15 @@ impl Stream {
     }
 
     async fn receive(&mut self) -> Result<pb::WatchResponse, Error> {
-        let lost = |message: &str| Error::Lost { message: message.into() };
         let failed = futures::future::OptionFuture::from(self.member.as_deref().map(Node::failed));
         let message = tokio::select! {
             biased;
             message = self.responses.message() => message,
-            Some(()) = failed => return Err(lost("the member failed its health check")),
+            Some(()) = failed => return Err(Error::lost("the member failed its health check")),
         };
         message
             .map_err(|status| Error::from_status(&status))?
-            .ok_or_else(|| lost("the watch stream ended"))
+            .ok_or_else(|| Error::lost("the watch stream ended"))
     }
 }
 

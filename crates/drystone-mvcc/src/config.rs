@@ -4,7 +4,6 @@ use crate::deferred::Budget;
 
 /// Memory limits for a store. They do not cover the key index, which grows with the number of keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Config {
     /// The maximum size of cached encoded pairs, including cache overhead. Other pairs are read
     /// from the backend. 0 disables the cache.
@@ -16,11 +15,9 @@ pub struct Config {
     pub summary_block_bytes: usize,
     /// When the deletes since the last [`Store::publish`](crate::Store::publish) hold about so much memory,
     /// their records go to the backend ahead of their batch. No limit by default.
-    #[doc(hidden)]
     pub delete_bytes_max: usize,
     /// If their events then have more than so many bytes, that `publish` returns none up to their revision.
     /// They are read with [`Snapshot::changes`](crate::Snapshot::changes).
-    #[doc(hidden)]
     pub delete_event_bytes_max: usize,
     /// For the responses to all writes between two calls of `publish`. No limit by default.
     #[doc(hidden)]
@@ -41,46 +38,10 @@ impl Default for Config {
 }
 
 impl Config {
-    /// This config with another bound on the memory of responses to writes.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_response_budget(mut self, budget: Budget) -> Self {
-        self.response_budget = budget;
-        self
-    }
-
-    /// This config with another bound on the memory of deletes.
-    #[must_use]
-    pub fn with_delete_bytes_max(mut self, bytes: usize) -> Self {
-        self.delete_bytes_max = bytes;
-        self
-    }
-
-    /// This config with another bound on the events of deletes that are written in parts.
-    #[must_use]
-    pub fn with_delete_event_bytes_max(mut self, bytes: usize) -> Self {
-        self.delete_event_bytes_max = bytes;
-        self
-    }
-
-    /// Returns this config with a different summary block size.
-    #[must_use]
-    pub fn with_summary_block_bytes(mut self, bytes: usize) -> Self {
-        self.summary_block_bytes = bytes;
-        self
-    }
-
     /// Returns this config with a different value cache size.
     #[must_use]
     pub fn with_value_cache_bytes(mut self, bytes: usize) -> Self {
         self.value_cache_bytes = bytes;
-        self
-    }
-
-    /// Returns this config with a different size limit for the log of creations and deletions.
-    #[must_use]
-    pub fn with_count_log_bytes(mut self, bytes: usize) -> Self {
-        self.count_log_bytes = bytes;
         self
     }
 }

@@ -1,5 +1,6 @@
 //! Results of the store's operations.
 
+use crate::codec::{DecodeError, KeyValue};
 use bytes::Bytes;
 use drystone_types::{LeaseId, RevisionEvents};
 
@@ -52,6 +53,13 @@ pub struct RangeResult {
     pub count: i64,
 }
 
+impl RangeResult {
+    /// Decodes the pairs. Keys and values share the memory of [`Self::kvs`].
+    pub fn pairs(&self) -> impl Iterator<Item = Result<KeyValue, DecodeError>> {
+        self.kvs.iter().map(KeyValue::decode)
+    }
+}
+
 /// The next pairs of a read in key order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
@@ -60,6 +68,13 @@ pub struct Page {
     pub kvs: Vec<Bytes>,
     /// The key the next page begins with; `None` when this is the last one.
     pub next: Option<Bytes>,
+}
+
+impl Page {
+    /// Decodes the pairs. Keys and values share the memory of [`Self::kvs`].
+    pub fn pairs(&self) -> impl Iterator<Item = Result<KeyValue, DecodeError>> {
+        self.kvs.iter().map(KeyValue::decode)
+    }
 }
 
 /// The result of one operation in a transaction.

@@ -17,12 +17,6 @@ mod tests;
 /// see `drystone_api::limits::TXN_DEPTH_MAX`.
 pub const RECURSION_MAX: usize = 64;
 
-/// The former name of [`RECURSION_MAX`].
-#[deprecated(
-    note = "use `RECURSION_MAX`, or `drystone_api::limits::TXN_DEPTH_MAX` for a server's limit"
-)]
-pub const TXN_DEPTH_MAX: usize = RECURSION_MAX;
-
 /// Why a request is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]

@@ -81,7 +81,7 @@ impl<M: StateMachine> DurableReplica<M> {
         let recovered = Recovered {
             hard_state: log.hard_state,
             conf_state: snapshot.conf_state,
-            start: log.start.into(),
+            start: log.start,
             entries: log.entries,
             applied: log.start.index,
         };
@@ -91,7 +91,7 @@ impl<M: StateMachine> DurableReplica<M> {
             replica,
             storage,
             config,
-            applied: log.start.into(),
+            applied: log.start,
             bytes_since_snapshot: 0,
             reads: Vec::new(),
             snapshots_sent: BTreeMap::new(),

@@ -2,8 +2,8 @@
 
 use crate::{Config, Error};
 use drystone_raft::SnapshotMeta;
-use drystone_types::{ClusterId, LogIndex};
-use drystone_wal::{Disk, Identity, Marker, Recovered, SnapshotMark, Wal};
+use drystone_types::{Applied, ClusterId, LogIndex};
+use drystone_wal::{Disk, Identity, Recovered, SnapshotMark, Wal};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -76,7 +76,7 @@ impl Storage {
         };
         let others = write().map_err(|source| Error::Snapshot { path, source })?;
         let conf = crc32c::crc32c(&bytes).to_le_bytes().to_vec().into();
-        let at = Marker { index: snapshot.index, term: snapshot.term };
+        let at = Applied { index: snapshot.index, term: snapshot.term };
         wal.mark_snapshot(&SnapshotMark { at, conf })?;
         wal.sync()?;
         for old in others.iter().filter(|old| **old != name && old.parse::<u64>().is_ok()) {

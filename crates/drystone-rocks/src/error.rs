@@ -32,7 +32,7 @@ pub(crate) fn from_background(
         }
         _ => format!("{count} failures; see {shown}/LOG for details"),
     };
-    BackendError::io(ACTION, reason)
+    from_text(ACTION, reason)
 }
 
 /// The backend error for RocksDB's `error` during `action` on the store in `dir`.
@@ -48,7 +48,21 @@ pub(crate) fn from_engine(
     if let Some(file) = unreadable_file(error.as_ref()) {
         return BackendError::corrupt(file, error);
     }
-    BackendError::io(action, format_args!("{error} (store {})", dir.display()))
+    from_text(action, format!("{error} (store {})", dir.display()))
+}
+
+/// RocksDB passes on only the system's text for a failed call, so the kind is found by that text.
+pub(crate) fn from_text(action: &'static str, reason: String) -> BackendError {
+    let known = [Errno::NOSPC, Errno::DQUOT, Errno::FBIG, Errno::ROFS, Errno::ACCESS];
+    let errno = known.into_iter().find(|errno| reason.contains(&system_text(*errno)));
+    let kind = errno.map_or(io::ErrorKind::Other, Errno::kind);
+    BackendError::Io { action, kind, reason }
+}
+
+/// The system's text for an error, without the number that Rust adds.
+fn system_text(errno: Errno) -> String {
+    let text = io::Error::from(errno).to_string();
+    text.split(" (").next().unwrap_or_default().to_owned()
 }
 
 /// The backend error for a failure on `path` while a store is opened.
@@ -56,7 +70,7 @@ pub(crate) fn from_file(path: &Path, error: &io::Error) -> BackendError {
     if is_eio(error) && has_bad_sector(path, 0..u64::MAX) {
         return BackendError::corrupt(path.display(), error);
     }
-    BackendError::io("open", format_args!("{}: {error}", path.display()))
+    BackendError::file("open", path, error)
 }
 
 /// The file of a read that has failed with EIO, if the same bytes fail again. That is how a disk reports
@@ -71,9 +85,7 @@ fn unreadable_file(text: &str) -> Option<&str> {
         }
         None => (0..u64::MAX, text.split_once("While reading file sequentially: ")?.1),
     };
-    // The system's text for EIO, without the number that Rust adds.
-    let eio = io::Error::from(Errno::IO).to_string();
-    let (file, _) = rest.split_once(&format!(": {}", eio.split(" (").next()?))?;
+    let (file, _) = rest.split_once(&format!(": {}", system_text(Errno::IO)))?;
     has_bad_sector(Path::new(file), bytes).then_some(file)
 }
 

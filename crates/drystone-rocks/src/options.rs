@@ -76,8 +76,7 @@ fn base(dir: &Path, cache: &Cache) -> Result<Options, BackendError> {
         fs::write(&new, BASE)?;
         fs::rename(&new, place.join("OPTIONS-000001"))
     };
-    write()
-        .map_err(|error| BackendError::io("open", format_args!("{}: {error}", place.display())))?;
+    write().map_err(|error| BackendError::file("open", &place, &error))?;
     let env = Env::new().map_err(|error| crate::error::from_engine("open", dir, &error))?;
     let (options, _) = Options::load_latest(&place, env, false, cache.clone())
         .map_err(|error| crate::error::from_engine("open", &place, &error))?;

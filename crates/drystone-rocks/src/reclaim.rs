@@ -50,7 +50,8 @@ impl Rewriter {
         while self.is_defragmenting() && !self.queue().lock().has_views() {
             std::thread::sleep(POLL);
         }
-        self.defragment_error().map_or(Ok(()), |error| Err(BackendError::io("defragment", error)))
+        self.defragment_error()
+            .map_or(Ok(()), |error| Err(crate::error::from_text("defragment", error)))
     }
 
     fn queue(&self) -> &Queue {
@@ -240,7 +241,8 @@ fn find_garbage(store: &Store, mut search: Search) -> Result<(), BackendError> {
     // Only a flush makes the measurement exact. It also makes the report's deletes durable.
     let mut waste = Vec::new();
     if search.is_defragmentation || report.is_some() || !find_waste().is_empty() {
-        flush::flush(&engine.db).map_err(|error| BackendError::io("flush", error))?;
+        flush::flush(&engine.db)
+            .map_err(|error| crate::error::from_text("flush", error.to_string()))?;
         waste = find_waste();
     }
     queue.change(|jobs| jobs.searched(search, waste, report));

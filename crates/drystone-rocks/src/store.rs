@@ -92,9 +92,7 @@ impl RawStore {
         // Check the files read-only first, so that a corrupted store is refused unchanged and is
         // never mistaken for a new one.
         let is_new = StoreFiles::open(dir)?.is_none();
-        fs::create_dir_all(dir).map_err(|error| {
-            BackendError::io("open", format_args!("{}: {error}", dir.display()))
-        })?;
+        fs::create_dir_all(dir).map_err(|error| BackendError::file("open", dir, &error))?;
 
         let failed = |error: rocksdb::Error| from_opening(dir, &error);
         let cache = Cache::new_lru_cache(config.engine_cache_bytes());
@@ -287,8 +285,7 @@ impl RawStore {
     /// Makes a checkpoint and reads all of it, so that damage is not passed on to another member or a
     /// backup. Returns its own mark: batches that were written meanwhile may or may not be in it.
     fn write_checkpoint(&self, dir: &Path) -> Result<Applied, BackendError> {
-        let failed =
-            |error| BackendError::io(CHECKPOINT, format_args!("{}: {error}", dir.display()));
+        let failed = |error: std::io::Error| BackendError::file(CHECKPOINT, dir, &error);
         let deadline = Instant::now() + PARTS_WAIT_MAX;
         let copy = loop {
             let copy = self.link_files(dir)?;
@@ -322,8 +319,7 @@ impl RawStore {
 
     /// Copies what is flushed into `dir`, syncs it and opens it.
     fn copy_files(&self, dir: &Path) -> Result<StoreFiles, BackendError> {
-        let failed =
-            |error| BackendError::io(CHECKPOINT, format_args!("{}: {error}", dir.display()));
+        let failed = |error: std::io::Error| BackendError::file(CHECKPOINT, dir, &error);
         self.without_deletions(CHECKPOINT, || {
             copy::copy_store(self.db.path(), dir).map_err(failed)
         })?;

@@ -62,11 +62,11 @@ pub struct ConfState {
     pub learners: Vec<MemberId>,
 }
 
-/// The newest entry whose effects a store holds.
+/// A position in the replicated log, such as the newest entry whose effects a store holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Applied {
-    /// Index of that entry; 0 when nothing was applied.
+    /// Index of the entry; 0 before the first entry.
     pub index: LogIndex,
-    /// Term of that entry.
+    /// Term of the entry.
     pub term: Term,
 }

@@ -1,7 +1,7 @@
 //! Encoded records that wait for a sync.
 
 use crate::format::{Kind, RECORD_HEADER, RecordHeader, padded};
-use crate::state::Marker;
+use drystone_types::Applied;
 
 /// The position of sealed records, with the data for their headers.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +41,7 @@ impl Buffer {
     }
 
     /// Adds a record whose payload is the concatenation of `parts`.
-    pub(crate) fn push(&mut self, kind: Kind, flag: u8, at: Marker, parts: &[&[u8]]) {
+    pub(crate) fn push(&mut self, kind: Kind, flag: u8, at: Applied, parts: &[&[u8]]) {
         let header_at = self.bytes.len();
         let payload_at = header_at + RECORD_HEADER;
         self.bytes.resize(payload_at, 0);

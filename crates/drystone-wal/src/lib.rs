@@ -88,7 +88,6 @@ pub use outcome::{Durable, Position, Recovered, SnapshotMark, TornTail};
 pub use reader::Reader;
 #[doc(hidden)]
 pub use salvage::Salvaged;
-pub use state::Marker;
 pub use wal::{ReadLog, Wal};
 
 // The crates whose types are in the signatures.

@@ -1,8 +1,7 @@
 //! Results of the log's operations, and snapshot marks.
 
-use crate::state::Marker;
 use bytes::Bytes;
-use drystone_types::{Entry, HardState};
+use drystone_types::{Applied, Entry, HardState};
 use std::path::PathBuf;
 
 /// A position in the log's files.
@@ -18,7 +17,7 @@ pub struct Position {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Durable {
     /// The last entry.
-    pub last: Marker,
+    pub last: Applied,
     /// The hard state.
     pub hard_state: HardState,
     /// The end of the log's bytes.
@@ -29,7 +28,7 @@ pub struct Durable {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotMark {
     /// The last entry that the snapshot includes.
-    pub at: Marker,
+    pub at: Applied,
     /// The cluster's configuration there, in the caller's own encoding; at most
     /// [`crate::CONF_BYTES_MAX`] bytes. Returned when the log is opened.
     pub conf: Bytes,
@@ -50,13 +49,13 @@ pub struct Recovered {
     /// The newest hard state.
     pub hard_state: HardState,
     /// The entry before the first one in the log: the newest mark.
-    pub start: Marker,
+    pub start: Applied,
     /// The configuration of the newest mark that had one; empty when there was none.
     pub conf: Bytes,
     /// The last entry; equal to `start` when there are none.
-    pub last: Marker,
+    pub last: Applied,
     /// The entry before the first of `entries`; equal to `last` when there are none.
-    pub before: Marker,
+    pub before: Applied,
     /// The entries from the requested index, or from the start, without gaps.
     pub entries: Vec<Entry>,
     /// Set when recognizable parts of an unsynced write were truncated. A torn write may leave

@@ -5,9 +5,8 @@ use crate::format::Kind;
 use crate::identity::Identity;
 use crate::recover::{Listing, Named, OpenSegment};
 use crate::scan::{Cursor, Place, Stop};
-use crate::state::Marker;
 use crate::{Error, recover};
-use drystone_types::{Entry, EntryKind, LogIndex};
+use drystone_types::{Applied, Entry, EntryKind, LogIndex};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -27,7 +26,7 @@ pub struct Reader {
 
 /// The entries found so far, out of the wanted ones.
 struct Found<'a> {
-    wanted: &'a [Marker],
+    wanted: &'a [Applied],
     bytes_max: usize,
     bytes: usize,
     entries: Vec<Entry>,
@@ -73,7 +72,7 @@ impl Reader {
     ///
     /// # Errors
     /// [`Error::Io`], or an error for an invalid segment header.
-    pub fn read(&mut self, wanted: &[Marker], bytes_max: usize) -> Result<Vec<Entry>, Error> {
+    pub fn read(&mut self, wanted: &[Applied], bytes_max: usize) -> Result<Vec<Entry>, Error> {
         let Some(first) = wanted.first().map(|first| first.index) else { return Ok(Vec::new()) };
         let (mut segment, mut place) = match self.at.take() {
             Some((segment, place, next)) if next == first => (segment, place),
@@ -109,8 +108,8 @@ impl Reader {
     ///
     /// # Errors
     /// [`Error::Io`], or an error for an invalid segment header.
-    pub fn positions(&self, first: LogIndex, last: LogIndex) -> Result<Vec<Marker>, Error> {
-        let mut found: Vec<Marker> = Vec::new();
+    pub fn positions(&self, first: LogIndex, last: LogIndex) -> Result<Vec<Applied>, Error> {
+        let mut found: Vec<Applied> = Vec::new();
         let mut commit = LogIndex(0);
         let Some((mut segment, mut place)) = self.begin(first)? else { return Ok(found) };
         loop {

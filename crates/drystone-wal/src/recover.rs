@@ -10,10 +10,10 @@ use crate::format::{
 use crate::identity::Identity;
 use crate::outcome::{Recovered, TornTail};
 use crate::scan::{Cursor, Record, Stop, TailKind};
-use crate::state::{Base, LogState, Marker};
+use crate::state::{Base, LogState};
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
-use drystone_types::{Entry, EntryKind, LogIndex, MemberId, Term};
+use drystone_types::{Applied, Entry, EntryKind, LogIndex, MemberId, Term};
 use rustix::io::Errno;
 use std::collections::VecDeque;
 use std::io;
@@ -566,7 +566,7 @@ impl Replay {
         let entries = Vec::from(std::mem::take(&mut self.entries));
         let before = entries.first().map_or(state.base.last, |first| {
             let index = LogIndex(first.index.0 - 1);
-            Marker { index, term: state.term(index).unwrap_or_default() }
+            Applied { index, term: state.term(index).unwrap_or_default() }
         });
         Recovered {
             hard_state: state.base.hard_state,
@@ -588,8 +588,8 @@ pub(crate) fn own(payload: Bytes) -> Bytes {
     }
 }
 
-pub(crate) fn marker(record: &Record) -> Marker {
-    Marker { index: LogIndex(record.header.index), term: Term(record.header.term) }
+pub(crate) fn marker(record: &Record) -> Applied {
+    Applied { index: LogIndex(record.header.index), term: Term(record.header.term) }
 }
 
 #[cfg(test)]

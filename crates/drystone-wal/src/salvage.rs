@@ -8,9 +8,9 @@ use crate::disk::Disk;
 use crate::format::{Kind, RECORD_ALIGN, RECORD_HEADER, RecordHeader, SEGMENT_HEADER, padded};
 use crate::recover::{Listing, OpenSegment, PAGE_BYTES};
 use crate::state::Base;
-use crate::{Error, Identity, Marker, Recovered, Wal};
+use crate::{Error, Identity, Recovered, Wal};
 use bytes::Bytes;
-use drystone_types::{Entry, EntryKind, LogIndex, Term};
+use drystone_types::{Applied, Entry, EntryKind, LogIndex, Term};
 use std::path::Path;
 
 /// The result of [`Wal::salvage`].
@@ -33,7 +33,7 @@ impl Wal {
         disk: &dyn Disk,
         dir: &Path,
         identity: Identity,
-        applied: Marker,
+        applied: Applied,
     ) -> Result<Salvaged, Error> {
         let log =
             Recovered { start: applied, before: applied, last: applied, ..Recovered::default() };
@@ -79,7 +79,7 @@ impl Salvaged {
     }
 
     fn take(&mut self, header: &RecordHeader, payload: &[u8]) {
-        let at = Marker { index: LogIndex(header.index), term: Term(header.term) };
+        let at = Applied { index: LogIndex(header.index), term: Term(header.term) };
         match Kind::from_number(header.kind) {
             Some(Kind::Entry) => self.take_entry(at, header.flag, payload),
             Some(Kind::State) => self.take_commit(at.index),
@@ -96,7 +96,7 @@ impl Salvaged {
     }
 
     /// Takes the fact that the log ended with `last` at this point.
-    fn take_end(&mut self, last: Marker) {
+    fn take_end(&mut self, last: Applied) {
         if last.index <= self.log.start.index {
             self.log.entries.clear();
             self.log.last = self.log.start;
@@ -106,7 +106,7 @@ impl Salvaged {
         }
     }
 
-    fn take_entry(&mut self, at: Marker, kind: u8, data: &[u8]) {
+    fn take_entry(&mut self, at: Applied, kind: u8, data: &[u8]) {
         if at.index <= self.log.start.index {
             return self.take_end(at);
         }

@@ -8,35 +8,14 @@ use drystone_types::{Applied, HardState, LogIndex, MemberId, Term};
 /// The largest accepted index, so that arithmetic on indexes cannot overflow.
 const INDEX_MAX: LogIndex = LogIndex(u64::MAX >> 1);
 
-/// A position in the replicated log: the index of an entry and its term.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Marker {
-    /// The entry's index; 0 before the first entry.
-    pub index: LogIndex,
-    /// The entry's term; 0 before the first entry.
-    pub term: Term,
-}
-
-impl From<Applied> for Marker {
-    fn from(Applied { index, term }: Applied) -> Self {
-        Self { index, term }
-    }
-}
-
-impl From<Marker> for Applied {
-    fn from(Marker { index, term }: Marker) -> Self {
-        Self { index, term }
-    }
-}
-
 /// The state that is repeated at the beginning of each segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Base {
     pub(crate) hard_state: HardState,
     /// The entry before the first needed one.
-    pub(crate) start: Marker,
+    pub(crate) start: Applied,
     /// The last entry; equal to `start` when there is none.
-    pub(crate) last: Marker,
+    pub(crate) last: Applied,
     /// The configuration of the newest mark that had one.
     pub(crate) conf: Bytes,
 }
@@ -58,7 +37,7 @@ impl Base {
         out
     }
 
-    pub(crate) fn decode(last: Marker, payload: &Bytes) -> Option<Self> {
+    pub(crate) fn decode(last: Applied, payload: &Bytes) -> Option<Self> {
         if payload.len() < BASE_FIXED {
             return None;
         }
@@ -68,7 +47,7 @@ impl Base {
                 vote: MemberId(get64(payload, 8)),
                 commit: LogIndex(get64(payload, 16)),
             },
-            start: Marker { index: LogIndex(get64(payload, 24)), term: Term(get64(payload, 32)) },
+            start: Applied { index: LogIndex(get64(payload, 24)), term: Term(get64(payload, 32)) },
             last,
             conf: Bytes::copy_from_slice(&payload[BASE_FIXED..]),
         };
@@ -130,11 +109,11 @@ impl LogState {
             self.terms.truncate(index);
         }
         self.terms.push(index, term);
-        self.base.last = Marker { index, term };
+        self.base.last = Applied { index, term };
     }
 
     /// Removes entries up to one that the log contains or contained.
-    pub(crate) fn compact(&mut self, mark: Marker) -> Result<(), &'static str> {
+    pub(crate) fn compact(&mut self, mark: Applied) -> Result<(), &'static str> {
         if mark.index < self.base.start.index || mark.index > self.base.last.index {
             return Err("the snapshot's index is outside the log");
         }
@@ -144,7 +123,7 @@ impl LogState {
     }
 
     /// Removes all entries and continues after `mark`.
-    pub(crate) fn restart(&mut self, mark: Marker) -> Result<(), &'static str> {
+    pub(crate) fn restart(&mut self, mark: Applied) -> Result<(), &'static str> {
         if mark.index < self.base.start.index {
             return Err("the snapshot's index is before the start of the log");
         }

@@ -10,9 +10,9 @@ use crate::outcome::{Durable, Position, Recovered, SnapshotMark};
 use crate::pool::{NewSegment, Pool};
 use crate::reader::Reader;
 use crate::recover::{self, Listing, MemoryRetention, Named, Sealed};
-use crate::state::{Base, LogState, Marker};
+use crate::state::{Base, LogState};
 use drystone_probe::{mark, mutant};
-use drystone_types::{Entry, HardState, LogIndex, Term};
+use drystone_types::{Applied, Entry, HardState, LogIndex, Term};
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -263,12 +263,12 @@ impl Wal {
             mark!("wal.entries_overruled");
         }
         for entry in entries {
-            let at = Marker { index: entry.index, term: entry.term };
+            let at = Applied { index: entry.index, term: entry.term };
             self.buffer.push(Kind::Entry, entry.kind as u8, at, &[&entry.data]);
             self.state.push(entry.index, entry.term);
         }
         if let Some(state) = hard_state {
-            let at = Marker { index: state.commit, term: state.term };
+            let at = Applied { index: state.commit, term: state.term };
             self.buffer.push(Kind::State, 0, at, &[&state.vote.0.to_le_bytes()]);
             self.state.base.hard_state = state;
         }
@@ -408,7 +408,7 @@ impl Wal {
             return Err(self.out_of_order(upto, "the index is past the end of the log"));
         };
         self.check_room(RECORD_HEADER, true)?;
-        let at = Marker { index: upto, term };
+        let at = Applied { index: upto, term };
         self.state.compact(at).map_err(|reason| self.out_of_order(upto, reason))?;
         self.buffer.push(Kind::Compact, 0, at, &[]);
         Ok(())
@@ -529,13 +529,13 @@ impl Wal {
 
     /// The entry before the first one in the log, including buffered marks.
     #[must_use]
-    pub fn start(&self) -> Marker {
+    pub fn start(&self) -> Applied {
         self.state.base.start
     }
 
     /// The last entry, including buffered ones.
     #[must_use]
-    pub fn last(&self) -> Marker {
+    pub fn last(&self) -> Applied {
         self.state.base.last
     }
 

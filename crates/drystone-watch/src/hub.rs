@@ -207,15 +207,6 @@ impl Hub {
         Some(self.admit(slot, create))
     }
 
-    /// [`Hub::create`] for a client to which the revisions below `floor` count as compacted.
-    #[doc(hidden)]
-    pub fn create_above(&mut self, stream: StreamId, create: Create, floor: Option<i64>) {
-        let compacted = self.compacted;
-        self.compacted = floor.map_or(compacted, |floor| floor.max(compacted));
-        self.create(stream, create);
-        self.compacted = compacted;
-    }
-
     /// Cancels each watcher of a stream for whose start revision `compacted` returns a compaction revision.
     #[doc(hidden)]
     pub fn cancel_as_compacted(
@@ -254,13 +245,13 @@ impl Hub {
         let start = start + late;
         let past = start != 0 && start <= self.revision;
         let notify = create.progress_notify;
+        let floor = create.floor.max(self.compacted);
         let slot = self.watchers.insert(Watcher {
             stream: stream_slot,
             id,
-            wants: create,
+            wants: Create { floor, ..create },
             state: State::Synced,
             revision_min: if past { start } else { start.max(self.revision + 1) },
-            floor: self.compacted,
             quiet: true,
             last_response: None,
             is_busy: false,
@@ -280,7 +271,10 @@ impl Hub {
         self.watchers[slot].set_indexed(&mut self.index, slot, is_indexed);
         let created = Response::control(id, self.revision, ResponseKind::Created);
         self.push_control(stream_slot, created);
-        if past {
+        if past && start < floor {
+            mark!("watch.start_was_compacted");
+            self.end_by_compaction(slot, floor);
+        } else if past {
             self.set_unsynced(slot, start);
         } else if start > self.revision {
             mark!("watch.starts_in_the_future");

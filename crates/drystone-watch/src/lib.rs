@@ -85,4 +85,5 @@ pub use watcher::Create;
 
 // The crates whose types are in the signatures.
 pub use bytes;
+pub use drystone_api as api;
 pub use drystone_types as types;

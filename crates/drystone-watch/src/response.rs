@@ -1,6 +1,8 @@
 //! Responses to a stream's client.
 
 use bytes::Bytes;
+use drystone_api::mvccpb;
+use drystone_api::prost::{DecodeError, Message as _};
 use std::borrow::Cow;
 use std::fmt;
 
@@ -82,6 +84,11 @@ const EVENT_BYTES: usize = 6;
 impl Response {
     pub(crate) fn control(watch_id: WatchId, header_revision: i64, kind: ResponseKind) -> Self {
         Self { watch_id, header_revision, kind, events: Vec::new(), fragment: false }
+    }
+
+    /// Decodes the events. Keys and values share the memory of [`Response::events`].
+    pub fn decoded_events(&self) -> impl Iterator<Item = Result<mvccpb::Event, DecodeError>> {
+        self.events.iter().cloned().map(mvccpb::Event::decode)
     }
 
     /// Bytes of the message on the wire, slightly overestimated.

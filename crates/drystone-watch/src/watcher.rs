@@ -26,6 +26,9 @@ pub struct Create {
     pub no_put: bool,
     /// Leave out deletes.
     pub no_delete: bool,
+    /// A revision that counts as compacted for this watcher alone, or -1. The watcher cannot start below it, and
+    /// events up to it have no previous pair. The hub raises it to its own compacted revision.
+    pub floor: i64,
 }
 
 impl Create {
@@ -41,6 +44,7 @@ impl Create {
             fragment: false,
             no_put: false,
             no_delete: false,
+            floor: -1,
         }
     }
 }
@@ -64,8 +68,6 @@ pub(crate) struct Watcher {
     /// Events before this revision are not sent; above the hub's revision for a watcher that starts
     /// in the future.
     pub(crate) revision_min: i64,
-    /// The revision that was compacted for its client when it was created. Events up to it have no previous pair.
-    pub(crate) floor: i64,
     /// No events since the last tick, so a progress notification is due.
     pub(crate) quiet: bool,
     /// The number of its last response with events on its stream, while later events may still be

@@ -81,8 +81,11 @@ fn open(
     config: Config,
 ) -> Result<(Arc<DeltaStore<MemBackend>>, Store), Broken> {
     let layer = Arc::new(DeltaStore::open(engine, config).map_err(failed)?);
-    let settings =
-        drystone_mvcc::Config::default().with_value_cache_bytes(0).with_delete_bytes_max(300);
+    let settings = drystone_mvcc::Config {
+        value_cache_bytes: 0,
+        delete_bytes_max: 300,
+        ..drystone_mvcc::Config::default()
+    };
     Ok((layer.clone(), Store::open(layer, settings).map_err(failed)?))
 }
 

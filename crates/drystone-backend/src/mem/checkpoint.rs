@@ -20,16 +20,16 @@ fn file(dir: &Path) -> PathBuf {
 }
 
 pub(super) fn write(state: &State, dir: &Path) -> Result<(), BackendError> {
-    fs::create_dir(dir).map_err(|error| failed("create a checkpoint", dir, &error))?;
+    fs::create_dir(dir).map_err(|error| BackendError::file("create a checkpoint", dir, &error))?;
     let result = write_file(state, &file(dir)).and_then(|()| File::open(dir)?.sync_all());
-    result.map_err(|error| failed("write a checkpoint", dir, &error))?;
+    result.map_err(|error| BackendError::file("write a checkpoint", dir, &error))?;
     let parent = match dir.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),
     };
     File::open(parent)
         .and_then(|parent| parent.sync_all())
-        .map_err(|error| failed("write a checkpoint", dir, &error))
+        .map_err(|error| BackendError::file("write a checkpoint", dir, &error))
 }
 
 fn write_file(state: &State, path: &Path) -> io::Result<()> {
@@ -59,13 +59,10 @@ fn length(bytes: &Bytes) -> io::Result<u32> {
     u32::try_from(bytes.len()).map_err(io::Error::other)
 }
 
-fn failed(action: &'static str, dir: &Path, error: &io::Error) -> BackendError {
-    BackendError::io(action, format_args!("{}: {error}", dir.display()))
-}
-
 pub(super) fn read(dir: &Path) -> Result<State, BackendError> {
     let path = file(dir);
-    let content = fs::read(&path).map_err(|error| failed("open a checkpoint", &path, &error))?;
+    let content =
+        fs::read(&path).map_err(|error| BackendError::file("open a checkpoint", &path, &error))?;
     decode(&content, &path.display().to_string())
 }
 

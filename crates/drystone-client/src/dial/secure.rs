@@ -1,13 +1,18 @@
 //! Connections with TLS.
 
+use std::sync::Arc;
+
 use drystone_net::address::Address;
 use drystone_tls::Connector;
+use drystone_types::text::with_sources;
 
-use super::{Dial, Dialing, Stream, connect};
+use super::{Connection, Dial, Dialing, connect};
 use crate::{Config, Endpoint, Error};
 
-pub(crate) fn invalid(error: &drystone_tls::Error) -> Error {
-    Error::Tls { message: drystone_types::text::with_sources(error) }
+impl From<drystone_tls::Error> for Error {
+    fn from(error: drystone_tls::Error) -> Error {
+        Error::Tls { message: with_sources(&error), cause: Some(Arc::new(error)) }
+    }
 }
 
 /// Connections of the system, with a TLS handshake where the endpoint or the configuration requires
@@ -23,7 +28,10 @@ impl SecureDialer {
     /// Reads the files in the configuration.
     pub(crate) fn new(config: &Config) -> Result<SecureDialer, Error> {
         let settings = config.tls.clone().unwrap_or_default();
-        let connector = Connector::new(&settings, &["h2"]).map_err(|error| invalid(&error))?;
+        let connector = match config.in_memory_tls.clone() {
+            Some(tls) => tls.connector(settings)?,
+            None => Connector::new(&settings, &["h2"])?,
+        };
         Ok(SecureDialer::with(config, connector))
     }
 
@@ -42,7 +50,7 @@ impl Dial for SecureDialer {
         let authority = endpoint.authority().clone();
         Box::pin(async move {
             let host = Address::parse(authority.as_str()).map_or(authority.host(), Address::host);
-            let stream: Box<dyn Stream> =
+            let stream: Box<dyn Connection> =
                 Box::new(connector.connect(connecting.await?, host).await?);
             Ok(stream)
         })

@@ -17,7 +17,7 @@ impl JsonValue for KeyValue {
     fn json<T: DeserializeOwned>(&self) -> Result<T, Error> {
         // `etcdctl put KEY < FILE` keeps the byte order mark of an editor.
         let text = self.value.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.value);
-        serde_json::from_slice(text).map_err(|error| failed(&self.key, &error))
+        serde_json::from_slice(text).map_err(|error| failed(&self.key, error))
     }
 }
 
@@ -36,11 +36,12 @@ impl Kv {
         key: impl AsRef<[u8]>,
         value: &(impl Serialize + ?Sized),
     ) -> Result<Call<PutRequest>, Error> {
-        let value = serde_json::to_vec(value).map_err(|error| failed(key.as_ref(), &error))?;
+        let value = serde_json::to_vec(value).map_err(|error| failed(key.as_ref(), error))?;
         Ok(self.put(key, value))
     }
 }
 
-fn failed(key: &[u8], error: &serde_json::Error) -> Error {
-    Error::Json { key: String::from_utf8_lossy(key).into_owned(), message: error.to_string() }
+fn failed(key: &[u8], error: serde_json::Error) -> Error {
+    let key = String::from_utf8_lossy(key).into_owned();
+    Error::Json { key, message: error.to_string(), cause: Some(std::sync::Arc::new(error)) }
 }

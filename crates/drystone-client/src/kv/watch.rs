@@ -21,7 +21,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// member would return, such as a missing permission. Dropping it cancels the watch.
 ///
 /// All watchers of a client share one gRPC stream. A watcher that is not polled buffers about
-/// [`Windows::stream_bytes`](crate::Windows) bytes, and later catches up from the server's history.
+/// [`FlowControl::stream_bytes`](crate::FlowControl) bytes, and later catches up from the server's history.
 pub type Watcher = BoxStream<'static, Result<Update, Error>>;
 
 /// What a [`Watcher`] returns.

@@ -81,5 +81,5 @@ impl State {
 }
 
 pub(super) fn lost() -> Error {
-    Error::Lost { message: "the keep-alive stream ended".into() }
+    Error::lost("the keep-alive stream ended")
 }

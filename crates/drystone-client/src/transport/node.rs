@@ -20,7 +20,8 @@ use tonic::body::Body;
 
 use super::observed::ObservedStream;
 use crate::config::WINDOW_BYTES_MAX;
-use crate::{Config, Dial, Endpoint, Timeouts, Windows};
+use crate::error::{Cause, Failure};
+use crate::{Config, Dial, Endpoint, FlowControl, Timeouts};
 use drystone_types::text::with_sources;
 use health::Health;
 
@@ -57,7 +58,7 @@ pub(crate) struct Node {
     pub(super) endpoint: Endpoint,
     dial: Arc<dyn Dial>,
     pub(super) timeouts: Timeouts,
-    windows: Windows,
+    windows: FlowControl,
     /// Whether requests have the scheme `https`, by which servers recognise secure ones.
     secure: bool,
     calls: Connection,
@@ -66,7 +67,7 @@ pub(crate) struct Node {
     uploaded: CancellationToken,
     /// Why the endpoint failed since its last response. A new connection does not clear it, because
     /// the server may still refuse that.
-    last_error: Arc<Mutex<Option<String>>>,
+    last_error: Arc<Mutex<Option<Failure>>>,
     /// Lasts until the first connection has received something, or has ended.
     silence: CancellationToken,
     /// The connections for streams, and the lock for adding one.
@@ -186,10 +187,10 @@ impl Node {
             }
             // The windows of the streams limit the memory. They must not fill that of the connection.
             let stream_bytes = self.windows.stream_bytes.min(WINDOW_BYTES_MAX >> 9);
-            let windows = Windows { stream_bytes, connection_bytes: WINDOW_BYTES_MAX };
+            let windows = FlowControl { stream_bytes, connection_bytes: WINDOW_BYTES_MAX };
             let new = (self.open(windows, &self.silence).await?, Slot::default());
             self.for_streams.lock().push(new.clone());
-            Ok::<_, String>(new)
+            Ok::<_, Failure>(new)
         };
         let found = drystone_net::timeout(self.timeouts.connect, find).await;
         found.ok().and_then(Result::ok).or_else(|| {
@@ -216,8 +217,9 @@ impl Node {
         self.connection(lane).state.lock().retry_at.is_some_and(|at| Instant::now() < at)
     }
 
-    pub(super) fn last_error(&self) -> Option<String> {
-        self.last_error.lock().as_ref().map(|error| format!("{}: {error}", self.endpoint))
+    pub(super) fn last_error(&self) -> Option<Failure> {
+        let Failure { message, cause } = self.last_error.lock().clone()?;
+        Some(Failure { message: format!("{}: {message}", self.endpoint), cause })
     }
 
     pub(super) fn answered(&self) {
@@ -234,10 +236,13 @@ impl Node {
     }
 
     pub(super) fn lost(&self, cause: hyper::Error) -> Status {
+        let message = with_sources(&cause);
+        let cause: Cause = Arc::new(cause);
         // An earlier error, such as an alert, tells more than the end of a request.
-        self.last_error.lock().get_or_insert_with(|| with_sources(&cause));
+        self.last_error.lock().get_or_insert(Failure { message, cause: Some(cause.clone()) });
+
         let mut status = Status::unavailable(format!("{}", self.endpoint));
-        status.set_source(Arc::new(cause));
+        status.set_source(cause);
         status
     }
 
@@ -263,19 +268,19 @@ impl Node {
         };
         let opened = drystone_net::timeout(self.timeouts.connect, opening).await;
         let mut state = connection.state.lock();
-        match opened.unwrap_or_else(|_| Err("connecting took too long".to_owned())) {
+        match opened.unwrap_or_else(|_| Err(Failure::text("connecting took too long"))) {
             Ok(sender) => {
                 // A member at its limit closes new connections at once. Renewals can do without this one.
                 let retry_at = (lane == Lane::Renewals).then(|| Instant::now() + DOWN_MAX);
                 *state = State { live: Some(sender.clone()), retry_at, ..State::default() };
                 Ok(sender)
             }
-            Err(message) => {
+            Err(failure) => {
                 let wait = DOWN_MIN.saturating_mul(1 << state.failures.min(16)).min(DOWN_MAX);
                 state.failures = state.failures.saturating_add(1);
                 state.retry_at = Some(Instant::now() + wait);
-                tracing::debug!(endpoint = %self.endpoint, %message, "cannot connect");
-                *self.last_error.lock() = Some(message);
+                tracing::debug!(endpoint = %self.endpoint, message = %failure.message, "cannot connect");
+                *self.last_error.lock() = Some(failure);
                 Err(())
             }
         }
@@ -288,8 +293,12 @@ impl Node {
     }
 
     /// Cancels `silence` when the connection has received something, or has ended.
-    async fn open(&self, windows: Windows, silence: &CancellationToken) -> Result<Sender, String> {
-        let stream = self.dial.dial(&self.endpoint).await.map_err(|e| e.to_string())?;
+    async fn open(
+        &self,
+        windows: FlowControl,
+        silence: &CancellationToken,
+    ) -> Result<Sender, Failure> {
+        let stream = self.dial.dial(&self.endpoint).await.map_err(Failure::new)?;
         let stream = ObservedStream {
             stream,
             last_error: self.last_error.clone(),
@@ -307,7 +316,7 @@ impl Node {
             .keep_alive_timeout(self.timeouts.keepalive_answer)
             .handshake::<_, Body>(TokioIo::new(stream))
             .await
-            .map_err(|e| e.to_string())?;
+            .map_err(Failure::new)?;
         let endpoint = self.endpoint.clone();
         // Ends when the server closes the connection, or when the last sender is dropped.
         tokio::spawn(async move {

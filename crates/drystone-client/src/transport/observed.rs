@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::Stream;
+use crate::Connection;
+use crate::error::Failure;
 
 /// The first bytes of a TLS alert. No first frame of HTTP/2 is that long.
 const ALERT_RECORD: [u8; 2] = [21, 3];
@@ -23,10 +24,10 @@ const SHARED_UPLOAD_BYTES_MAX: usize = 32 << 10;
 const UPLOAD_WRITE_BYTES_MIN: usize = 128;
 
 pub(super) struct ObservedStream {
-    pub(super) stream: Box<dyn Stream>,
+    pub(super) stream: Box<dyn Connection>,
     /// Gets the alert that refuses the connection. With TLS 1.3 a server refuses a certificate after the
     /// client's handshake has succeeded, and HTTP/2 then often reports only a broken pipe.
-    pub(super) last_error: Arc<Mutex<Option<String>>>,
+    pub(super) last_error: Arc<Mutex<Option<Failure>>>,
     /// Is cancelled when the first read completes. The system accepts connections also for a server
     /// that hangs.
     pub(super) silence: Option<DropGuard>,
@@ -75,7 +76,7 @@ impl AsyncRead for ObservedStream {
                 _ if buffer.filled().starts_with(&ALERT_RECORD) => EXPECTS_TLS.to_owned(),
                 _ => return result,
             };
-            *self.last_error.lock() = Some(alert);
+            *self.last_error.lock() = Some(Failure::text(alert));
         }
         result
     }

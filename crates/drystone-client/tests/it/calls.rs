@@ -166,6 +166,7 @@ async fn an_endpoint_without_a_listener() {
     let limited = client_with(&[dead], |config| config.retries.attempts_max = 2);
     let error = limited.put(put("k")).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error:?}");
+    assert!(error.caused_by::<std::io::Error>().is_some(), "{error:?}");
     assert!(error.to_string().contains(&dead.to_string()), "{error}");
 
     let patient = client_with(&[dead], |config| {
@@ -388,7 +389,7 @@ async fn credentials_do_not_go_to_a_plaintext_endpoint_if_tls_is_configured() {
 
         assert!(is_refused(Client::new(with_tls(&[plain])).map(drop)));
         assert!(is_refused(Client::new(with_tls(&[secure, plain])).map(drop)));
-        assert!(is_refused(Client::new_with_tls(without_tls(&[plain]), Tls::default()).map(drop)));
+        assert!(is_refused(Client::new(without_tls(&[plain]).with_tls(Tls::default())).map(drop)));
         let client = Client::new(with_tls(&[secure, "127.0.0.1:1", "unix:socket"])).unwrap();
         assert!(is_refused(
             client.transport().set_endpoints(vec![Endpoint::parse(plain).unwrap()])

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use drystone_api::etcdserverpb as pb;
-use drystone_client::{Client, Config, Dial, Dialing, Endpoint, Error, Stream};
+use drystone_client::{Client, Config, Connection, Dial, Dialing, Endpoint, Error};
 use futures::StreamExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex, split};
 use tokio::time::{Instant, sleep};
@@ -44,7 +44,7 @@ impl Dial for Link {
             }
             std::future::pending::<io::Result<()>>().await
         });
-        Box::pin(async { Ok(Box::new(client) as Box<dyn Stream>) })
+        Box::pin(async { Ok(Box::new(client) as Box<dyn Connection>) })
     }
 }
 
@@ -79,7 +79,7 @@ impl Dial for Full {
                 tokio::spawn(async move { server.read_to_end(&mut Vec::new()).await.is_ok() })
             }
         };
-        Box::pin(async { Ok(Box::new(client) as Box<dyn Stream>) })
+        Box::pin(async { Ok(Box::new(client) as Box<dyn Connection>) })
     }
 }
 

@@ -1,7 +1,8 @@
 //! Watches over broken streams.
 
 use drystone_api::{etcdserverpb as pb, mvccpb};
-use drystone_client::{Client, Watch, WatchOptions};
+use drystone_client::raw::Watch;
+use drystone_client::{Client, WatchOptions};
 use tonic::Status;
 
 use crate::fake::{Fake, WatchScript, client, header};

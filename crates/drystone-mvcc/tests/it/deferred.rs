@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Runs a transaction with every kind of response, then compacts all that it has read.
 fn run(budget: Budget) -> (Rig, TxnOutcome) {
     let mut rig = Rig::new();
-    let config = Config::default().with_value_cache_bytes(0).with_response_budget(budget);
+    let config = Config { value_cache_bytes: 0, response_budget: budget, ..Config::default() };
     rig.store = Store::open(Arc::new(rig.backend.clone()), config).unwrap();
     for (key, value) in [("a", "3"), ("b", "1"), ("c", "4"), ("a", "2"), ("d", "0")] {
         rig.put(key, value);

@@ -14,7 +14,7 @@ fn key(number: usize) -> Bytes {
 }
 
 fn small() -> Config {
-    Config::default().with_delete_bytes_max(64 << 10).with_delete_event_bytes_max(32 << 10)
+    Config { delete_bytes_max: 64 << 10, delete_event_bytes_max: 32 << 10, ..Config::default() }
 }
 
 fn filled(config: Config) -> Rig {
@@ -82,12 +82,14 @@ fn a_delete_in_parts_holds_little_and_ends_like_a_whole_one() {
 #[test]
 fn a_delete_in_parts_publishes_its_events_as_long_as_they_fit() {
     for way in 0..4 {
-        let [expected, events] = [Config::default(), small().with_delete_event_bytes_max(1 << 20)]
-            .map(|config| {
-                let (mut rig, mut batch) = (filled(config), Batch::new());
-                delete_all(way, &mut rig.store, &mut batch);
-                rig.commit(batch)
-            });
+        let [expected, events] =
+            [Config::default(), Config { delete_event_bytes_max: 1 << 20, ..small() }].map(
+                |config| {
+                    let (mut rig, mut batch) = (filled(config), Batch::new());
+                    delete_all(way, &mut rig.store, &mut batch);
+                    rig.commit(batch)
+                },
+            );
         assert!(events == expected, "{way}");
     }
 }

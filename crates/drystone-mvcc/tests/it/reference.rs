@@ -473,10 +473,12 @@ fn check(snapshot: &Snapshot, model: &Model) {
 fn config() -> impl Strategy<Value = Config> {
     let bytes = || prop_oneof![Just(0), Just(300), Just(3000), Just(1 << 20)];
     (bytes(), bytes(), prop_oneof![0..100_usize, Just(4096)]).prop_map(|(cache, log, block)| {
-        Config::default()
-            .with_value_cache_bytes(cache)
-            .with_count_log_bytes(log)
-            .with_summary_block_bytes(block)
+        Config {
+            value_cache_bytes: cache,
+            count_log_bytes: log,
+            summary_block_bytes: block,
+            ..Config::default()
+        }
     })
 }
 

@@ -34,7 +34,8 @@ impl Rig {
     }
 
     pub(crate) fn over(backend: MemBackend) -> Self {
-        let config = Config::default().with_value_cache_bytes(2000).with_summary_block_bytes(64);
+        let config =
+            Config { value_cache_bytes: 2000, summary_block_bytes: 64, ..Config::default() };
         let store = Store::open(Arc::new(backend.clone()), config).unwrap();
         let index = backend.applied().index.0;
         Self { backend, store, index }

@@ -94,7 +94,8 @@ fn open(backend: MemBackend, has_summaries: bool, block_bytes: usize) -> (Rig, A
         records: 0.into(),
         blocks: 0.into(),
     });
-    let config = Config::default().with_value_cache_bytes(0).with_summary_block_bytes(block_bytes);
+    let config =
+        Config { value_cache_bytes: 0, summary_block_bytes: block_bytes, ..Config::default() };
     let store = Store::open(counted.clone(), config).unwrap();
     (Rig { index: backend.applied().index.0, backend, store }, counted)
 }
@@ -159,7 +160,7 @@ fn an_interrupted_migration_goes_on_where_it_stopped() {
         assert!(
             Store::open(
                 Arc::new(backend.clone()),
-                Config::default().with_summary_block_bytes(1024)
+                Config { summary_block_bytes: 1024, ..Config::default() }
             )
             .is_err()
         );

@@ -28,8 +28,7 @@ use crate::error::StepError;
 use drystone_probe::{mark, mutant};
 use drystone_types::{HardState, LogIndex, MemberId, Term};
 
-/// The vote of a member that withholds its vote. Older versions read it as a vote for an unknown
-/// member, and drop it with the next term.
+/// The vote of a member that withholds its vote. It is stored like a vote for an unknown member.
 const VOTE_WITHHELD: MemberId = MemberId(u64::MAX);
 
 /// Returns the hard state for a member that restarts with an empty log and has never been in a term

@@ -45,6 +45,7 @@ pub struct SoftState {
 ///    [`Replica::applied_to`].
 /// 5. Serve `read_states` once their index is applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Ready {
     /// The sequence number of this batch, starting at 1.
     pub number: u64,

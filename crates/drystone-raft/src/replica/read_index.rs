@@ -16,7 +16,7 @@
 //! * **A follower that has lost its disk** is repaired in a term beyond all its earlier ones. One that starts from an
 //!   old copy may have forgotten a later term. A heartbeat would tell it of the entries that it lacks, so the response
 //!   does that too. If it lacks none of this leader's, neither detects the loss.
-//! * **etcd and Drystone 0.4** also drop responses from earlier terms, and need no change. They notice lost entries
+//! * **etcd** also drops responses from earlier terms, and needs no change. It notices lost entries
 //!   only at the next heartbeat.
 
 use super::Replica;

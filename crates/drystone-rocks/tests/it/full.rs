@@ -57,7 +57,10 @@ fn a_full_disk_fails_the_writer_and_what_was_durable_is_found_again() {
         let _ = std::fs::write(&ballast, vec![0; 6 << 20]);
         let first = round * 100_000 + 1;
         let failure = (first..first + 100_000).find_map(|index| store.write(&batch(index)).err());
-        assert!(matches!(failure, Some(BackendError::Io { .. })), "{failure:?}");
+        assert!(
+            matches!(failure, Some(BackendError::Io { kind: std::io::ErrorKind::StorageFull, .. })),
+            "{failure:?}"
+        );
         let text = failure.unwrap().to_string();
         assert!(text.contains("No space left on device"), "{text}");
         let durable = store.durable();

@@ -446,13 +446,15 @@ fn for_raft(log: drystone_wal::Recovered, membership: &Membership, applied: Appl
 fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {
     ApplierConfig {
         machine: MachineConfig {
-            store: drystone_mvcc::Config::default()
-                .with_response_budget(crate::range::budget::response_budget())
-                .with_count_log_bytes(scaled(COUNT_LOG_BYTES))
-                .with_delete_bytes_max(scaled(DELETE_BYTES_MAX))
+            store: drystone_mvcc::Config {
+                response_budget: crate::range::budget::response_budget(),
+                count_log_bytes: scaled(COUNT_LOG_BYTES),
+                delete_bytes_max: scaled(DELETE_BYTES_MAX),
                 // The feed would drop more anyway.
-                .with_delete_event_bytes_max(scaled(crate::member::hub::FEED_BYTES_MAX))
-                .with_value_cache_bytes(config.value_cache_bytes),
+                delete_event_bytes_max: scaled(crate::member::hub::FEED_BYTES_MAX),
+                value_cache_bytes: config.value_cache_bytes,
+                ..drystone_mvcc::Config::default()
+            },
             lease: drystone_lease::Config {
                 ttl_seconds_min: crate::member::settings::settings(config, level).ttl_seconds_min,
                 expiry_retry: EXPIRY_RETRY,

@@ -12,7 +12,8 @@ use drystone_api::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthRoleGrantPermissionRequest, AuthUserAddRequest,
     AuthUserGrantRoleRequest, RangeRequest, kv_client::KvClient,
 };
-use drystone_client::{Client, Config as ClientConfig, TlsSettings, Transport};
+use drystone_client::raw::Transport;
+use drystone_client::{Client, Config as ClientConfig, TlsSettings};
 use drystone_server::{Config, Server};
 use drystone_tls::testing::{Authority, Order, write};
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! Sockets of the simulated network. Those of clients can be paused and closed, those of the server
 //! count bytes.
 
-use drystone_client::{Dial, Dialing, Endpoint, Stream};
+use drystone_client::{Dial, Dialing, Endpoint};
 use drystone_server::{Connection, PeerIdentity};
 use std::collections::BTreeMap;
 use std::io;
@@ -77,7 +77,8 @@ impl Dial for Dialer {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
             let number = switch.opened.fetch_add(1, Ordering::SeqCst) + 1;
-            let stream: Box<dyn Stream> = Box::new(ClientSocket { stream, switch, number });
+            let stream: Box<dyn drystone_client::Connection> =
+                Box::new(ClientSocket { stream, switch, number });
             Ok(stream)
         })
     }

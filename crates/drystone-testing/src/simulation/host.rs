@@ -2,7 +2,7 @@
 
 use super::services::Services;
 use super::{MEMBERS, Simulation};
-use drystone_client::{Client, Config, Dial, Dialing, Endpoint, Stream};
+use drystone_client::{Client, Config, Connection, Dial, Dialing, Endpoint};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::convert::Infallible;
 use std::io;
@@ -116,7 +116,7 @@ impl Dial for Host {
         let member = (0..MEMBERS).position(|m| url(m) == endpoint.as_str());
         Box::pin(async move {
             let member = member.ok_or(io::ErrorKind::HostUnreachable)?;
-            Ok(Box::new(host.connect(member).await?) as Box<dyn Stream>)
+            Ok(Box::new(host.connect(member).await?) as Box<dyn Connection>)
         })
     }
 }

@@ -42,13 +42,13 @@ proptest! {
                         start = (start.0 + drop as u64, list[drop - 1]);
                         list.drain(..drop);
                     }
-                    let mark = Marker { index: LogIndex(start.0), term: Term(start.1) };
+                    let mark = Applied { index: LogIndex(start.0), term: Term(start.1) };
                     prop_assert_eq!(state.compact(mark), Ok(()));
                 }
                 Step::Restart { ahead } => {
                     start = (start.0 + list.len() as u64 + ahead, term);
                     list.clear();
-                    let mark = Marker { index: LogIndex(start.0), term: Term(start.1) };
+                    let mark = Applied { index: LogIndex(start.0), term: Term(start.1) };
                     prop_assert_eq!(state.restart(mark), Ok(()));
                 }
             }
@@ -69,7 +69,7 @@ fn entries_that_do_not_continue_the_log_are_refused() {
     state.push(LogIndex(1), Term(3));
     assert!(state.check_entry(LogIndex(2), Term(2)).is_err(), "a lower term");
     assert!(state.check_entry(LogIndex(1), Term(2)).is_ok(), "a replacement");
-    state.compact(Marker { index: LogIndex(1), term: Term(3) }).unwrap();
+    state.compact(Applied { index: LogIndex(1), term: Term(3) }).unwrap();
     assert!(state.check_entry(LogIndex(1), Term(3)).is_err(), "before the start");
 }
 
@@ -77,12 +77,12 @@ fn entries_that_do_not_continue_the_log_are_refused() {
 fn a_base_reads_back() {
     let base = Base {
         hard_state: HardState { term: Term(7), vote: MemberId(3), commit: LogIndex(9) },
-        start: Marker { index: LogIndex(4), term: Term(2) },
-        last: Marker { index: LogIndex(11), term: Term(7) },
+        start: Applied { index: LogIndex(4), term: Term(2) },
+        last: Applied { index: LogIndex(11), term: Term(7) },
         conf: Bytes::from_static(b"voters"),
     };
     let mut payload = base.head().to_vec();
     payload.extend_from_slice(&base.conf);
     assert_eq!(Base::decode(base.last, &Bytes::from(payload)), Some(base));
-    assert_eq!(Base::decode(Marker::default(), &Bytes::from_static(&[0; 39])), None);
+    assert_eq!(Base::decode(Applied::default(), &Bytes::from_static(&[0; 39])), None);
 }

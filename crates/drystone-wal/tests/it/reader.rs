@@ -1,15 +1,15 @@
 //! Reading entries back while the log is written to.
 
 use crate::world::{World, small};
-use drystone_types::{Entry, LogIndex};
-use drystone_wal::{Marker, Reader};
+use drystone_types::{Applied, Entry, LogIndex};
+use drystone_wal::Reader;
 
-fn markers(entries: &[Entry]) -> Vec<Marker> {
-    entries.iter().map(|entry| Marker { index: entry.index, term: entry.term }).collect()
+fn markers(entries: &[Entry]) -> Vec<Applied> {
+    entries.iter().map(|entry| Applied { index: entry.index, term: entry.term }).collect()
 }
 
 /// Reads everything in pieces of about `bytes_max` bytes.
-fn read_all(reader: &mut Reader, wanted: &[Marker], bytes_max: usize) -> Vec<Entry> {
+fn read_all(reader: &mut Reader, wanted: &[Applied], bytes_max: usize) -> Vec<Entry> {
     let mut entries = Vec::new();
     while entries.len() < wanted.len() {
         let more = reader.read(&wanted[entries.len()..], bytes_max).unwrap();
@@ -56,7 +56,7 @@ fn what_the_log_does_not_hold_is_not_found() {
     let mut reader = world.wal().reader();
     assert!(reader.read(&[], 100).unwrap().is_empty());
     let last = *before.last().unwrap();
-    let later = Marker { index: LogIndex(last.index.0 + 1), ..last };
+    let later = Applied { index: LogIndex(last.index.0 + 1), ..last };
     assert!(reader.read(&[later], 100).unwrap().is_empty());
     assert_eq!(reader.read(&before[..1], 100).unwrap().len(), 1);
     // Segments that were dropped, and reused, contain nothing any more.

@@ -1,9 +1,9 @@
 //! A log on a simulated disk, and a reference model of what the log may contain.
 
 use bytes::Bytes;
-use drystone_types::{ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId, Term};
+use drystone_types::{Applied, ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId, Term};
 use drystone_wal::testing::{CrashMode, Sector, SimDisk};
-use drystone_wal::{Config, Disk as _, Error, Identity, Marker, Recovered, SnapshotMark, Wal};
+use drystone_wal::{Config, Disk as _, Error, Identity, Recovered, SnapshotMark, Wal};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -49,8 +49,8 @@ pub(crate) fn entry(index: u64, term: u64, data: impl Into<Bytes>) -> Entry {
     }
 }
 
-pub(crate) fn mark(index: u64, term: u64) -> Marker {
-    Marker { index: LogIndex(index), term: Term(term) }
+pub(crate) fn mark(index: u64, term: u64) -> Applied {
+    Applied { index: LogIndex(index), term: Term(term) }
 }
 
 /// One record of the reference model.
@@ -58,7 +58,7 @@ pub(crate) fn mark(index: u64, term: u64) -> Marker {
 pub(crate) enum Record {
     Entry(Entry),
     State(HardState),
-    Compact(Marker),
+    Compact(Applied),
     Snapshot(SnapshotMark),
 }
 
@@ -66,14 +66,14 @@ pub(crate) enum Record {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Model {
     pub(crate) hard_state: HardState,
-    pub(crate) start: Marker,
+    pub(crate) start: Applied,
     pub(crate) conf: Bytes,
     pub(crate) entries: Vec<Entry>,
 }
 
 impl Model {
-    pub(crate) fn last(&self) -> Marker {
-        self.entries.last().map_or(self.start, |e| Marker { index: e.index, term: e.term })
+    pub(crate) fn last(&self) -> Applied {
+        self.entries.last().map_or(self.start, |e| Applied { index: e.index, term: e.term })
     }
 
     fn term(&self, index: LogIndex) -> Option<Term> {
@@ -227,7 +227,7 @@ impl World {
         }
         let last = &now.entries[drop - 1];
         self.wal().compact(last.index)?;
-        let at = Marker { index: last.index, term: last.term };
+        let at = Applied { index: last.index, term: last.term };
         self.expected.pending.push(Record::Compact(at));
         Ok(())
     }

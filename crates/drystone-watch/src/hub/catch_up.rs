@@ -312,7 +312,7 @@ impl Hub {
                     }
                     encoder.read_ahead(batches, place, watcher, *compacted, history);
                     let prev_kv = watcher.wants.prev_kv
-                        && batch.revision > watcher.floor
+                        && batch.revision > watcher.wants.floor
                         && batch.revision > *compacted_for_key;
                     match encoder.event(batch, place, prev_kv, *compacted, history) {
                         Ok(event) => {

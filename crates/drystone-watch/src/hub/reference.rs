@@ -173,6 +173,7 @@ prop_compose! {
             fragment,
             no_put,
             no_delete,
+            floor: -1,
         }
     }
 }

@@ -203,7 +203,9 @@ fn the_event_at_a_floor_has_no_previous_pair_for_that_watcher_alone() {
         assert_eq!(["one", "two", "six"].map(|value| fixture.put("k", value)), [2, 3, 4]);
         let streams = floors.map(|floor| {
             let stream = fixture.hub.open_stream(Duration::ZERO);
-            fixture.hub.create_above(stream, Create { prev_kv: true, ..from(3) }, floor);
+            fixture
+                .hub
+                .create(stream, Create { prev_kv: true, floor: floor.unwrap_or(-1), ..from(3) });
             stream
         });
         fixture.catch_up();

@@ -222,7 +222,7 @@ impl DataDir {
         let applied = store.applied();
 
         let found = self.unless_replaced(|| {
-            Ok(Wal::salvage(&ReadOnlyDisk, self.log_path(), self.identity, applied.into())?)
+            Ok(Wal::salvage(&ReadOnlyDisk, self.log_path(), self.identity, applied)?)
         })?;
         self.layout.refuse_unrelated_log(&found.log, applied.index)?;
 

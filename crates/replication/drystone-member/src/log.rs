@@ -12,7 +12,7 @@ use drystone_api::raftpb;
 use drystone_probe::{mark, mutant};
 use drystone_raft::{Message, SnapshotMeta};
 use drystone_types::{Applied, ConfState, Entry, EntryKind, LogIndex, MemberId, Term};
-use drystone_wal::{Durable, Error, Marker, Reader, SnapshotMark, Wal};
+use drystone_wal::{Durable, Error, Reader, SnapshotMark, Wal};
 use erasure::{ErasureObstacle, LogErasure, Stage, State};
 use prost::Message as _;
 use std::sync::Arc;
@@ -266,15 +266,14 @@ impl LogWriter {
 pub struct LogReader {
     reader: Reader,
     /// The committed entries after those that were read last. Looking them up scans the log.
-    positions: Vec<Marker>,
+    positions: Vec<Applied>,
 }
 
 impl LogReader {
     /// The first of the `wanted` entries, for [`Node::log_read`](crate::Node::log_read); none when
     /// they are gone, so that the member that lacks them needs a snapshot.
     pub fn read(&mut self, wanted: &[Applied]) -> Vec<Entry> {
-        let wanted: Vec<Marker> = wanted.iter().map(|at| Marker::from(*at)).collect();
-        let entries = self.read_at(&wanted);
+        let entries = self.read_at(wanted);
         if entries.is_empty()
             && let Some(first) = wanted.first()
         {
@@ -304,7 +303,7 @@ impl LogReader {
         entries
     }
 
-    fn read_at(&mut self, wanted: &[Marker]) -> Vec<Entry> {
+    fn read_at(&mut self, wanted: &[Applied]) -> Vec<Entry> {
         self.reader.read(wanted, READ_BYTES_MAX).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot read old WAL entries");
             Vec::new()
@@ -314,7 +313,7 @@ impl LogReader {
 
 fn snapshot_mark(meta: &SnapshotMeta) -> SnapshotMark {
     SnapshotMark {
-        at: Marker { index: meta.index, term: meta.term },
+        at: Applied { index: meta.index, term: meta.term },
         conf: encode_conf(&meta.conf_state),
     }
 }

@@ -10,8 +10,8 @@ use drystone_backend::Backend;
 use drystone_machine::command::{ClusterChange, Command};
 use drystone_machine::{EntrySettings, Machine, MachineConfig, MachineError, Membership};
 use drystone_probe::{mark, mutant};
-use drystone_types::{Entry, EntryKind, HardState, LogIndex, MemberId};
-use drystone_wal::{Marker, Recovered, Wal};
+use drystone_types::{Applied, Entry, EntryKind, HardState, LogIndex, MemberId};
+use drystone_wal::{Recovered, Wal};
 use prost::Message as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -250,7 +250,7 @@ fn drop_first_entry<R>(
     }
     mark!("member.first_entry_dropped");
     if let Some(first) = log.entries.first().filter(|entry| entry.index == FIRST).cloned() {
-        log.before = Marker { index: first.index, term: first.term };
+        log.before = Applied { index: first.index, term: first.term };
         log.entries.remove(0);
         // Raft starts with the membership of the store, so it need not hear of this entry.
         applier.apply(&[first], Duration::ZERO)?;
@@ -269,7 +269,7 @@ mod tests {
     use drystone_types::Term;
 
     fn log(start: u64, last: u64) -> Recovered {
-        let at = |index| Marker { index: LogIndex(index), term: Term(1) };
+        let at = |index| Applied { index: LogIndex(index), term: Term(1) };
         let hard_state = HardState { term: Term(last.min(1)), ..HardState::default() };
         Recovered { start: at(start), last: at(last), hard_state, ..Recovered::default() }
     }

@@ -205,7 +205,7 @@ pub fn watch_create(request: WatchCreateRequest) -> Create {
         fragment: request.fragment,
         no_put: filters(FilterType::Noput),
         no_delete: filters(FilterType::Nodelete),
-        range: KeyRange::from_fields(key, request.range_end),
+        ..Create::new(KeyRange::from_fields(key, request.range_end))
     }
 }
 

@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use drystone_client::{Connector, Endpoint, Pair, Stream, Target, TlsSettings};
+use drystone_client::{Connection, Connector, Endpoint, Pair, Target, TlsSettings};
 use drystone_net::address::Address;
-use drystone_types::text::with_sources;
 use http::HeaderValue;
 use parking_lot::RwLock;
 use tokio::net::UnixStream;
@@ -119,10 +118,8 @@ impl Security {
                 .map(|(cert, key)| Pair { cert, key }),
             ..TlsSettings::default()
         };
-        let connector = |protocol| {
-            Connector::new(&settings, &[protocol])
-                .map_err(|error| drystone_client::Error::Tls { message: with_sources(&error) })
-        };
+        let connector =
+            |protocol| Connector::new(&settings, &[protocol]).map_err(drystone_client::Error::from);
 
         Ok(Security {
             connectors: [connector("h2")?, connector("http/1.1")?],
@@ -143,8 +140,8 @@ impl Security {
         &self,
         endpoint: &Endpoint,
         protocol: Protocol,
-    ) -> std::io::Result<Box<dyn Stream>> {
-        let stream: Box<dyn Stream> = match endpoint.target() {
+    ) -> std::io::Result<Box<dyn Connection>> {
+        let stream: Box<dyn Connection> = match endpoint.target() {
             Target::Tcp(address) => {
                 let address = Address::parse(address).map_err(std::io::Error::other)?;
                 Box::new(drystone_net::connect(address.host(), address.port()).await?)

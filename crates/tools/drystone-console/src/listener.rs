@@ -5,7 +5,7 @@ use crate::routes::{Console, Peer, router};
 use crate::sessions::Sessions;
 use crate::settings::Settings;
 use axum::{Extension, Router};
-use drystone_client::Stream;
+use drystone_client::Connection;
 use drystone_go::half_close::HalfClosable;
 use drystone_inspect::{Error, Inspector, Result};
 use drystone_net::address::Address;
@@ -127,7 +127,7 @@ impl Listener {
 /// `None` if it fails, which the browser reports.
 async fn connection(stream: TcpStream, acceptor: Option<Acceptor>, router: Router) -> Option<()> {
     let mut peer = Peer { address: stream.peer_addr().ok()?, common_name: None };
-    let (stream, is_http2): (Box<dyn Stream>, _) = match acceptor {
+    let (stream, is_http2): (Box<dyn Connection>, _) = match acceptor {
         Some(acceptor) => {
             let (stream, far_end) = acceptor.accept_revocable(stream, None).await.ok()?;
             peer.common_name = far_end.common_name;

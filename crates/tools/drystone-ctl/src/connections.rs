@@ -5,7 +5,8 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-use drystone_client::{Client, Transport};
+use drystone_client::Client;
+use drystone_client::raw::Transport;
 use parking_lot::Mutex;
 
 use crate::exit::{Exit, Failure};

@@ -127,7 +127,7 @@ pub(crate) fn call_message(error: &Error) -> String {
     match error {
         Error::Server { message, .. } if is_etcd_text(message) => message.clone(),
         Error::Server { code: Code::DeadlineExceeded, .. } => Error::Deadline.to_string(),
-        Error::Unreachable { .. } if error.is_deadline() => Error::Deadline.to_string(),
+        Error::Unreachable { is_deadline: true, .. } => Error::Deadline.to_string(),
         Error::Server { code, message } => grpc_text(*code, message),
         Error::Deadline
         | Error::NoEndpoints
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(server(Code::Cancelled, "x"), "rpc error: code = Canceled desc = x");
         assert_eq!(server(Code::DeadlineExceeded, "x"), "context deadline exceeded");
         assert_eq!(
-            call_message(&Error::RequestTooLarge { bytes: 2_200_009, bytes_max: 2_097_152 }),
+            call_message(&Error::request_too_large(2_200_009, 2_097_152)),
             "rpc error: code = ResourceExhausted desc = \
              trying to send message larger than max (2200009 vs. 2097152)"
         );

@@ -7,7 +7,8 @@ use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::{
     MemberListRequest, MemberListResponse, RangeRequest, RangeResponse, ResponseHeader,
 };
-use drystone_client::{Client, Code, ErrorKind, EtcdError, Transport};
+use drystone_client::raw::Transport;
+use drystone_client::{Client, Code, ErrorKind, EtcdError};
 use drystone_types::{KeyRange, RangeEnd};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -4,7 +4,8 @@ use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::text::escape;
 use drystone_api::etcdserverpb::{MemberListResponse, StatusRequest, StatusResponse};
-use drystone_client::{Client, Code, Error as CallError, ErrorKind, Transport};
+use drystone_client::raw::Transport;
+use drystone_client::{Client, Code, Error as CallError, ErrorKind};
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -79,8 +80,8 @@ impl Cluster {
             } else {
                 escape(member.name.as_bytes())
             };
-            let reached = find(&answers, member.id)
-                .ok_or(error.unwrap_or(CallError::Unreachable { message }));
+            let reached =
+                find(&answers, member.id).ok_or(error.unwrap_or(CallError::unreachable(message)));
             members.push(Member { id: member.id, name, is_learner: member.is_learner, reached });
         }
         members.sort_by(|a, b| a.name.cmp(&b.name));

@@ -6,7 +6,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::watch_client::WatchClient;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::mvccpb::Event;
-use drystone_client::Transport;
+use drystone_client::raw::Transport;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -17,7 +17,7 @@ use drystone_machine::{Answer, Call, convert, quota};
 use drystone_member::{LazyHistory, watch_create, watch_response};
 use drystone_mvcc::{Snapshot, validate};
 use drystone_types::LeaseId;
-use drystone_watch::Hub;
+use drystone_watch::{Create, Hub};
 use rand::RngExt;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -62,7 +62,8 @@ fn watch(
     let mut hub = Hub::new(config, seed, snapshot.revision(), snapshot.compacted());
     let open = |request: &pb::WatchCreateRequest| {
         let stream = hub.open_stream(Duration::ZERO);
-        hub.create_above(stream, watch_create(request.clone()), snapshot.floor_of(&request.key));
+        let floor = snapshot.floor_of(&request.key).unwrap_or(-1);
+        hub.create(stream, Create { floor, ..watch_create(request.clone()) });
         stream
     };
     let streams = Vec::from_iter(requests.iter().map(open));

@@ -358,10 +358,12 @@ impl World {
         let knobs = &self.knobs;
         ApplierConfig {
             machine: MachineConfig {
-                store: drystone_mvcc::Config::default()
-                    .with_value_cache_bytes(knobs.value_cache_bytes)
-                    .with_summary_block_bytes(64)
-                    .with_delete_bytes_max(knobs.delete_bytes_max),
+                store: drystone_mvcc::Config {
+                    value_cache_bytes: knobs.value_cache_bytes,
+                    summary_block_bytes: 64,
+                    delete_bytes_max: knobs.delete_bytes_max,
+                    ..drystone_mvcc::Config::default()
+                },
                 lease: LeaseConfig {
                     ttl_seconds_min: flags.ttl_seconds_min,
                     expiry_retry: Duration::from_millis(knobs.expiry_retry_ms),

@@ -6,7 +6,7 @@ use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::{
     self as pb, maintenance_client::MaintenanceClient, watch_client::WatchClient,
 };
-use drystone_client::Transport;
+use drystone_client::raw::Transport;
 use drystone_server::{Server, WrapStream};
 use std::sync::Arc;
 use tokio::sync::watch;

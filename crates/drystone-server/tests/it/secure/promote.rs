@@ -5,7 +5,7 @@ use crate::{READY_MAX, free_port};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
-use drystone_client::Transport;
+use drystone_client::raw::Transport;
 use drystone_server::Server;
 use std::time::Duration;
 use tonic::Code;

@@ -167,7 +167,8 @@ fn lines_fit_the_default_limit_of_rsyslog_unless_one_key_is_longer() {
 #[test]
 fn a_delete_that_drops_its_events_names_all_its_keys() {
     let mut site = Site::new();
-    site.config.store = site.config.store.with_delete_bytes_max(1).with_delete_event_bytes_max(1);
+    site.config.store.delete_bytes_max = 1;
+    site.config.store.delete_event_bytes_max = 1;
     ["b", "a", "c"].into_iter().for_each(|key| site.put(key));
     site.delete_all();
     site.run(0);

@@ -15,7 +15,7 @@ use drystone_etcd::{DataDir, SnapshotMembers};
 use drystone_machine::{Membership, Migration};
 use drystone_snapshot::SnapshotFile;
 use drystone_types::Entry;
-use drystone_wal::{Identity, Marker, SnapshotMark, Wal};
+use drystone_wal::{Identity, SnapshotMark, Wal};
 
 /// Bytes of entries that are written to the log at once.
 const BATCH_BYTES: usize = 8 << 20;
@@ -103,8 +103,7 @@ impl<'a> Import<'a> {
     fn write_log(&self, wal: &mut Wal, on_entry: impl Fn()) -> anyhow::Result<()> {
         let start = self.found.start();
         if start.index.0 > 0 {
-            let at = Marker { index: start.index, term: start.term };
-            wal.mark_snapshot(&SnapshotMark { at, ..SnapshotMark::default() })?;
+            wal.mark_snapshot(&SnapshotMark { at: start, ..SnapshotMark::default() })?;
         }
 
         let mut batch: Vec<Entry> = Vec::new();

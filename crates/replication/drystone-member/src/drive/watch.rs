@@ -8,7 +8,9 @@ use drystone_machine::tenancy::Tenancy as _;
 use drystone_machine::tenancy::{Lifecycle, Tenant};
 use drystone_machine::{Auth, Identity, Need, convert};
 use drystone_types::KeyRange;
-use drystone_watch::{Allowance, History, HistoryError, Hub, Response, Stats, StreamId, WatchId};
+use drystone_watch::{
+    Allowance, Create, History, HistoryError, Hub, Response, Stats, StreamId, WatchId,
+};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -248,7 +250,7 @@ impl<O> WatchLoop<O> {
                     let canceled_at = if start < compacted { compacted } else { -1 };
                     canceled_at.max(own.unwrap_or(-1))
                 });
-                self.hub.create_above(stream, create, floor);
+                self.hub.create(stream, Create { floor: floor.unwrap_or(-1), ..create });
                 if let Some(tenant) = tenant.filter(|it| end_of_gap(it, start).is_some()) {
                     self.hub.cancel_as_compacted(stream, |start| end_of_gap(tenant, start));
                 }

@@ -171,6 +171,6 @@ mod tests {
         for code in [Code::OutOfRange, Code::PermissionDenied, Code::InvalidArgument] {
             assert!(!is_temporary(&server(code)), "{code:?}");
         }
-        assert!(!is_temporary(&Error::RequestTooLarge { bytes: 2, bytes_max: 1 }));
+        assert!(!is_temporary(&Error::request_too_large(2, 1)));
     }
 }

@@ -5,7 +5,8 @@ use std::process::{Command as Process, Stdio};
 
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
-use drystone_client::{Error, Watch, WatchOptions};
+use drystone_client::raw::Watch;
+use drystone_client::{Error, WatchOptions};
 use tokio::sync::mpsc;
 
 use super::range::bounds;

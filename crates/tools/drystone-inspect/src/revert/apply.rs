@@ -10,7 +10,7 @@ use crate::error::Result;
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, TxnResponse};
 use drystone_api::mvccpb::KeyValue;
-use drystone_client::{Code, Error as CallError, ErrorKind, EtcdError};
+use drystone_client::{Error as CallError, ErrorKind, EtcdError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -281,8 +281,7 @@ fn is_done(step: &Step, response: &TxnResponse) -> bool {
 }
 
 fn is_too_large(error: &CallError) -> bool {
-    // gRPC's own limit has the code of NOSPACE.
-    let is_of_grpc = error.code() == Code::ResourceExhausted
-        && EtcdError::from_message(&error.to_string()).is_none();
-    is_of_grpc || error.is(EtcdError::RequestTooLarge) || error.is(EtcdError::TooManyOps)
+    matches!(error, CallError::RequestTooLarge { .. })
+        || error.is(EtcdError::RequestTooLarge)
+        || error.is(EtcdError::TooManyOps)
 }

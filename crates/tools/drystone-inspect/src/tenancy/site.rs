@@ -12,7 +12,8 @@ use drystone_api::transferpb::transfer_client::TransferClient;
 use drystone_api::transferpb::{
     ChangesRequest, ChangesResponse, DescribeRequest, Description, Step,
 };
-use drystone_client::{Code, ErrorKind, EtcdError, Transport};
+use drystone_client::raw::Transport;
+use drystone_client::{Code, ErrorKind, EtcdError};
 use drystone_common::text::escape;
 use drystone_machine::tenancy::Tenant;
 use drystone_transfer::{self as transfer, Keys, Page, Result, Site};

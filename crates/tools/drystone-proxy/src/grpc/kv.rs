@@ -12,7 +12,7 @@ use drystone_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
 };
-use drystone_client::Transport;
+use drystone_client::raw::Transport;
 use futures::stream::BoxStream;
 use std::collections::BTreeSet;
 use std::mem::DropGuard;

@@ -8,7 +8,7 @@ use super::upstream::Upstream;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
 use drystone_api::etcdserverpb::lease_server::Lease;
-use drystone_client::Transport;
+use drystone_client::raw::Transport;
 use futures::stream::{BoxStream, SelectAll, Stream, StreamExt as _, TryStreamExt as _};
 use std::pin::pin;
 use std::sync::Arc;

@@ -13,7 +13,7 @@ use drystone_api::v3electionpb::{
 use drystone_api::v3lockpb::lock_client::LockClient;
 use drystone_api::v3lockpb::lock_server::Lock;
 use drystone_api::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
-use drystone_client::Transport;
+use drystone_client::raw::Transport;
 use futures::stream::{BoxStream, StreamExt as _};
 use std::sync::Arc;
 use tonic::{Request, Response, Status, async_trait};

@@ -2,7 +2,8 @@
 
 use drystone_api::etcdserverpb::MemberListRequest;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
-use drystone_client::{Config, Endpoint, Error, Transport};
+use drystone_client::raw::Transport;
+use drystone_client::{Config, Endpoint, Error};
 use drystone_tls::Connector;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -33,7 +33,7 @@ impl Watches {
         if let Some(token) = client.token() {
             request.metadata_mut().insert("token", token.parse().unwrap());
         }
-        let transport = drystone_client::Transport::new(client.config()).unwrap();
+        let transport = drystone_client::raw::Transport::new(client.config()).unwrap();
         let mut service = WatchClient::new(transport).max_decoding_message_size(usize::MAX);
         let responses = service.watch(request).await.unwrap().into_inner();
         Self { requests, responses, events: BTreeMap::new() }

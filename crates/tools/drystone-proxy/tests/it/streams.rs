@@ -4,7 +4,7 @@ use crate::proxy::{ANSWER_MAX, Proxy};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
-use drystone_client::Transport;
+use drystone_client::raw::Transport;
 use drystone_cluster::{Cluster, Launch, Program};
 
 #[tokio::test(flavor = "multi_thread")]

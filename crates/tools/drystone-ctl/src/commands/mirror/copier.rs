@@ -162,8 +162,8 @@ impl Copier {
             tokio::select! {
                 response = watch.next() => match response {
                     Ok(Some(response)) => self.take(response).await?,
-                    Ok(None) => return Err(lost("the watch ended")),
-                    Err(error) => return Err(lost(&error.to_string())),
+                    Ok(None) => return Err(Error::lost("the watch ended")),
+                    Err(error) => return Err(Error::lost(error.to_string())),
                 },
                 () = self.leases.due() => self.tend_leases().await?,
             }
@@ -176,7 +176,7 @@ impl Copier {
             return Err(Error::Server { code: Code::OutOfRange, message });
         }
         if response.canceled {
-            return Err(lost(&response.cancel_reason));
+            return Err(Error::lost(&response.cancel_reason));
         }
         if response.events.is_empty() {
             let revision = response.revision();
@@ -219,7 +219,7 @@ impl Copier {
             }
             Err(error) if error.is(EtcdError::LeaseNotFound) => {
                 self.leases.check_all();
-                Err(lost("a lease has expired at the destination"))
+                Err(Error::lost("a lease has expired at the destination"))
             }
             Err(error) => Err(error),
         }
@@ -274,8 +274,4 @@ fn put(kv: KeyValue) -> Event {
 
 fn revision(event: &Event) -> i64 {
     event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
-}
-
-fn lost(message: &str) -> Error {
-    Error::Lost { message: message.to_owned() }
 }
