@@ -188,16 +188,6 @@ groups:
           summary: '{{ $labels.job }}: {{ $labels.instance }} reports {{ $labels.finding }} for member {{ $labels.member_id }}.'
           description: 'Run drystone ctl cluster status for the cause and the next step.'
           runbook_url: docs/operate/runbook.md#{{ $labels.finding }}
-      - alert: drystoneOlderRelease
-        expr: |
-          drystone_build_info{job=~".*(etcd|drystone).*"} unless on (job, instance) drystone_finding
-        for: 30m
-        labels:
-          severity: warning
-        annotations:
-          summary: '{{ $labels.job }}: {{ $labels.instance }} runs Drystone {{ $labels.version }}, for which most of these alerts cannot fire.'
-          description: 'Finish the upgrade, or load the alerts of that release.'
-          runbook_url: docs/operate/runbook.md#older_release
       - alert: drystoneSetAside
         expr: |
           drystone_finding{job=~".*(etcd|drystone).*",finding="quarantined"} == 1

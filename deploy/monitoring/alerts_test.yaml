@@ -112,8 +112,6 @@ tests:
         values: '1x120'
       - series: 'drystone_finding{job="etcd",instance="a",finding="disk_low",member_id="1"}'
         values: '1x120'
-      - series: 'drystone_build_info{job="etcd",instance="b",version="0.4.0"}'
-        values: '1x120'
     promql_expr_test:
       - expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 100m
@@ -187,8 +185,6 @@ tests:
           - labels: '{alertname="drystoneFinding", severity="critical"}'
             value: 1
           - labels: '{alertname="drystoneFinding", severity="warning"}'
-            value: 1
-          - labels: '{alertname="drystoneOlderRelease", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneBackupLag", severity="warning"}'
             value: 1
@@ -268,8 +264,6 @@ tests:
       - series: 'drystone_finding{job="etcd",instance="a",finding="quarantined",member_id="1"}'
         values: '0x120'
       - series: 'drystone_finding{job="etcd",instance="a",finding="frequent_elections",member_id="1"}'
-        values: '1x120'
-      - series: 'drystone_build_info{job="etcd",instance="a",version="0.4.0"}'
         values: '1x120'
     promql_expr_test:
       - expr: group by (alertname, severity) (ALERTS)

@@ -164,7 +164,7 @@ impl Surveyor {
         }
     }
 
-    /// etcd and Drystone 0.2 make a linearizable read before they say whether a downgrade is enabled.
+    /// etcd makes a linearizable read before it says whether a downgrade is enabled.
     async fn ask_older_release(
         &self,
         fetch: &Fetch,

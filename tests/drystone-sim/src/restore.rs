@@ -61,7 +61,10 @@ pub(crate) fn run(cluster: &mut World, other: &mut World) -> Result<(), Broken> 
 
     // A recovery of old data follows the newest rules, so it ends the leases too.
     if site.0.get_mut().cluster.knobs.feature_level.is_some() {
-        site.0.get_mut().recover(Some(FeatureLevel::SUPPORTED))?;
+        let script = site.0.get_mut();
+        script.recover(Some(FeatureLevel::SUPPORTED))?;
+        let level = script.cluster.machine().membership().feature_level();
+        ensure(level == FeatureLevel::SUPPORTED, "a recovery raises the feature level", level)?;
     }
 
     let state = site.state();

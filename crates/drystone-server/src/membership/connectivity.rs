@@ -95,7 +95,7 @@ pub(crate) async fn awaited_voter(cluster: &Cluster) -> Option<MemberId> {
     None
 }
 
-/// etcd and Drystone 0.2 do not report their connections. Without a report, a stale DNS record is ruled out if the
+/// etcd does not report its connections. Without a report, a stale DNS record is ruled out if the
 /// voter has no DNS name, or if its host refuses the connection.
 async fn seems_down(cluster: &Cluster, id: MemberId) -> bool {
     let Some(peer) = cluster.transport.get().and_then(|it| it.peer(id)) else { return true };

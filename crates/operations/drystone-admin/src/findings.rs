@@ -27,6 +27,8 @@ const LASTING_MS: u64 = 5_000;
 /// So many bytes cost about as much as one more request.
 const BYTES_PER_CALL: u64 = 4 << 10;
 const BUSY_WEIGHT_MIN: u64 = 50;
+/// The major and minor version of the previous release. Rolling upgrades are supported from there.
+const PREVIOUS_RELEASE: (u32, u32) = (0, 5);
 
 /// Everything that needs attention, the most severe first.
 pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
@@ -36,6 +38,7 @@ pub fn findings(survey: &ClusterSurvey) -> Vec<Finding> {
 
     let older = labels(survey.members.iter().filter(|member| runs_older_release(member)));
     found.extend((!older.is_empty()).then(|| Check::OlderRelease.found(None, older)));
+    found.extend(survey.members.iter().filter_map(unsupported_upgrade));
     found.extend(mismatched_settings(survey));
 
     sort(&mut found);
@@ -90,6 +93,15 @@ fn of_members(survey: &ClusterSurvey) -> Vec<Finding> {
         !is_symptom && (finding.check.scope() != Scope::Shared || shared.insert(finding.check))
     });
     found
+}
+
+/// Such a member is only reported. Refusing it could cost the cluster its quorum.
+fn unsupported_upgrade(member: &Member) -> Option<Finding> {
+    // A report without details may have etcd's version.
+    let version = &member.report.as_ref().filter(|report| report.details.is_some())?.version;
+    let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
+    let release = (numbers.next()??, numbers.next()??);
+    (release < PREVIOUS_RELEASE).then(|| Check::UnsupportedUpgrade.found(Some(member), version))
 }
 
 fn of_quorum(survey: &ClusterSurvey) -> Option<Finding> {

@@ -23,7 +23,7 @@ pub enum Request {
     Survey = 1,
     /// Restart as a cluster of one, unless that survey forbids it.
     Recover = 2,
-    /// A survey that also describes the continuous backup. Drystone 0.3 treats it as a plain survey.
+    /// A survey that also describes the continuous backup.
     PlanRecovery = 3,
     /// A survey after a commit, which [tests the disks](crate::quorum). Drystone 0.5 treats it as a plain survey.
     TestDisks = 4,

@@ -7,7 +7,7 @@
 use crate::survey::{details, is_current, label, problem, surveyor, voters};
 use drystone_api::adminpb::{ClusterSurvey, Member};
 
-/// The error of a link whose probes get no response. It is a text, because a surveyor of an older release passes that on.
+/// The error of a link whose probes get no response. It is a text, because a surveyor that runs 0.5 passes that on.
 pub const UNANSWERED_PROBES: &str = "probes get no response in time, because the path drops large \
                                      packets (MTU) or the peer URL does not lead to the member";
 

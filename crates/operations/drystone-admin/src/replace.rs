@@ -184,7 +184,7 @@ pub fn next_change(
         ));
     }
 
-    // A name says that the ID encodes the role. Releases up to 0.4 ask for an arbitrary ID.
+    // A name says that the ID encodes the role. A learner with an arbitrary ID gets none.
     let learner = Member { id, peer_urls, is_learner: true, ..Member::default() };
     let name = if succeeds(&learner, old.id) { old.name.clone() } else { String::new() };
     Ok(Step::AddLearner(Member { name, ..learner }))

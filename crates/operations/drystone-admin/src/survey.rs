@@ -103,8 +103,8 @@ pub fn is_current(member: &Member) -> bool {
     member.report.as_ref().is_some_and(|report| report.is_current)
 }
 
-/// The survey to go by. A member that is behind may have an old membership, etcd's API and Drystone 0.4 pass on no
-/// links or other newer facts, and a member that sees few healthy ones may be on the wrong side of a partition.
+/// The survey to go by. A member that is behind may have an old membership, etcd's API passes on no
+/// links or other details, and a member that sees few healthy ones may be on the wrong side of a partition.
 pub fn healthiest<'a>(
     surveys: impl IntoIterator<Item = &'a ClusterSurvey>,
 ) -> Option<&'a ClusterSurvey> {
@@ -155,7 +155,7 @@ pub fn not_found(members: &[Member], text: &str) -> String {
     format!("there is no member {text:?}. The cluster's members are {}", labels(members))
 }
 
-/// Whether the member responds without [`details`], as etcd and Drystone 0.2 do.
+/// Whether the member responds without [`details`], as etcd does.
 pub(crate) fn runs_older_release(member: &Member) -> bool {
     member.report.is_some() && details(member).is_none()
 }

@@ -7,7 +7,7 @@ use drystone_machine::HistoryId;
 use drystone_types::LogIndex;
 
 const MAGIC: [u8; 8] = *b"DRYHEAD\x02";
-/// Of a second record, which earlier releases neither write nor read.
+/// Of a second record, which the heads of earlier releases lack.
 const PERIOD_MAGIC: [u8; 8] = *b"DRYPERI\x02";
 /// Of a third record, which a head has until the first batch is written.
 const ANCHOR_MAGIC: [u8; 8] = *b"DRYANCH\x02";

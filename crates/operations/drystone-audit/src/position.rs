@@ -12,7 +12,7 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 /// Cluster, trail, index, revision, time of the last gap, and the CRC-32C of these, as little-endian `u64`.
-/// 0.3.0 reads and writes only this part.
+/// A file that 0.3.0 wrote has only this part.
 const POSITION_BYTES: usize = 48;
 /// With the fields of [`FileEnd`], and the CRC-32C of everything before it.
 const BYTES: usize = POSITION_BYTES + 32;

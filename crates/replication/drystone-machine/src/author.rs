@@ -1,7 +1,7 @@
 //! Who proposed an entry, from where and when (`docs/internals/formats/feature-levels.md`).
 //!
 //! It is one more field behind the request or the change of membership. Nothing that is applied depends on
-//! it, and etcd and earlier releases skip it.
+//! it, and etcd skips it.
 
 use drystone_common::field::{self, Value};
 use drystone_common::varint;

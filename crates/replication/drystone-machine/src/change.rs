@@ -7,7 +7,7 @@ use drystone_types::MemberId;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-/// etcd's context with one more field, which etcd and earlier releases skip.
+/// etcd's context with one more field, which etcd skips.
 #[derive(Serialize, Deserialize)]
 struct LimitedContext {
     #[serde(flatten)]

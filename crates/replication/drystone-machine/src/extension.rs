@@ -1,6 +1,6 @@
 //! Drystone's own fields of an `InternalRaftRequest` (`docs/internals/formats/feature-levels.md`).
 //!
-//! They are appended to the encoded request. etcd and earlier releases skip fields that they do not
+//! They are appended to the encoded request. etcd and the previous release skip fields that they do not
 //! know, but stop at a request in which they know nothing, so these never stand alone.
 
 use drystone_api::adminpb::RestoreStep;

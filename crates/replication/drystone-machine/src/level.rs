@@ -23,9 +23,8 @@ pub struct FeatureLevel(pub u32);
 impl FeatureLevel {
     /// The level of releases that know no levels, and of every new cluster.
     pub const INITIAL: Self = Self(0);
-    /// Stores have no fallback settings of their own: see [`EntrySettings`](crate::EntrySettings).
-    pub const NO_LOCAL_SETTINGS: Self = Self(1);
-    /// Entries can set a [`HistoryId`](crate::HistoryId).
+    /// Entries can set a [`HistoryId`](crate::HistoryId). From level 1, stores have no fallback
+    /// [`EntrySettings`](crate::EntrySettings) of their own.
     pub const HISTORY_ID: Self = Self(2);
     /// Entries are checked as etcd checks them. A cluster that is open to etcd stays at this level: see
     /// [`Migration`](crate::Migration).

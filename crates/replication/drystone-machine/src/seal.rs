@@ -1,6 +1,6 @@
 //! The checksum that a proposer puts on an entry (`docs/internals/formats/feature-levels.md`).
 //!
-//! It is one more protobuf field, which etcd and earlier releases skip and pass on. It comes first, because
+//! It is one more protobuf field, which etcd skips and passes on. It comes first, because
 //! an entry without it may end in any bytes that a client chooses.
 
 /// The key of field 60015, a `fixed32`.

@@ -86,7 +86,7 @@ impl Position {
 pub struct Digests {
     /// Its marks, ascending.
     pub marks: Vec<DigestMark>,
-    /// Where it is; `None` from an earlier release. It shows a member that is ahead in revisions, for
+    /// Where it is; `None` if it did not say. It shows a member that is ahead in revisions, for
     /// which no other one has marks.
     pub position: Option<Position>,
 }

@@ -32,7 +32,7 @@ impl Decision {
     /// Whether the cluster may get this command.
     ///
     /// By default etcd applies the remaining time of a lease but never clears it, and would end the lease
-    /// early although it is renewed. At the initial level a member may be etcd too: earlier releases accept it.
+    /// early although it is renewed. At the initial level a member may be etcd too: clusters from before mixed mode accepted it.
     #[must_use]
     pub fn may_be_proposed(&self, membership: &Membership) -> bool {
         let may_have_etcd =

@@ -1,4 +1,4 @@
-//! The checksum of a request's or response's body. It is a header, which etcd and earlier releases ignore.
+//! The checksum of a request's or response's body. It is a header, which etcd ignores.
 
 use crate::headers::{CHECKSUM, text, value};
 use http::HeaderMap;

@@ -16,7 +16,7 @@ pub struct CommitProof {
     pub revision: i64,
     /// The size of its store.
     pub store_bytes: u64,
-    /// What it has committed in its newest terms; empty from earlier releases.
+    /// What it has committed in its newest terms.
     #[serde(default)]
     pub terms: String,
 }

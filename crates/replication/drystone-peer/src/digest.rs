@@ -34,7 +34,7 @@ pub struct Position {
 pub struct DigestAnswer {
     /// The marks that the member still has.
     pub marks: Vec<DigestMark>,
-    /// `None` from earlier releases.
+    /// How far the member has applied its log; `None` while it is stopping.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
 }

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # How the scripts ask the pods and the cluster. `drystone.env` in _helpers.tpl sets the variables.
 # During an upgrade, pods of the previous chart run these scripts too: new variables are optional.
-# They, and releases that pin image.tag, may have only the commands and flags of Drystone 0.2.0.
+# They, and releases that pin image.tag, may have only the commands and flags of the previous Drystone release.
 # shellcheck disable=SC2034
 set -euo pipefail
 # Process 1 has no default action for this signal.

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The volume of a member's pod, for member.sh and recover.sh.
+# The volume of a member's pod, for member.sh.
 # shellcheck disable=SC2034
 
 own=${POD##*-}
@@ -10,7 +10,7 @@ identity=$data/member/identity.json
 removed=$volume/removed
 # A restore that has not replaced `data` yet.
 restoring=$volume/restoring
-# With a suffix for the time: the data that recover.sh replaced. No script deletes it.
+# With a suffix for the time: the data that an offline recovery by charts up to 0.5.0 replaced. No script deletes it.
 before_recovery=$volume/before-recovery
 # Exists once this pod has seen that authentication is on.
 auth_enabled=$volume/auth-enabled

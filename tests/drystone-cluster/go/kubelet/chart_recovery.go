@@ -65,33 +65,14 @@ func checkRecovery() {
 	uninstall("r")
 }
 
-// checkOfflineRecovery follows the procedure of chart 0.2.0 after the loss of two volumes out of three.
-func checkOfflineRecovery() {
-	const recoverCluster = "bash /etc/drystone/scripts/recover.sh --bump-revision=1000 --mark-compacted"
+// checkStoppedMember follows the README to export the data of a stopped member, and then tries upgrades that the
+// chart must refuse.
+func checkStoppedMember() {
 	must.Do(deploy("j", "replicas=3"))
 	must.Get(execIn("j-drystone-1", "etcdctl put kept 1"))
 	sh(`kubectl create configmap j-drystone-stopped --from-literal pods=j-drystone-1; kubectl delete pod j-drystone-1`)
 	awaitLog("j-drystone-1", "stays stopped")
-	_, err := execInPrepare("j-drystone-1", recoverCluster)
-	expectError(err, "j-drystone-0 is still running")
-
-	resumeFirst := suspend("j-drystone-0")
-	resumeLast := suspend("j-drystone-2")
-	deleteVolume("j-drystone-0")
-	resumeFirst()
-	awaitLog("j-drystone-0", "waiting for the other members to form a quorum")
-	_, err = execInPrepare("j-drystone-1", recoverCluster)
-	expectError(err, "nothing was changed")
-
-	deleteVolume("j-drystone-2")
-	resumeLast()
 	must.Get(execInPrepare("j-drystone-1", "drystone utl export /tmp/saved.db --data-dir /var/lib/drystone/data"))
-	await("the reports of empty volumes", func() bool {
-		_, err := execInPrepare("j-drystone-1", recoverCluster)
-		must.Hold(err == nil || strings.Contains(err.Error(), "nothing was changed"), "%v", err)
-		return err == nil
-	})
-	must.Get(execInPrepare("j-drystone-1", "drystone utl verify --data-dir /var/lib/drystone/before-recovery-*"))
 	sh("kubectl delete configmap/j-drystone-stopped pod/j-drystone-1")
 	awaitMembers("j", 3, "kept")
 

@@ -54,7 +54,7 @@ var scenarios = []scenario{
 	{"chart-lost-password", oneNode, checkLostPassword},
 	{"chart-upgrade", oneNode, checkUpgradeFromPrevious},
 	{"chart-recovery", oneNode, checkRecovery},
-	{"chart-offline-recovery", oneNode, checkOfflineRecovery},
+	{"chart-stopped-member", oneNode, checkStoppedMember},
 	{"chart-commands", oneNode, checkOperatorCommands},
 	{"chart-failed-install", oneNode, checkFailedInstall},
 	{"chart-no-post-hooks", oneNode, checkInstallWithoutPostHooks},

@@ -54,6 +54,8 @@ checks! {
     LinkSlow: Notice, Survey, "{member}: a round trip to {}. Check the network, or raise --election-timeout";
     OlderRelease: Warning, Survey,
         "only basic checks are possible for members that run etcd or an older release: {}";
+    UnsupportedUpgrade: Warning, Survey,
+        "{member} runs Drystone {}, which is too old for a rolling upgrade to this release. Upgrade it now";
     SettingsDiffer: Warning, Survey, "{}";
 
     LinkFailing: Warning, Own, "{member} {}. Check the peer URLs, routes, firewalls and certificates";

@@ -101,7 +101,7 @@ fn describe_hang(facts: &Details) -> String {
 /// The free bytes of a disk that is nearly full.
 fn lowest_disk(facts: &Details, is_hung: bool) -> Option<u64> {
     let low = facts.disks.iter().filter(|it| it.free_bytes < DISK_BYTES_AMPLE.min(it.bytes / 10));
-    // This also covers inodes, and members of 0.4. A member whose disk hangs cannot measure it.
+    // This also covers inodes. A member whose disk hangs cannot measure it.
     let full = (facts.free_bytes == 0 && !is_hung).then_some(0);
     low.map(|it| it.free_bytes).chain(full).min()
 }

@@ -24,6 +24,30 @@ fn disks(sizes: [(u64, u64); 2]) -> Vec<Disk> {
 }
 
 #[test]
+fn a_member_that_is_too_old_for_a_rolling_upgrade_is_reported_and_still_counts() {
+    for (version, expected) in [
+        ("0.3.0", "unsupported_upgrade 2"),
+        ("0.4.1", "unsupported_upgrade 2"),
+        ("0.5.0", ""),
+        ("0.10.0", ""),
+        ("1.0.0", ""),
+        (env!("CARGO_PKG_VERSION"), ""),
+    ] {
+        let mut survey = cluster("hhh");
+        survey.members[1].report.as_mut().unwrap().version = version.to_owned();
+        assert_eq!(names(&survey), expected, "{version}");
+        assert!(can_stop(&survey, &survey.members[0]).is_ok(), "{version}");
+    }
+}
+
+#[test]
+fn the_previous_release_is_updated_with_each_new_one() {
+    let own = [env!("CARGO_PKG_VERSION_MAJOR"), env!("CARGO_PKG_VERSION_MINOR")];
+    let [major, minor] = own.map(|number| number.parse::<u32>().unwrap());
+    assert!((major, minor.saturating_sub(1)) <= PREVIOUS_RELEASE || minor == 0);
+}
+
+#[test]
 fn each_fact_has_its_finding_and_none_below_its_limit() {
     type Fact = fn(&mut Details, u64);
     let facts: [(&str, u64, Fact); 14] = [

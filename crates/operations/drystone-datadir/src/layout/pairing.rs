@@ -1,7 +1,7 @@
 //! The random ID that ties a store to its log.
 //!
 //! A restore repeats the cluster and member IDs, so those cannot tell the restored log from the old
-//! one. The ID is in separate files, which earlier releases ignore.
+//! one. The ID is in separate files, which directories of 0.2 and earlier lack.
 
 use super::records::{RecordError, hex, read, remove, write};
 use super::{LOG_ID, Layout};

@@ -35,11 +35,11 @@ impl Recent {
 pub(super) struct Report {
     /// It should not lead now.
     pub(super) declines: bool,
-    /// Its own log or apply side is stalled. etcd and Drystone 0.4 do not report it.
+    /// Its own log or apply side is stalled. etcd does not report it.
     pub(super) is_stalled: bool,
     /// The number of voters to which it has no connection.
     pub(super) unreachable_voters: u64,
-    /// Its applied index. etcd and Drystone 0.2 do not report it.
+    /// Its applied index. etcd does not report it.
     pub(super) applied: Option<LogIndex>,
 }
 

@@ -43,7 +43,7 @@ impl Fetch {
 
     /// `POST /drystone/leases`: renews up to [`RENEWALS_MAX`](crate::RENEWALS_MAX) leases on the
     /// leader, together with those of other callers that wait. Returns the TTL of each, or 0 if it does not exist. etcd
-    /// and earlier releases get a request for each lease, and each of those has the timeout.
+    /// gets a request for each lease, and each of those has the timeout.
     ///
     /// # Errors
     /// When a call failed, or the leader refused. Some of the leases may have been renewed.

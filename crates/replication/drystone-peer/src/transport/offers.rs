@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 /// How long a reachable peer gets to open its stream before it is offered a connection.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// The pause after a refusal. etcd and Drystone 0.2 refuse every offer.
+/// The pause after a refusal. etcd refuses every offer.
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 /// Open reverse connections per peer: enough for its pool of lease calls and a few other requests.
 const CONNECTIONS_MAX: usize = 64;

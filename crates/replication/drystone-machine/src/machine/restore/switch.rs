@@ -138,7 +138,7 @@ impl Machine {
             return Ok((self.standby.copy.take().expect("it is complete").store, copied.end));
         }
 
-        // The command of 0.3.0 makes no copy. These keys are older than any record of deletes.
+        // A rollback that 0.3.0 logged made no copy. These keys are older than any record of deletes.
         self.store.forget_deletes(&mut self.batch);
         mark!("machine.rolled_back");
         Ok((self.store.open_standby(Revisions::decode(&kept.revisions)?)?, 0))

@@ -56,8 +56,8 @@ pub(super) fn explain(error: impl Into<drystone_inspect::Error>) -> String {
         drystone_inspect::Error::Call(error) => {
             let advice = match error.code() {
                 Code::Unimplemented => {
-                    "This endpoint does not support the command, because it is etcd, Drystone \
-                     0.2 or a proxy with a namespace. Connect to an upgraded Drystone member"
+                    "This endpoint does not support the command, because it is etcd or a \
+                     proxy with a namespace. Connect to a Drystone member"
                 }
                 _ if is_learner(&error) => "This endpoint is a learner. Connect to a voting member",
                 _ if is_denied(&error) => NEEDS_ROOT,
@@ -161,7 +161,7 @@ impl Target for Admin {
     }
 }
 
-/// One attempt, which also works for etcd and Drystone 0.2: an upgrade begins with those.
+/// One attempt, which also works for etcd: a migration begins with that.
 pub(super) async fn try_survey(client: &Client) -> Result<pb::ClusterSurvey, Error> {
     let unsupported = match call!(client, survey, pb::SurveyRequest {}).await {
         Err(error) if error.code() == Code::Unimplemented => error,
