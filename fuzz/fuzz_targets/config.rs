@@ -34,6 +34,6 @@ fuzz_target!(|data: &[u8]| {
     FILE.write_all_at(&text, 0).expect("the file is written");
     let arguments = || [format!("--config-file=/proc/self/fd/{}", FILE.as_raw_fd())];
     let accepted = parse_process(arguments(), []).is_ok();
-    let (_, code) = report(arguments(), []);
+    let (_, code) = report(arguments(), [], |_| Ok(()));
     assert!(accepted || code != 0, "config check accepts what the server refuses");
 });

@@ -5,11 +5,16 @@ use drystone_auth::{JwtError, JwtSpec, TokenSpec};
 use drystone_config::{Config, certificates};
 use std::io;
 
-/// Reads the keys and certificates that a configuration names, as a server does when it starts.
+/// Reads the keys, certificates and users that a configuration names, as a server does when it starts.
 ///
 /// # Errors
 /// One of them cannot be used. Certificates and keys of tokens may be on another machine.
-pub fn check_files(config: &Config) -> anyhow::Result<()> {
+pub fn check_files(config: &Config, mut warn: impl FnMut(&str)) -> anyhow::Result<()> {
+    if let Some(path) = &config.initial_auth_file {
+        for warning in crate::initial_auth::load(path, config)?.warnings() {
+            warn(&format!("--initial-auth-file: {warning}"));
+        }
+    }
     drystone_config::memory_limit().map_err(anyhow::Error::msg)?;
     if let Some(file) = config.backup.as_ref().and_then(|backup| backup.key_file.as_deref()) {
         drystone_archive::Key::read(file)?;

@@ -26,7 +26,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const PAUSES_PER_WARNING: u64 = 10;
 
 /// Reads the file, and finds everything that the cluster would refuse.
-pub fn load(path: &str, config: &Config) -> anyhow::Result<InitialAuth> {
+pub(crate) fn load(path: &str, config: &Config) -> anyhow::Result<InitialAuth> {
     let check = || {
         let file = InitialAuth::read(path)?;
         rehearse(&file)?;

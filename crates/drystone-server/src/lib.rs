@@ -28,7 +28,8 @@
 //!
 //! # Invariants
 //! * A write is acknowledged after a majority has synced it and this member has applied it.
-//! * A WAL or store failure terminates the process.
+//! * After a WAL or store failure, the member neither serves nor votes. The process exits, unless the program has
+//!   registered a [handler](ServerBuilder::on_fatal_error).
 //! * Every queue is bounded. If the member's queue is full, requests wait until their deadline.
 //!   Slow watchers read their events from the store.
 
@@ -36,7 +37,7 @@ mod audit;
 mod backup;
 mod bootstrap;
 mod check_files;
-mod deprecated;
+mod error;
 mod http;
 mod initial_auth;
 mod integrity;
@@ -58,27 +59,19 @@ mod wakeups;
 
 pub use self::http::set_allocator_report;
 pub use check_files::check_files;
-#[doc(hidden)]
-pub use deprecated::*;
 #[doc(inline)]
-pub use drystone_config::Settings;
-/// The configuration, as [`drystone_config`] reads it.
-pub use drystone_config::{
-    AutoCompaction, Bootstrap, ClusterState, Config, ETCD_VERSION, Feature, LogFormat, LogOutput,
-    LogRotation, Note, NoteLevel, Parsed, Printout, RegistryConfig, SrvConfig, TlsConfig, Tracing,
-    UsageError, bind_address, certificates, check_config, describe, parse, parse_urls, report,
-};
-pub use drystone_datadir::{
-    DataDir, NewDataDir, Storage, check_unused, import, restore, storage_version,
-};
+pub use drystone_config::{Settings, UsageError};
+#[doc(inline)]
+pub use drystone_datadir::Storage;
 #[doc(inline)]
 pub use drystone_limits::connection::{Accept, Connection, PeerIdentity};
 pub use drystone_logging::{OpenError, flush as flush_log, start as start_logging};
 /// A connection between members.
 pub use drystone_peer::Stream as PeerStream;
-#[doc(hidden)]
-pub use initial_auth::load as load_initial_auth;
+pub use error::{Error, ErrorKind};
 pub use member::shrink::set_allocator_release;
+/// The version of `metrics` whose global recorder receives the server's metrics.
+pub use metrics;
 pub use observe::{Load, Observer};
 pub use process::run;
 pub use serve::{Server, ServerBuilder, WrapStream};

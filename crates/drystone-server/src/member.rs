@@ -13,6 +13,7 @@ pub(crate) mod checkpoint;
 pub(crate) mod cluster;
 pub(crate) mod directory;
 pub(crate) mod etcd_checks;
+pub(crate) mod failure;
 pub(crate) mod hub;
 pub(crate) mod idle;
 pub(crate) mod ids;

@@ -194,7 +194,7 @@ pub(crate) fn keeps_leadership(member: MemberId, leader: Option<MemberId>, alone
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_config::{LogFormat, Parsed, parse};
+    use drystone_config::{LogFormat, Settings};
     use drystone_go::format_bytes;
     use drystone_logging::testing::logged;
 
@@ -224,9 +224,7 @@ mod tests {
     #[test]
     fn the_discovery_token_is_not_logged_as_that_of_the_cluster() {
         let args = ["--discovery-endpoints=http://127.0.0.1:1", "--discovery-token=s3cret"];
-        let Ok(Parsed::Run { mut config, .. }) = parse(args.map(str::to_owned), []) else {
-            panic!("the flags are good");
-        };
+        let mut config = Settings::parse(args, []).unwrap().into_config();
         config.initial_cluster_token = "s3cret".to_owned();
         let lines = logged(LogFormat::Json, || starting(&config, false)).concat();
         assert!(lines.contains(r#""initial-cluster-token":"...""#), "{lines}");
@@ -244,9 +242,7 @@ mod tests {
             "--auto-compaction-retention=1000",
             "--snapshot-catchup-entries=77",
         ];
-        let Ok(Parsed::Run { config, .. }) = parse(args.map(str::to_owned), []) else {
-            panic!("the flags are good");
-        };
+        let config = Settings::parse(args, []).unwrap().into_config();
         let lines = logged(LogFormat::Json, || starting(&config, true));
         let line: serde_json::Value = serde_json::from_str(&lines[0]).unwrap();
         for (key, value) in [

@@ -6,8 +6,8 @@
 //! served.
 
 use crate::bootstrap::successor::{ASK_TIMEOUT, QUICK_TIMEOUT};
-use crate::{Server, bootstrap, repair};
-use drystone_config::{Config, Invocation, Note, Settings, parse_process, variables, write_text};
+use crate::{Server, ServerBuilder, bootstrap, repair};
+use drystone_config::{Config, Invocation, Note, parse_process, variables, write_text};
 use drystone_datadir::space::with_inode_advice;
 use drystone_go::process::{die_by, notify_ready};
 use drystone_go::signals::Signals;
@@ -74,7 +74,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     settings.notes().iter().for_each(Note::log);
     drystone_limits::admission::raise_descriptors();
     match runtimes() {
-        Ok(runtimes) => run_server(&settings, runtimes),
+        Ok(runtimes) => run_server(settings.config(), runtimes),
         Err(error) => {
             eprintln!("cannot start the runtime: {error}");
             ExitCode::FAILURE
@@ -116,10 +116,9 @@ fn require_threads(count: usize) -> std::io::Result<()> {
 }
 
 /// Runs a server until its end. Does not return when a signal ended it.
-fn run_server(settings: &Settings, runtimes: [Runtime; 2]) -> ExitCode {
-    let config = settings.config();
+fn run_server(config: &Config, runtimes: [Runtime; 2]) -> ExitCode {
     let [clients, peers] = &runtimes;
-    let mut ended = clients.block_on(run_until_stopped(settings.clone(), peers.handle().clone()));
+    let mut ended = clients.block_on(run_until_stopped(config.clone(), peers.handle().clone()));
     // Opening or hashing a store cannot be interrupted, and nothing is lost when it is aborted.
     for runtime in runtimes {
         runtime.shutdown_timeout(RUNTIME_END_MAX);
@@ -172,22 +171,19 @@ fn make_way_for_successor(config: &Config, timeout: Duration) -> anyhow::Result<
         .block_on(bootstrap::successor::make_way(config, timeout))
 }
 
-async fn run_until_stopped(
-    mut settings: Settings,
-    peer_runtime: Handle,
-) -> anyhow::Result<StopReason> {
+async fn run_until_stopped(mut config: Config, peer_runtime: Handle) -> anyhow::Result<StopReason> {
     if let Some(limit_bytes) = drystone_config::memory_limit().map_err(anyhow::Error::msg)? {
         let percent = drystone_config::scaled(100);
         tracing::info!(limit_bytes, percent, "sized caches and buffers for the memory limit");
     }
-    if settings.config().lock_memory {
+    if config.lock_memory {
         bootstrap::memory_lock::lock()?;
     }
-    settings.config_mut().force_new_cluster |= crate::member::restart::is_forced();
+    config.force_new_cluster |= crate::member::restart::is_forced();
     let mut signals = Signals::new()?;
     // A start may wait for other members: a signal ends it at once.
     let server = tokio::select! {
-        server = start(&settings, &peer_runtime) => server?,
+        server = start(&config, &peer_runtime) => server?,
         signal = signals.next() => return Ok(StopReason::Signal(signal)),
     };
     let ended = tokio::select! {
@@ -200,7 +196,7 @@ async fn run_until_stopped(
             tracing::info!(signal = name, "received signal; shutting down");
             StopReason::Signal(signal)
         }
-        () = repair::running::until_wanted(server.cluster(), settings.extra.repair, async || server.hand_over().await) => StopReason::Repair,
+        () = repair::running::until_wanted(server.cluster(), async || server.hand_over().await) => StopReason::Repair,
         () = server.cluster().lifecycle.wait_until_superseded() => StopReason::Superseded,
         () = bootstrap::successor::until_replaced(server.cluster()) => StopReason::Replaced,
         () = server.surveyor().serve_locally_until_recovery() => StopReason::Recover,
@@ -230,18 +226,17 @@ async fn run_until_stopped(
     Ok(ended)
 }
 
-async fn start(settings: &Settings, peers: &Handle) -> anyhow::Result<Server> {
-    let (config, repair) = (settings.config(), settings.extra.repair);
+async fn start(config: &Config, peers: &Handle) -> anyhow::Result<Server> {
     let start = || {
         let registry = drystone_metrics::Registry::new();
-        Server::builder(settings.clone()).bind_and_start(registry, peers.clone())
+        ServerBuilder::new(config.clone()).bind_and_start(registry, peers.clone())
     };
 
-    crate::audit::check_file(settings)?;
-    repair::start::before_start(config, repair).await?;
+    crate::audit::check_file(config)?;
+    repair::start::before_start(config).await?;
     match start().await {
         Ok(server) => return Ok(server),
-        Err(error) => repair::start::after_failure(config, repair, error).await?,
+        Err(error) => repair::start::after_failure(config, error).await?,
     }
     Ok(start().await?)
 }
@@ -249,7 +244,7 @@ async fn start(settings: &Settings, peers: &Handle) -> anyhow::Result<Server> {
 /// Notifies the service manager, if there is one, once clients are served. Returns only if they never will be.
 async fn notify_when_ready(server: &Server) -> anyhow::Error {
     if let Err(refusal) = server.ready().await {
-        return refusal;
+        return refusal.into();
     }
     notify_ready();
     std::future::pending().await

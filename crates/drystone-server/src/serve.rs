@@ -1,6 +1,7 @@
 //! A running member: starts its threads, serves its listeners, and stops both again.
 
 mod builder;
+mod fatal;
 mod keys;
 mod launch;
 mod publish;
@@ -9,15 +10,16 @@ mod wrap;
 pub use builder::ServerBuilder;
 pub use wrap::WrapStream;
 
-use crate::audit::AuditStart;
 use crate::backup::{self, Backup};
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::open::{self, Opened};
 use crate::bootstrap::rejoin::regain_vote;
+use crate::error::Error;
 use crate::http::{Endpoint, Traffic};
 use crate::integrity::{corrupt, damage, digest, start, terms};
 use crate::member::auto_compact::{auto_compact, compact_tenants};
 use crate::member::directory::{guard_files, watch_for_moves, yield_to_removal};
+use crate::member::failure::Failure;
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
 use crate::membership::priority::follow_flag;
@@ -30,14 +32,14 @@ use crate::services::maintenance::defragment;
 use crate::services::tenancy::holds;
 use crate::tls::{self, ListenAddress};
 use anyhow::Context;
-use drystone_config::{Config, Extra, Settings};
+use drystone_config::Settings;
 use drystone_datadir::Layout;
-use drystone_datadir::Storage;
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::{Accept, Connection};
 use drystone_observability::metrics::Metrics;
 use drystone_observability::metrics::peers::follow_peers;
 use drystone_peer::{Listen, Transport};
+use fatal::FatalHandler;
 use keys::follow_keys;
 use launch::{Network, Threads, launch};
 use publish::publish_and_serve;
@@ -47,7 +49,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
-use wrap::Wrapped;
+use wrap::{Wrapped, gated};
 
 /// How long a stopping leader waits until another member leads.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
@@ -100,63 +102,25 @@ struct PeerSide {
 impl Server {
     /// Prepares a server with all of its settings. [`ServerBuilder::start`] starts it.
     pub fn builder(settings: Settings) -> ServerBuilder {
-        ServerBuilder::new(settings)
-    }
-
-    /// [`ServerBuilder::start`] with only the settings in a [`Config`].
-    ///
-    /// # Errors
-    /// When something cannot be opened or bound.
-    pub async fn start(config: Config) -> anyhow::Result<Self> {
-        Self::builder(config.into()).start().await
-    }
-
-    /// [`Server::start`] with the log and the store in `storage`.
-    ///
-    /// # Errors
-    /// Those of [`Server::start`].
-    pub async fn start_with(config: Config, storage: Arc<dyn Storage>) -> anyhow::Result<Self> {
-        Self::builder(config.into()).storage(storage).start().await
-    }
-
-    /// [`Server::start`] or [`Server::start_with`], with [`ServerBuilder::wrap`].
-    ///
-    /// # Errors
-    /// Those of [`Server::start`].
-    pub async fn start_wrapped(
-        config: Config,
-        storage: Option<Arc<dyn Storage>>,
-        wrap: WrapStream,
-    ) -> anyhow::Result<Self> {
-        ServerBuilder { storage, ..Self::builder(config.into()) }.wrap(wrap).start().await
-    }
-
-    /// [`ServerBuilder::start_over`] with only the settings in a [`Config`].
-    ///
-    /// # Errors
-    /// Those of [`ServerBuilder::start_over`].
-    pub async fn start_over<A: Accept<C>, C: Connection>(
-        config: Config,
-        peers: Vec<Box<dyn Listen>>,
-        clients: Vec<A>,
-    ) -> anyhow::Result<Self> {
-        Self::builder(config.into()).start_over(peers, clients).await
+        ServerBuilder {
+            notes: settings.notes().to_vec(),
+            ..ServerBuilder::new(settings.into_config())
+        }
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(
-        ServerBuilder { settings, storage, wrap }: ServerBuilder,
+        ServerBuilder { mut config, storage, wrap, on_fatal_error, .. }: ServerBuilder,
         metrics: Arc<Metrics>,
         PeerSide { listeners: mut peers, runtime: peer_runtime }: PeerSide,
         clients: Vec<Listener<A>>,
     ) -> Result<Self, StartError> {
-        let (mut config, extra) = (settings.config().clone(), settings.extra);
         let admission = Admission::open(&config)?;
         let mut layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
         layout.storage = storage;
         let seed: u64 = rand::random();
         let Opened { mut parts, initialized, others } =
-            open::open(&mut config, &extra, &layout, &metrics, &mut peers, seed).await?;
-        if extra.unsafe_no_fsync {
+            open::open(&mut config, &layout, &metrics, &mut peers, seed).await?;
+        if config.unsafe_no_fsync {
             parts.skip_syncs_if_alone();
         }
 
@@ -164,15 +128,15 @@ impl Server {
         let _pinned = parts.layout.clone();
         let is_alone = parts.expected.conf_state().voters == [parts.member];
         let found = parts.applier.machine().reader().snapshot();
+        let failure = Arc::new(Failure::new(on_fatal_error.is_some()));
+        let wrap = gated(wrap, failure.clone());
         let dialer = Arc::new(Wrapped(tls::dialer(&config)?, wrap.clone()));
         let is_founder = !initialized && others.is_empty();
-        let audit = AuditStart {
-            config: extra.audit.clone(),
-            has_new_history: is_founder || config.force_new_cluster,
-        };
+        let has_new_history = is_founder || config.force_new_cluster;
         let network = Network { runtime: &peer_runtime, dialer };
-        let (services, backup, threads) = launch(config, audit, metrics, parts, seed, network)
-            .map_err(|error| StartError::from(error).with_real_paths())?;
+        let (services, backup, threads) =
+            launch(config, has_new_history, failure, metrics, parts, seed, network)
+                .map_err(|error| StartError::from(error).with_real_paths())?;
         let mut server = Self::new(services.clone(), backup, threads);
         milestones::started(
             &Started {
@@ -219,21 +183,49 @@ impl Server {
             }
         };
 
+        let config = &services.cluster.config;
         let stop = services.cluster.lifecycle.closing.subscribe();
         let serving = publish_and_serve(
             services.clone(),
             clients,
             admission,
             recheck,
-            extra.initial_auth_file.clone().map(|path| crate::initial_auth::AuthFile {
+            config.initial_auth_file.clone().map(|path| crate::initial_auth::AuthFile {
                 path,
-                has_joined: extra.join.is_some(),
+                has_joined: config.join.is_some(),
             }),
             stop,
         );
-        server.client_task = Some(tokio::spawn(serving));
-        server.start_background_tasks(&extra);
-        Ok(server)
+        server.client_task = Some(server.spawn(serving));
+        server.start_background_tasks();
+        match on_fatal_error {
+            Some(handler) => server.with_handler(handler).await,
+            None => Ok(server),
+        }
+    }
+
+    /// From here on, a fatal error goes to the handler. An earlier one fails the start.
+    async fn with_handler(self, handler: FatalHandler) -> Result<Self, StartError> {
+        let failure = self.services.cluster.failure.clone();
+        let registered = if failure.has_occurred() {
+            Err(failure.wait().await.into())
+        } else {
+            fatal::start(&self.services, self.stop.subscribe(), handler)
+        };
+
+        if let Err(error) = registered {
+            self.stop().await;
+            return Err(error.into());
+        }
+        Ok(self)
+    }
+
+    /// Starts a task that a fatal error cancels.
+    fn spawn(
+        &self,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> tokio::task::JoinHandle<()> {
+        tokio::spawn(self.services.cluster.failure.clone().cancel_on_error(task))
     }
 
     fn new(services: Arc<Services>, backup: Option<Arc<Backup>>, threads: Threads) -> Self {
@@ -255,60 +247,60 @@ impl Server {
         &self.services.surveyor
     }
 
-    fn start_background_tasks(&mut self, extra: &Extra) {
+    fn start_background_tasks(&mut self) {
         let Services { cluster, proposer, authorizer, accounts, memory, .. } = &*self.services;
         let stop = || self.stop.subscribe();
         let followed = cluster.clone();
         let peers = move || followed.transport.get().map(Transport::peers).unwrap_or_default();
         let registry = cluster.metrics.registry.clone();
         let tasks = vec![
-            tokio::spawn(regain_vote(cluster.clone(), stop())),
-            tokio::spawn(version::keep(proposer.clone(), stop())),
-            tokio::spawn(level::raise(proposer.clone(), stop())),
-            tokio::spawn(holds::release_abandoned(proposer.clone(), stop())),
-            tokio::spawn(version::end_downgrades(proposer.clone(), stop())),
-            tokio::spawn(damage::check_periodically(proposer.clone(), stop())),
-            tokio::spawn(corrupt::check_periodically(proposer.clone(), stop())),
-            tokio::spawn(corrupt::check_compactions(proposer.clone(), stop())),
-            tokio::spawn(digest::compare_periodically(cluster.clone(), stop())),
-            tokio::spawn(terms::save_periodically(cluster.clone(), stop())),
-            tokio::spawn(self.services.comparer.clone().run(stop())),
-            tokio::spawn(follow_peers(registry, peers, stop())),
-            tokio::spawn(accounts.clone().sweep_periodically(cluster.clone(), stop())),
-            tokio::spawn(memory.clone().sweep_when_short(stop())),
-            tokio::spawn(follow_keys(authorizer.tokens.clone(), stop())),
-            tokio::spawn(cluster.times.clone().save_periodically(cluster.writers.clone(), stop())),
-            tokio::spawn(crate::member::recent::record_periodically(
+            self.spawn(regain_vote(cluster.clone(), stop())),
+            self.spawn(version::keep(proposer.clone(), stop())),
+            self.spawn(level::raise(proposer.clone(), stop())),
+            self.spawn(holds::release_abandoned(proposer.clone(), stop())),
+            self.spawn(version::end_downgrades(proposer.clone(), stop())),
+            self.spawn(damage::check_periodically(proposer.clone(), stop())),
+            self.spawn(corrupt::check_periodically(proposer.clone(), stop())),
+            self.spawn(corrupt::check_compactions(proposer.clone(), stop())),
+            self.spawn(digest::compare_periodically(cluster.clone(), stop())),
+            self.spawn(terms::save_periodically(cluster.clone(), stop())),
+            self.spawn(self.services.comparer.clone().run(stop())),
+            self.spawn(follow_peers(registry, peers, stop())),
+            self.spawn(accounts.clone().sweep_periodically(cluster.clone(), stop())),
+            self.spawn(memory.clone().sweep_when_short(stop())),
+            self.spawn(follow_keys(authorizer.tokens.clone(), stop())),
+            self.spawn(cluster.times.clone().save_periodically(cluster.writers.clone(), stop())),
+            self.spawn(crate::member::recent::record_periodically(
                 cluster.clone(),
                 self.services.observers.sampler.clone(),
                 stop(),
             )),
-            tokio::spawn(crate::http::sample_for_recorder(self.services.clone(), stop())),
-            tokio::spawn(crate::member::shrink::periodically(cluster.clone(), stop())),
-            tokio::spawn(crate::member::save_timers::periodically(cluster.clone(), stop())),
-            tokio::spawn(watch_for_moves(cluster.layout.clone(), stop())),
-            tokio::spawn(guard_files(cluster.clone(), stop())),
-            tokio::spawn(crate::membership::superseded::watch(cluster.clone(), stop())),
-            tokio::spawn(crate::membership::left_out::call(cluster.clone(), stop())),
-            tokio::spawn(defragment::resume_erasure(proposer.clone(), stop())),
-            tokio::spawn(auto_compact(proposer.clone(), stop())),
-            tokio::spawn(compact_tenants(proposer.clone(), stop())),
-            tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
+            self.spawn(crate::http::sample_for_recorder(self.services.clone(), stop())),
+            self.spawn(crate::member::shrink::periodically(cluster.clone(), stop())),
+            self.spawn(crate::member::save_timers::periodically(cluster.clone(), stop())),
+            self.spawn(watch_for_moves(cluster.layout.clone(), stop())),
+            self.spawn(guard_files(cluster.clone(), stop())),
+            self.spawn(crate::membership::superseded::watch(cluster.clone(), stop())),
+            self.spawn(crate::membership::left_out::call(cluster.clone(), stop())),
+            self.spawn(defragment::resume_erasure(proposer.clone(), stop())),
+            self.spawn(auto_compact(proposer.clone(), stop())),
+            self.spawn(compact_tenants(proposer.clone(), stop())),
+            self.spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
         ];
         self.tasks.extend(tasks);
 
-        if let Some(priority) = extra.leader_priority {
-            self.spawn_until_closing(follow_flag(self.services.proposer.clone(), priority));
-        }
-        if !extra.repair.scan_interval.is_zero() {
-            let cluster = self.services.cluster.clone();
-            self.spawn_until_closing(scan::periodically(cluster, extra.repair.scan_interval));
+        let cluster = self.services.cluster.clone();
+        let priority = cluster.config.leader_priority;
+        self.spawn_until_closing(follow_flag(self.services.proposer.clone(), priority));
+        let scan_interval = cluster.config.repair.scan_interval;
+        if !scan_interval.is_zero() {
+            self.spawn_until_closing(scan::periodically(cluster, scan_interval));
         }
     }
 
     fn spawn_until_closing(&mut self, work: impl Future<Output = Infallible> + Send + 'static) {
         let mut closing = self.services.cluster.lifecycle.closing.subscribe();
-        self.tasks.push(tokio::spawn(async move {
+        self.tasks.push(self.spawn(async move {
             tokio::select! {
                 never = work => match never {},
                 _ = closing.wait_for(|is_closing| *is_closing) => {}
@@ -326,7 +318,7 @@ impl Server {
             let admission = admission.clone();
             let serving =
                 crate::http::serve(endpoint, listener, admission, self.stop_probes.subscribe());
-            self.probe_tasks.push(tokio::spawn(serving));
+            self.probe_tasks.push(self.spawn(serving));
         }
     }
 
@@ -367,9 +359,14 @@ impl Server {
     ///
     /// # Errors
     /// When the member will not serve clients, because authentication is off although it has an
-    /// `--initial-auth-file`. Stop the server then.
-    pub async fn ready(&self) -> anyhow::Result<()> {
-        self.services.cluster.lifecycle.wait_until_ready().await
+    /// `--initial-auth-file`, or after a [fatal error](ServerBuilder::on_fatal_error). Stop the server then.
+    pub async fn ready(&self) -> Result<(), Error> {
+        let cluster = &self.services.cluster;
+        tokio::select! {
+            biased;
+            error = cluster.failure.wait() => Err(error),
+            ready = cluster.lifecycle.wait_until_ready() => ready,
+        }
     }
 
     /// Returns when this member has been removed from its cluster. It waits briefly first, so that
@@ -395,7 +392,7 @@ impl Server {
     /// Whether this member is the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.services.cluster.raft.is_leader()
+        self.services.cluster.raft.is_leader() && !self.services.cluster.failure.has_occurred()
     }
 
     /// If this member has no known leader, starts an election now instead of after an election
@@ -410,7 +407,8 @@ impl Server {
         drop(self);
     }
 
-    /// Completes pending requests, transfers leadership, flushes the store and stops all threads.
+    /// Completes pending requests, transfers leadership, flushes the store and stops all threads. After a
+    /// [fatal error](ServerBuilder::on_fatal_error), only stops the threads and closes the files.
     pub async fn stop(mut self) {
         milestones::shutdown(&self.services.cluster.config, "closing");
         let began = std::time::SystemTime::now();
@@ -423,15 +421,13 @@ impl Server {
             if removed { GRACE_MAX } else { self.services.cluster.config.request_timeout() };
         end(self.client_task.take().into_iter(), limit).await;
 
-        let failed_logins = self.services.failed_logins.flush(&self.services.proposer);
-        let _ = tokio::time::timeout(GRACE_MAX, failed_logins).await;
-        if let Some(backup) = &self.backup
-            && self.is_leader()
-        {
-            backup.flush().await;
+        let failure = self.services.cluster.failure.clone();
+        failure.clone().cancel_on_error(self.finish_duties()).await;
+        if failure.has_occurred() {
+            // Canceled connections keep the store open until the runtime has dropped them.
+            let closed = self.services.cluster.lifecycle.closing.closed();
+            let _ = tokio::time::timeout(GRACE_MAX, closed).await;
         }
-        self.services.cluster.lifecycle.refuse_proposals();
-        self.hand_over().await;
         yield_to_removal(self.services.cluster.layout.clone(), began).await;
 
         let _ = self.stop.send(true);
@@ -449,6 +445,19 @@ impl Server {
             tracing::error!("shutdown failed: a task panicked");
         }
         milestones::shutdown(&self.services.cluster.config, "closed");
+    }
+
+    /// The last steps of a stop that need the cluster.
+    async fn finish_duties(&self) {
+        let failed_logins = self.services.failed_logins.flush(&self.services.proposer);
+        let _ = tokio::time::timeout(GRACE_MAX, failed_logins).await;
+        if let Some(backup) = &self.backup
+            && self.is_leader()
+        {
+            backup.flush().await;
+        }
+        self.services.cluster.lifecycle.refuse_proposals();
+        self.hand_over().await;
     }
 
     /// Transfers leadership, so that the other members need not wait for an election timeout.
@@ -481,7 +490,7 @@ impl Drop for Server {
         cluster.lifecycle.closing.send_replace(true);
         cluster.lifecycle.refuse_proposals();
 
-        // The tasks hold the listeners and the data directory's lock until their runtime drops them.
+        // The tasks keep the listeners and the store open until their runtime drops them.
         let tasks = [&self.tasks, &self.peer_tasks, &self.probe_tasks].into_iter().flatten();
         tasks.chain(&self.client_task).for_each(tokio::task::JoinHandle::abort);
         if let Some(transport) = cluster.transport.get() {
@@ -499,10 +508,11 @@ fn end_threads(services: &Services, threads: Threads) {
     services.hub.send_blocking(Command::Stop);
     services.proposer.consensus.stop();
     let _ = services.proposer.consensus.apply.send(ApplyInput::Stop);
-    for thread in threads.threads.into_iter().chain([threads.log]) {
-        if thread.join().is_err() {
-            tracing::error!("a member thread panicked");
-        }
+    let panics = threads.threads.into_iter().filter_map(|thread| thread.join().err()).count();
+    // After a fatal error this has the log, which keeps the directory locked until the end of this function.
+    let log = threads.log.join();
+    if panics > 0 || log.is_err() {
+        tracing::error!("a member thread panicked");
     }
     services.cluster.writers.close();
     if let Some(audit) = &services.audit {
@@ -510,6 +520,7 @@ fn end_threads(services: &Services, threads: Threads) {
     }
     // The next start need not apply again what is flushed now.
     if let Some(backend) = services.cluster.own_store()
+        && !services.cluster.failure.has_occurred()
         && services.cluster.layout.accepts_new_files()
         && let Err(error) = backend.flush()
     {

@@ -4,7 +4,7 @@ use crate::member::{Member, Port};
 use crate::memory::Memory;
 use anyhow::{Context as _, ensure};
 use drystone_client::{Client, Config};
-use drystone_server::{Server, Settings, Storage};
+use drystone_server::{Error, Server, Settings, Storage};
 use futures::FutureExt as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -63,7 +63,11 @@ impl Builder {
     ///
     /// # Errors
     /// Fails if a flag is invalid or a resource cannot be created.
-    pub fn start(self) -> anyhow::Result<Cluster> {
+    pub fn start(self) -> Result<Cluster, Error> {
+        Ok(self.start_members()?)
+    }
+
+    fn start_members(self) -> anyhow::Result<Cluster> {
         ensure!(self.members > 0, "a cluster needs at least one member");
         let in_memory = self.is_in_memory.then(|| TempDir::new_in(MEMORY_DIR).ok()).flatten();
         let dir = in_memory
@@ -93,10 +97,14 @@ impl Builder {
             // The lowest cost, since a hash takes seconds without optimisation.
             "--bcrypt-cost=4".to_owned(),
         ];
-        let flags = own.into_iter().chain(self.flags.iter().cloned());
-        let mut settings = Settings::parse(flags, [])?;
-        if let Some(audit) = settings.extra.audit.as_mut().filter(|_| self.members > 1) {
-            audit.path.add_extension(format!("m{n}"));
+        let mut flags = Vec::from_iter(own.into_iter().chain(self.flags.iter().cloned()));
+        let mut settings = Settings::parse(&flags, [])?;
+        if self.members > 1
+            && let Some(audit) = &settings.config().audit
+        {
+            // The last value of a flag applies.
+            flags.push(format!("--audit-log-path={}.m{n}", audit.path.display()));
+            settings = Settings::parse(&flags, [])?;
         }
 
         let storage = self.is_in_memory.then(|| Arc::new(Memory::new()) as Arc<dyn Storage>);
@@ -168,7 +176,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the member does not start or become ready.
-    pub fn restart(&mut self, member: usize) -> anyhow::Result<()> {
+    pub fn restart(&mut self, member: usize) -> Result<(), Error> {
         off_runtime(|| self.members[member].start())?;
         if self.servers().count() > self.members.len() / 2 {
             self.wait_until_ready(None)?;

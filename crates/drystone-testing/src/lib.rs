@@ -10,6 +10,7 @@ mod simulation;
 pub use cluster::{Builder, Cluster};
 /// The client that [`Cluster::client`] returns.
 pub use drystone_client as client;
+pub use drystone_server::{Error, ErrorKind};
 #[cfg(feature = "simulation")]
 pub use drystone_sim::plan::{Crash, DiskOp, Fault, Misread, Moment};
 #[cfg(feature = "simulation")]

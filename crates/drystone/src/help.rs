@@ -1,7 +1,7 @@
 //! `drystone help [COMMAND]...`.
 
 use crate::manual::describe;
-use drystone_config::{Parsed, write_text};
+use drystone_config::{Invocation, write_text};
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -45,8 +45,8 @@ pub(crate) fn hint(word: &str) -> String {
 
 /// The part of `drystone --help` that lists the commands.
 fn overview() -> String {
-    match drystone_config::parse(["--help".to_owned()], []) {
-        Ok(Parsed::Print(help)) => help.stderr,
+    match drystone_config::parse_process(["--help".to_owned()], []) {
+        Ok(Invocation::Print(help)) => help.stderr,
         _ => unreachable!("--help always prints the help"),
     }
 }

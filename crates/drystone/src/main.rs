@@ -113,17 +113,10 @@ fn report(outcome: anyhow::Result<()>) -> ExitCode {
 fn config(mut args: Vec<OsString>) -> ExitCode {
     if args.first().is_some_and(|arg| arg == "check") {
         return with_text(args.split_off(1), |args| {
-            let settings = drystone_config::Settings::parse(&args, drystone_config::variables());
-            let auth_file = settings.ok().and_then(|settings| settings.extra.initial_auth_file);
-            drystone_config::check_config_with(args, |config| {
+            drystone_config::check_config(args, |config| {
                 warn_about_missing_files(config);
-                let auth = auth_file
-                    .map(|path| drystone_server::load_initial_auth(&path, config))
-                    .transpose();
-                if let Ok(Some(file)) = &auth {
-                    file.warnings().for_each(|it| eprintln!("warning: --initial-auth-file: {it}"));
-                }
-                auth.and(drystone_server::check_files(config)).map_err(|error| format!("{error:#}"))
+                drystone_server::check_files(config, |warning| eprintln!("warning: {warning}"))
+                    .map_err(|error| format!("{error:#}"))
             })
         });
     }

@@ -168,8 +168,8 @@ Without a command, `drystone` runs the server, whose flags are in [Configuration
 
     #[test]
     fn the_help_names_every_command() {
-        let parsed = drystone_config::parse(["--help".to_owned()], []);
-        let Ok(drystone_config::Parsed::Print(help)) = parsed else { panic!("no help") };
+        let parsed = drystone_config::parse_process(["--help".to_owned()], []);
+        let Ok(drystone_config::Invocation::Print(help)) = parsed else { panic!("no help") };
         let help = help.stdout + &help.stderr;
         for command in describe().get_subcommands() {
             let name = command.get_name();

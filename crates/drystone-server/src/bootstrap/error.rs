@@ -3,6 +3,7 @@
 //! The conversions below are the only way to that variant, and each names the errors that mean damage.
 //! Any other error, also one that has lost its type in an `anyhow::Error`, leaves the data alone.
 
+use crate::error::{Error, ErrorKind};
 use drystone_backend::BackendError;
 use drystone_datadir::RecordError;
 use drystone_logging::with_real_paths;
@@ -46,6 +47,11 @@ impl StartError {
         }
     }
 
+    /// An error that is no damage, and whose kind the program cannot tell from its causes.
+    pub(crate) fn of_kind(kind: ErrorKind, error: anyhow::Error) -> Self {
+        Self::Other(Error::new(kind, error).into())
+    }
+
     /// Resolves the paths of a pinned layout, which must still exist.
     pub(crate) fn with_real_paths(self) -> Self {
         match self {
@@ -53,7 +59,7 @@ impl StartError {
                 Self::Damaged(Damage { what: with_real_paths(&damage.what).into_owned(), ..damage })
             }
             Self::Other(error) => match with_real_paths(&format!("{error:#}")) {
-                Cow::Owned(text) => Self::Other(anyhow::anyhow!(text)),
+                Cow::Owned(text) => Self::of_kind(ErrorKind::of(&error), anyhow::anyhow!(text)),
                 Cow::Borrowed(_) => Self::Other(error),
             },
         }
@@ -84,6 +90,9 @@ impl From<MachineError> for StartError {
 
 impl From<BackendError> for StartError {
     fn from(error: BackendError) -> Self {
+        if matches!(error, BackendError::InUse { .. }) {
+            return Self::of_kind(ErrorKind::DataDirInUse, MachineError::from(error).into());
+        }
         MachineError::from(error).into()
     }
 }
@@ -107,6 +116,15 @@ impl From<ResumeError> for StartError {
 impl From<anyhow::Error> for StartError {
     fn from(error: anyhow::Error) -> Self {
         Self::Other(error)
+    }
+}
+
+impl From<StartError> for Error {
+    fn from(error: StartError) -> Self {
+        match error {
+            StartError::Damaged(damage) => Self::new(ErrorKind::Corrupted, damage.into()),
+            StartError::Other(error) => error.into(),
+        }
     }
 }
 

@@ -57,18 +57,17 @@ pub(crate) async fn start_mode(
     config: &mut Config,
     layout: &Layout,
     peers: &mut [Box<dyn Listen>],
-    has_settings_dir: bool,
 ) -> anyhow::Result<StartMode> {
     if config.initial_cluster_state == ClusterState::Existing {
         find_members(config).await?;
-        return start_new(config, layout, &[], has_settings_dir).await;
+        return start_new(config, layout, &[]).await;
     }
 
     let (report, callers) = mpsc::channel(CALLS_MAX);
     let decide = async {
         find_members(config).await?;
         let callers = listen_for_cluster(config, layout, callers).await;
-        start_new(config, layout, &callers, has_settings_dir).await
+        start_new(config, layout, &callers).await
     };
     tokio::select! {
         start_mode = decide => start_mode,
@@ -107,7 +106,6 @@ async fn start_new(
     config: &mut Config,
     layout: &Layout,
     callers: &[Caller],
-    has_settings_dir: bool,
 ) -> anyhow::Result<StartMode> {
     // After an offline restore or a change of address, the settings give another ID than the cluster has.
     if let Some(joining) = super::successor::take_over(config, layout, &urls_of(callers)).await? {
@@ -117,7 +115,7 @@ async fn start_new(
         return Ok(StartMode::Joiner(joining));
     }
     match config.initial_cluster_state {
-        ClusterState::Existing => Ok(StartMode::Joiner(join(config, has_settings_dir).await?)),
+        ClusterState::Existing => Ok(StartMode::Joiner(join(config).await?)),
         ClusterState::New => {
             super::successor::refuse_if_joining(config, layout)?;
             refuse_if_bootstrapped(config, callers).await?;

@@ -57,9 +57,9 @@ impl Joining {
 /// # Errors
 /// No member responds, or the cluster does not match the configuration, with etcd's texts; or the
 /// cluster knows that this member has run before, so it lost its data.
-pub(crate) async fn join(config: &Config, has_settings_dir: bool) -> anyhow::Result<Joining> {
+pub(crate) async fn join(config: &Config) -> anyhow::Result<Joining> {
     let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
-    let cluster_info = matching_cluster(&fetch, config, has_settings_dir).await?;
+    let cluster_info = matching_cluster(&fetch, config).await?;
     let own = own_entry(config, &cluster_info).await?;
     if was_started(own) {
         bail!(crate::bootstrap::lost::lost_its_data(own.member(), config));
@@ -94,11 +94,7 @@ pub(crate) fn other_urls_and(
 
 /// The first response that matches `--initial-cluster`. A member that lags may not know this one
 /// yet, so all are asked before it is an error. etcd uses the first response.
-async fn matching_cluster(
-    fetch: &Fetch,
-    config: &Config,
-    has_settings_dir: bool,
-) -> anyhow::Result<ClusterInfo> {
+async fn matching_cluster(fetch: &Fetch, config: &Config) -> anyhow::Result<ClusterInfo> {
     let mut mismatch = None;
     for url in fetch.working_first(other_urls(config)).await {
         match fetch.members(&url).await {
@@ -117,7 +113,7 @@ async fn matching_cluster(
     }
 
     // Scripts match etcd's error texts, so the advice is a line of its own.
-    if mismatch.is_some() && has_settings_dir {
+    if mismatch.is_some() && config.has_settings_dir {
         tracing::error!(
             "this member has no data, and the cluster has other members than its settings list. To \
              bring it back into the cluster, run `drystone ctl member replace {}`, and start it again",
@@ -134,7 +130,7 @@ async fn matching_cluster(
             "this member has no data, and no other member in --initial-cluster responds. Check \
              --data-dir, or start the other members first. To bootstrap a new, empty cluster, \
              {}",
-            how_to_bootstrap(has_settings_dir)
+            how_to_bootstrap(config.has_settings_dir)
         );
     }
     Err(mismatch.unwrap_or_else(|| {
@@ -298,7 +294,7 @@ fn describe(cluster_info: &ClusterInfo) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_config::{Parsed, parse as parse_args};
+    use drystone_config::Settings;
 
     fn config(cluster: &str) -> Config {
         let args = [
@@ -307,10 +303,7 @@ mod tests {
             &format!("--initial-cluster={cluster}"),
             "--initial-cluster-state=existing",
         ];
-        match parse_args(args.map(str::to_owned), []).unwrap() {
-            Parsed::Run { config, .. } => *config,
-            Parsed::Print(text) => panic!("{text}"),
-        }
+        Settings::parse(args, []).unwrap().into_config()
     }
 
     fn cluster_info(members: &[(u64, &str)]) -> ClusterInfo {

@@ -8,6 +8,7 @@ use crate::bootstrap::founding::{StartMode, start_mode};
 use crate::bootstrap::lost::advise_on_damage;
 use crate::bootstrap::recover::{Found, Parts, recover};
 use crate::bootstrap::rejoin::rejoin;
+use crate::error::ErrorKind;
 use crate::milestones;
 use anyhow::Context;
 use drystone_config::{Bootstrap, Config};
@@ -36,7 +37,6 @@ pub(crate) struct Opened {
 /// Why this member must not start, and what to do.
 pub(crate) async fn open(
     config: &mut Config,
-    extra: &drystone_config::Extra,
     layout: &Layout,
     metrics: &Arc<Metrics>,
     peers: &mut [Box<dyn Listen>],
@@ -51,11 +51,12 @@ pub(crate) async fn open(
     // Held until there is a log, which has a lock of its own.
     let is_used = || {
         let dir = config.data_dir.display();
-        format!(
+        let error = anyhow::anyhow!(
             "{dir} is in use by another process. Stop that process, or use a different --data-dir"
-        )
+        );
+        StartError::of_kind(ErrorKind::DataDirInUse, error)
     };
-    let _lock = layout.lock()?.with_context(is_used)?;
+    let _lock = layout.lock()?.ok_or_else(is_used)?;
     if Wal::exists(&*layout.log_disk(), layout.wal())? {
         layout.check_records().map_err(|error| advise_on_damage(error.into(), config, layout))?;
     }
@@ -73,12 +74,11 @@ pub(crate) async fn open(
     let flags = config.clone();
     let dirs = layout.clone();
     let counters = metrics.clone();
-    let more_flags = extra.clone();
-    let found = spawn_blocking(move || recover(&flags, &more_flags, &dirs, &counters, seed)).await;
+    let found = spawn_blocking(move || recover(&flags, &dirs, &counters, seed)).await;
     let found = found.context("startup was interrupted")?;
     let mode = match found.map_err(|error| advise_on_damage(error, config, layout))? {
         Found::Member(parts) => {
-            if extra.join.is_none() {
+            if config.join.is_none() {
                 warn_of_flags(config, &parts);
             }
             return Ok(Opened { parts: *parts, initialized, others: Vec::new() });
@@ -86,9 +86,9 @@ pub(crate) async fn open(
         Found::Nothing => {
             let check = crate::backup::check_archive(config.backup.clone());
             let mode = async {
-                match &extra.join {
-                    Some(join) => enroll(config, join, layout).await.map(StartMode::Joiner),
-                    None => start_mode(config, layout, peers, extra.has_settings_dir).await,
+                match config.join.clone() {
+                    Some(join) => enroll(config, &join, layout).await.map(StartMode::Joiner),
+                    None => start_mode(config, layout, peers).await,
                 }
             };
             // Concurrently, because a founder also lists the archive, and the two timeouts must not add up.
@@ -107,7 +107,7 @@ pub(crate) async fn open(
     };
 
     // Other starts read the file only if it still applies, so it can be deleted with its passwords.
-    if let (StartMode::Founder, Some(path)) = (&mode, &extra.initial_auth_file) {
+    if let (StartMode::Founder, Some(path)) = (&mode, &config.initial_auth_file) {
         crate::initial_auth::load(path, config)?;
     }
 

@@ -19,7 +19,7 @@ use crate::member::inputs::ReadToken;
 use anyhow::{Context, anyhow};
 use deferred::DeferredStore;
 use drystone_backend::Backend as _;
-use drystone_config::{Config, Extra, scaled};
+use drystone_config::{Config, scaled};
 use drystone_datadir::Layout;
 use drystone_datadir::{OpenLog, wal_config};
 use drystone_machine::{EntrySettings, FeatureLevel, MachineConfig, Membership};
@@ -130,13 +130,12 @@ pub(super) fn log_settings(
 /// Restores the member in the data directory, if there is one.
 pub(crate) fn recover(
     config: &Config,
-    extra: &Extra,
     layout: &Layout,
     metrics: &Metrics,
     seed: u64,
 ) -> Result<Found, StartError> {
     let pinned = layout.pin()?;
-    recover_pinned(config, extra, &pinned, metrics, seed).map_err(|error| {
+    recover_pinned(config, &pinned, metrics, seed).map_err(|error| {
         // Corruption in data that was moved away must not cause a repair of its replacement.
         pinned.refuse_moved().map_or_else(StartError::from, |()| error).with_real_paths()
     })
@@ -144,7 +143,6 @@ pub(crate) fn recover(
 
 fn recover_pinned(
     config: &Config,
-    extra: &Extra,
     layout: &Layout,
     metrics: &Metrics,
     seed: u64,
@@ -202,7 +200,7 @@ fn recover_pinned(
     let (log, identity) = log.zip(identity).context("internal error: the WAL was not loaded")?;
     let loaded = load(config, layout, metrics, identity.owner, log.recovered(), store)?;
     let expected = expected_membership(&loaded.applier, log.recovered());
-    refuse_if_separate(config, extra, &identity, &expected)?;
+    refuse_if_separate(config, &identity, &expected)?;
 
     // RocksDB may still find damage, so the log is changed after the store.
     loaded.store.open()?;

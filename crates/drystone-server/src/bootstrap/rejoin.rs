@@ -386,7 +386,7 @@ async fn request_vote(cluster: &Cluster) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_config::{Parsed, parse};
+    use drystone_config::Settings;
     use drystone_types::ClusterId;
 
     fn config(state: &str) -> Config {
@@ -396,10 +396,7 @@ mod tests {
             "--initial-cluster=a=http://127.0.0.1:1,c=http://127.0.0.1:3".to_owned(),
             format!("--initial-cluster-state={state}"),
         ];
-        match parse(args, []).unwrap() {
-            Parsed::Run { config, .. } => *config,
-            Parsed::Print(text) => panic!("{text}"),
-        }
+        Settings::parse(args, []).unwrap().into_config()
     }
 
     fn cluster_info(id: u64, name: &str, started: bool) -> ClusterInfo {

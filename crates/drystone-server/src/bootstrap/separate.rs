@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use drystone_common::text::shell_word;
-use drystone_config::{Config, Extra};
+use drystone_config::Config;
 use drystone_datadir::StoredIdentity;
 use drystone_discovery::same_text;
 use drystone_machine::Membership;
@@ -12,7 +12,6 @@ use drystone_member::start::Origin;
 /// `membership` includes the changes in the log.
 pub(super) fn refuse_if_separate(
     config: &Config,
-    extra: &Extra,
     identity: &StoredIdentity,
     membership: &Membership,
 ) -> anyhow::Result<()> {
@@ -26,9 +25,9 @@ pub(super) fn refuse_if_separate(
     }
 
     // With etcd's flags alone, this is also how a member is moved, so it must start as in etcd.
-    let lists_others = extra.has_settings_dir && config.initial_cluster.len() > 1;
+    let lists_others = config.has_settings_dir && config.initial_cluster.len() > 1;
     let is_elsewhere = !same_text(&own.peer_urls, &config.initial_advertise_peer_urls);
-    let to_keep = if extra.join.is_some() {
+    let to_keep = if config.join.is_some() {
         "remove --join".to_owned()
     } else if lists_others && is_elsewhere {
         format!(

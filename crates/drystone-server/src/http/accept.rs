@@ -2,6 +2,7 @@
 
 use super::endpoint::{Endpoint, Traffic};
 use super::session::serve_connection;
+use crate::member::failure::Gated;
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::{Accept, Connection};
 use futures::StreamExt as _;
@@ -118,7 +119,7 @@ async fn accept_all<C: Connection>(
         endpoint.probe_requests = requests.as_ref().map(Arc::downgrade).unwrap_or_default();
         let serving = serve_connection(
             endpoint.clone(),
-            connection,
+            Gated::new(connection, endpoint.services.cluster.failure.clone()),
             memory,
             admission.clone(),
             begin,

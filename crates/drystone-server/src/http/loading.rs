@@ -141,7 +141,7 @@ mod tests {
             Some((listener.accept().await.map(|(stream, _)| Plaintext(stream)), listener))
         });
         let mut listeners = [Box::pin(accepted)];
-        let metrics = Metrics::new(false);
+        let metrics = Metrics::new(drystone_metrics::Registry::new(), false);
         let (loaded, loading) = oneshot::channel();
         let asked = async {
             for (path, status, body) in [

@@ -9,6 +9,7 @@
 //! | [`QuarantineState`] | whoever finds damage or a difference; the apply thread ends it with a snapshot |
 //! | [`Histories`] | consensus for this member, `peers.rs` for the others |
 //! | [`Behind`] | the peers' requests for digests |
+//! | [`Failure`] | whoever meets a fatal error |
 //! | [`Lifecycle`] | `serve.rs`; whoever learns that this member was removed |
 
 mod applied;
@@ -26,6 +27,7 @@ pub(crate) use applied::AppliedStatus;
 pub(crate) use histories::{FORKED, explain};
 pub(crate) use writers::BackgroundWriters;
 
+use crate::member::failure::Failure;
 use crate::member::quarantine::QuarantineState;
 use crate::member::timers::Timers;
 use crate::member::times::Times;
@@ -105,6 +107,7 @@ pub(crate) struct Cluster {
     pub(crate) integrity: Integrity,
     pub(crate) histories: Histories,
     pub(crate) lifecycle: Lifecycle,
+    pub(crate) failure: Arc<Failure>,
     pub(crate) writers: BackgroundWriters,
     pub(crate) backup: parking_lot::Mutex<BackupStatus>,
     behind: parking_lot::Mutex<Behind>,
@@ -123,6 +126,7 @@ impl Cluster {
         metrics: Arc<Metrics>,
         Resumed { machine, expected, terms }: Resumed<'_>,
         fetch: Fetch,
+        failure: Arc<Failure>,
     ) -> anyhow::Result<Self> {
         Ok(Self {
             quarantine: QuarantineState::open(&layout)?,
@@ -140,6 +144,7 @@ impl Cluster {
             durable: DurableStatus::new(machine.applied().index),
             log_erasure: LogErasure::default(),
             lifecycle: Lifecycle::default(),
+            failure,
             writers: BackgroundWriters::default(),
             backup: Default::default(),
             behind: Default::default(),

@@ -1,7 +1,7 @@
 //! What a running member does when its directories or files are moved or deleted.
 
 use crate::member::cluster::Cluster;
-use crate::member::threads::fatal;
+use crate::member::failure::exit;
 use crate::periodic::sleep_unless_stopped;
 use drystone_datadir::Layout;
 use std::sync::Arc;
@@ -47,7 +47,8 @@ pub(crate) async fn watch_for_moves(layout: Layout, mut stop: watch::Receiver<bo
 
         if !layout.follows_moves() {
             let error = std::io::Error::other(format!("{path} was moved or deleted"));
-            fatal("the member cannot keep track of moved files without /proc", &error);
+            // A handler would not do: RocksDB's own threads write into whatever now has this path.
+            exit("the member cannot keep track of moved files without /proc", &error);
         }
         tracing::warn!(
             path,

@@ -89,7 +89,8 @@ fn shrink(cluster: &Cluster, mut schedule: Schedule) -> Schedule {
         }
     }
     if must_flush {
-        flush(cluster);
+        // A failure has stopped the member, and this task with it.
+        let _ = flush(cluster);
     }
     if let Some(release) = RELEASE.get() {
         release();

@@ -15,39 +15,30 @@ pub(crate) use apply::{ApplyLinks, ApplyThread, OnApplied};
 pub(crate) use handover::run_member;
 pub(crate) use rounds::{Consensus, OnAppend, Rounds};
 
+use crate::error::ErrorKind;
 use crate::member::cluster::Cluster;
 use crate::member::inputs::{Inbox, Input, ReadToken};
 use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
+use drystone_api::errors::EtcdError;
 use drystone_machine::MachineError;
 use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
 use drystone_member::{LogHold, LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
 use handover_state::Handover;
 use shortcut::{ApplyShortcut, applying_afterwards};
-use std::error::Error;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// [`fatal`] for an error of the store. If it is damaged, the process restarts for a repair instead.
-fn store_failed(cluster: &Cluster, what: &str, error: &MachineError) -> ! {
+/// Reports a fatal error of the store. If it is damaged, the process restarts for a repair instead.
+fn store_failed(cluster: &Cluster, what: &str, error: &MachineError) {
     if error.is_damage() {
         crate::member::restart::after_damage(cluster, error);
     }
-    fatal(what, error)
-}
-
-/// Ends the process after an error that leaves the state in memory unreliable. Nothing more is
-/// acknowledged, and a restart continues from the durable state.
-pub(crate) fn fatal(what: &str, error: &(dyn Error + 'static)) -> ! {
-    let text = drystone_types::text::with_sources(error);
-    let text = drystone_datadir::space::with_inode_advice(text, None);
-    tracing::error!(level = "fatal", error = %text, "{what}; exiting");
-    drystone_logging::flush();
-    // Not `process::exit`: that destroys RocksDB's globals while other threads use them.
-    signal_hook::low_level::exit(1);
+    let kind = if error.is_damage() { ErrorKind::Corrupted } else { ErrorKind::Storage };
+    cluster.failure.report(kind, what, error);
 }
 
 pub(super) fn send<T>(reply: oneshot::Sender<T>, answer: T) {
@@ -60,6 +51,8 @@ pub(super) fn release(reads: Vec<ReadToken>) {
 }
 
 /// The log's thread: writes entries in batches, with one sync for each batch.
+///
+/// After a fatal error it returns the log, whose lock must be held until the other threads have ended.
 pub(crate) fn run_log(
     consensus: &Arc<Consensus>,
     log: LogWriter,
@@ -67,34 +60,66 @@ pub(crate) fn run_log(
     inputs: &Receiver<LogInput>,
     synced: &Sender<()>,
     apply: Arc<dyn ApplyShortcut>,
-) {
-    let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
+) -> Option<LogLoop> {
+    let failure = &consensus.cluster.failure;
     let reader = Arc::new(parking_lot::Mutex::new(log.reader()));
     let mut readers: Vec<JoinHandle<()>> = Vec::new();
     let mut log = LogLoop::new(log, LogLoopConfig::default(), hold);
 
+    let read = |wanted: Vec<Applied>| {
+        readers.retain(|thread| !thread.is_finished());
+        readers.extend(read_back(consensus, &reader, wanted));
+    };
+    let write = || write_batches(consensus, &mut log, inputs, synced, &apply, read);
+    // After a failed write or sync, the file contents are unknown, so there is no retry.
+    if let Some(Err(error)) = failure.catch_panic(write) {
+        failure.report(ErrorKind::Storage, "the write-ahead log failed", &error);
+    }
+
+    // A reader keeps the store open, which would prevent a restart in the same process.
+    for thread in readers {
+        let _ = thread.join();
+    }
+    if failure.has_occurred() {
+        return Some(log);
+    }
+    if let Err(error) = log.close() {
+        tracing::error!(%error, "failed to close the write-ahead log");
+    }
+    None
+}
+
+/// Runs until consensus has stopped, or any part of the member has failed.
+fn write_batches(
+    consensus: &Arc<Consensus>,
+    log: &mut LogLoop,
+    inputs: &Receiver<LogInput>,
+    synced: &Sender<()>,
+    apply: &Arc<dyn ApplyShortcut>,
+    mut read: impl FnMut(Vec<Applied>),
+) -> Result<(), drystone_wal::Error> {
+    let failure = &consensus.cluster.failure;
     loop {
-        let first = match receive(inputs, log.idle_pause().unwrap_or(Duration::MAX)) {
+        let first = receive(inputs, log.idle_pause().unwrap_or(Duration::MAX));
+        if failure.has_occurred() {
+            return Ok(());
+        }
+        let first = match first {
             Ok(first) => first,
             Err(RecvTimeoutError::Timeout) => {
                 // Idle time is used to prepare the next segment, and to mark the last batch as
                 // durable.
-                log.idle().unwrap_or_else(|e| stop(e));
+                log.idle()?;
                 continue;
             }
             // The member's thread has ended, and all its appends are handled.
-            Err(RecvTimeoutError::Disconnected) => break,
+            Err(RecvTimeoutError::Disconnected) => return Ok(()),
         };
 
-        // After a failed write or sync, the file contents are unknown, so there is no retry.
         let work = consensus.cluster.metrics.log.work.mark();
         let batch = std::iter::once(first).chain(inputs.try_iter());
-        let gathered = log.gather(batch, |wanted| {
-            readers.retain(|thread| !thread.is_finished());
-            readers.extend(read_back(consensus, &reader, wanted));
-        });
-        let appends = gathered.unwrap_or_else(|e| stop(e));
-        let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
+        let appends = log.gather(batch, &mut read)?;
+        let Persisted { number, send } = log.sync()?;
 
         let report = || {
             if let Some(number) = number {
@@ -108,21 +133,17 @@ pub(crate) fn run_log(
                 transport.send(send);
             }
         };
-        applying_afterwards(&apply, || {
+        applying_afterwards(apply, || {
             drystone_peer::write_directly(report);
             consensus.cluster.metrics.log.synced(work, appends);
         });
 
-        log.compact().unwrap_or_else(|e| stop(e));
-        log.erase(&consensus.cluster.log_erasure).unwrap_or_else(|e| stop(e));
-    }
-
-    // A reader keeps the store open, which would prevent a restart in the same process.
-    for thread in readers {
-        let _ = thread.join();
-    }
-    if let Err(error) = log.close() {
-        tracing::error!(%error, "failed to close the write-ahead log");
+        // This thread may have applied entries, and failed.
+        if failure.has_occurred() {
+            return Ok(());
+        }
+        log.compact()?;
+        log.erase(&consensus.cluster.log_erasure)?;
     }
 }
 
@@ -149,18 +170,24 @@ fn read_back(
 
 /// The flusher's thread: flushes the store on request, one flush at a time.
 pub(crate) fn run_flusher(consensus: &Consensus, requests: &Receiver<()>) {
-    while requests.recv().is_ok() {
-        flush(&consensus.cluster);
-    }
+    while requests.recv().is_ok() && flush(&consensus.cluster).is_ok() {}
 }
 
 /// Consensus learns of the flush at its next tick.
-pub(crate) fn flush(cluster: &Cluster) {
-    let Some(backend) = cluster.own_store() else { return };
-    let durable = backend
-        .flush()
-        .unwrap_or_else(|error| store_failed(cluster, "failed to flush the store", &error.into()));
+///
+/// # Errors
+/// [`EtcdError::Stopped`] after a fatal error, such as the failure of this flush.
+pub(crate) fn flush(cluster: &Cluster) -> Result<(), EtcdError> {
+    if cluster.failure.has_occurred() {
+        return Err(EtcdError::Stopped);
+    }
+    let Some(backend) = cluster.own_store() else { return Ok(()) };
+    let durable = backend.flush().map_err(|error| {
+        store_failed(cluster, "failed to flush the store", &error.into());
+        EtcdError::Stopped
+    })?;
     cluster.durable.raise_flushed(durable.index);
     // A flush has the role of etcd's snapshot, and scripts wait for this line of etcd.
     tracing::info!("snapshot-index" = durable.index.0, "saved snapshot to disk");
+    Ok(())
 }

@@ -4,7 +4,6 @@ use super::records;
 use super::survey::{ANSWER_MAX, Survey, explain, is_allowed};
 use crate::member::cluster::Cluster;
 use crate::member::transport::{call_timeout, parse_urls};
-use drystone_config::RepairConfig;
 use drystone_member::health::{Health, Obstacle, Step};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,20 +17,15 @@ const PROOF_PAUSE_MAX: Duration = Duration::from_secs(30);
 const LOG_PAUSE: Duration = Duration::from_secs(60);
 
 /// Returns when the member is to stop, and to restart for its repair.
-pub(crate) async fn until_wanted(
-    cluster: &Arc<Cluster>,
-    repair: RepairConfig,
-    hand_over: impl AsyncFn(),
-) {
+pub(crate) async fn until_wanted(cluster: &Arc<Cluster>, hand_over: impl AsyncFn()) {
     let survey = Survey {
         fetch: cluster.fetch.with_timeout(call_timeout(&cluster.config, ANSWER_MAX)),
         config: &cluster.config,
-        repair,
         layout: &cluster.layout,
         own: cluster.identity(),
     };
     tokio::select! {
-        () = until_proved(cluster, &survey, hand_over), if is_allowed(&cluster.config, repair) => {}
+        () = until_proved(cluster, &survey, hand_over), if is_allowed(&cluster.config) => {}
         never = records::keep(cluster) => match never {},
         never = find_peers(cluster, &survey) => match never {},
     }

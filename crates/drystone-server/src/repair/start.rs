@@ -7,7 +7,7 @@ use crate::bootstrap::error::StartError;
 use crate::member::transport::call_timeout;
 use crate::tls;
 use anyhow::{Context as _, bail};
-use drystone_config::{Config, RepairConfig};
+use drystone_config::Config;
 use drystone_datadir::{Fingerprint, Layout, RecordError, wal_config};
 use drystone_member::health::{Findings, Health, Obstacle, Step};
 use drystone_member::{Quarantine, TermLimit};
@@ -23,11 +23,11 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Finishes an interrupted repair, and repairs a member that is quarantined.
-pub(crate) async fn before_start(config: &Config, repair: RepairConfig) -> anyhow::Result<()> {
-    if is_allowed(config, repair) {
+pub(crate) async fn before_start(config: &Config) -> anyhow::Result<()> {
+    if is_allowed(config) {
         crate::member::restart::allow();
     }
-    let Some(member) = Stopped::lock(config, repair) else { return Ok(()) };
+    let Some(member) = Stopped::lock(config) else { return Ok(()) };
     let health = Health::of(Findings {
         is_moving_files: member.layout.is_repairing(),
         is_quarantined: member.is_quarantined(),
@@ -39,13 +39,9 @@ pub(crate) async fn before_start(config: &Config, repair: RepairConfig) -> anyho
 }
 
 /// Returns `error` unless it is about damage, and the member can start again now.
-pub(crate) async fn after_failure(
-    config: &Config,
-    repair: RepairConfig,
-    error: StartError,
-) -> anyhow::Result<()> {
+pub(crate) async fn after_failure(config: &Config, error: StartError) -> anyhow::Result<()> {
     let StartError::Damaged(damage) = &error else { return Err(error.into()) };
-    let Some(member) = Stopped::lock(config, repair) else { return Err(error.into()) };
+    let Some(member) = Stopped::lock(config) else { return Err(error.into()) };
     let health = Health::of(Findings { fails_to_start: true, ..Findings::default() });
     match member.repair(health, &damage.what, WAIT_MAX).await? {
         None => Ok(()),
@@ -60,7 +56,6 @@ pub(crate) async fn after_failure(
 /// The data directory of a member that does not run.
 struct Stopped<'a> {
     config: &'a Config,
-    repair: RepairConfig,
     layout: Layout,
     fingerprint: Fingerprint,
     owner: Identity,
@@ -71,7 +66,7 @@ struct Stopped<'a> {
 impl<'a> Stopped<'a> {
     /// `None` if it is in use, if its term is unknown, or if its log and its store may belong to
     /// different members.
-    fn lock(config: &'a Config, repair: RepairConfig) -> Option<Self> {
+    fn lock(config: &'a Config) -> Option<Self> {
         let layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
         // Taking the locks would create a directory that is missing.
         TermLimit::read(&FsDisk, layout.wal())?;
@@ -89,7 +84,7 @@ impl<'a> Stopped<'a> {
         if !is_own || layout.is_stale() {
             return None;
         }
-        Some(Self { config, repair, layout, fingerprint, owner, term_limit, _lock })
+        Some(Self { config, layout, fingerprint, owner, term_limit, _lock })
     }
 
     /// False if a record cannot be read: then the start fails, and says why.
@@ -116,9 +111,8 @@ impl<'a> Stopped<'a> {
         let mut config = self.config.clone();
         tls::prepare(&mut config)?;
         let fetch = Fetch::new(tls::dialer(&config)?, call_timeout(&config, ANSWER_MAX));
-        let survey =
-            Survey { fetch, config: &config, repair: self.repair, layout, own: self.owner };
-        let can_ask = is_allowed(&config, self.repair) && !other_urls(&config, layout).is_empty();
+        let survey = Survey { fetch, config: &config, layout, own: self.owner };
+        let can_ask = is_allowed(&config) && !other_urls(&config, layout).is_empty();
         if can_ask && health != Health::Repairing {
             tracing::error!(
                 damage,

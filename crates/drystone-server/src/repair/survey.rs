@@ -3,7 +3,7 @@
 use super::room::room_bytes;
 use crate::integrity::corrupt::as_kv;
 use crate::member::transport::parse_urls;
-use drystone_config::{Config, RepairConfig};
+use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_machine::HistoryId;
 use drystone_member::TermLimit;
@@ -23,8 +23,8 @@ pub(super) const ANSWER_MAX: Duration = Duration::from_secs(2);
 const PROOF_MAX: Duration = Duration::from_secs(10);
 
 /// With `--force-new-cluster`, the restart would remove the other members.
-pub(crate) fn is_allowed(config: &Config, repair: RepairConfig) -> bool {
-    repair.is_automatic && (!config.force_new_cluster || crate::member::restart::is_forced())
+pub(crate) fn is_allowed(config: &Config) -> bool {
+    config.repair.is_automatic && (!config.force_new_cluster || crate::member::restart::is_forced())
 }
 
 pub(super) fn now_seconds() -> u64 {
@@ -49,7 +49,6 @@ pub(super) fn other_urls(config: &Config, layout: &Layout) -> BTreeSet<String> {
 pub(super) struct Survey<'a> {
     pub(super) fetch: Fetch,
     pub(super) config: &'a Config,
-    pub(super) repair: RepairConfig,
     pub(super) layout: &'a Layout,
     pub(super) own: Identity,
 }
@@ -64,7 +63,7 @@ impl Survey<'_> {
     /// What a member in this state does next. The others are asked only as much as the decision needs.
     pub(super) async fn next_step(&self, health: Health, terms: CommittedTerms) -> Step {
         let mut situation = Situation {
-            may_repair: is_allowed(self.config, self.repair),
+            may_repair: is_allowed(self.config),
             history: self.layout.history(self.own),
             terms,
             knows_term: TermLimit::read(&FsDisk, self.layout.wal()).is_some(),

@@ -1,11 +1,13 @@
 //! The one way in which a server starts, whether it is the binary or a part of another program.
 
+use super::fatal::FatalHandler;
 use super::{Addresses, Listener, PeerSide, Server, WrapStream};
 use crate::bootstrap::error::StartError;
+use crate::error::Error;
 use crate::http::Traffic;
 use crate::milestones;
 use crate::tls::{self, BoundSocket};
-use drystone_config::{Config, Note, Settings};
+use drystone_config::{Config, Note};
 use drystone_datadir::Storage;
 use drystone_limits::connection::{Accept, Connection};
 use drystone_metrics::Registry;
@@ -20,19 +22,39 @@ use tokio::runtime::Handle;
 /// A server that is about to start. [`Server::builder`] returns it.
 #[must_use]
 pub struct ServerBuilder {
-    pub(super) settings: Settings,
+    pub(super) config: Config,
+    pub(super) notes: Vec<Note>,
     pub(super) storage: Option<Arc<dyn Storage>>,
     pub(super) wrap: WrapStream,
+    pub(super) on_fatal_error: Option<FatalHandler>,
 }
 
 impl ServerBuilder {
-    pub(super) fn new(settings: Settings) -> Self {
-        Self { settings, storage: None, wrap: Arc::new(identity) }
+    pub(crate) fn new(config: Config) -> Self {
+        Self {
+            config,
+            notes: Vec::new(),
+            storage: None,
+            wrap: Arc::new(identity),
+            on_fatal_error: None,
+        }
     }
 
     /// Keeps the log and the store in `storage`, instead of in files and RocksDB.
     pub fn storage(self, storage: Arc<dyn Storage>) -> Self {
         Self { storage: Some(storage), ..self }
+    }
+
+    /// Calls `handler` after a fatal error, such as a failed write or sync, instead of exiting the process.
+    ///
+    /// By then, the member exchanges no more data with any client or peer. [Stop](Server::stop) the server to close
+    /// its files. It can then be started again, and recovers as after a crash.
+    ///
+    /// The handler runs at most once, on a thread of its own, in the context of the server's runtime. It also runs for
+    /// an error during [`Server::stop`]. An error during startup is returned by [`ServerBuilder::start`] instead. A
+    /// member that leaves its cluster has not failed: see [`Server::removed`].
+    pub fn on_fatal_error(self, handler: impl FnOnce(Error) + Send + 'static) -> Self {
+        Self { on_fatal_error: Some(Box::new(handler)), ..self }
     }
 
     /// For tests that inject faults. Once the member has opened its data, each connection to or from a peer passes
@@ -46,7 +68,7 @@ impl ServerBuilder {
     ///
     /// # Errors
     /// When something cannot be opened or bound.
-    pub async fn start(self) -> anyhow::Result<Server> {
+    pub async fn start(self) -> Result<Server, Error> {
         let registry = self.prepare()?;
         Ok(self.bind_and_start(registry, Handle::current()).await?)
     }
@@ -61,16 +83,16 @@ impl ServerBuilder {
         self,
         peers: Vec<Box<dyn Listen>>,
         clients: Vec<A>,
-    ) -> anyhow::Result<Server> {
-        if let Some(url) = secure_url(self.settings.config()) {
-            anyhow::bail!(
+    ) -> Result<Server, Error> {
+        if let Some(url) = secure_url(&self.config) {
+            let refusal = anyhow::anyhow!(
                 "start_over cannot serve {url}, because it adds no TLS to the connections that it is \
                  given. Add TLS in their sources, and use an http URL to listen on"
             );
+            return Err(refusal.into());
         }
 
-        let config = self.settings.config();
-        let metrics = Metrics::in_registry(self.prepare()?, config.metrics_extensive);
+        let metrics = Metrics::new(self.prepare()?, self.config.metrics_extensive);
         let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
         let clients = clients.into_iter().map(listener).collect();
         let peers = PeerSide { listeners: peers, runtime: Handle::current() };
@@ -79,9 +101,9 @@ impl ServerBuilder {
 
     /// The binary takes these steps itself, because they must come before a repair.
     fn prepare(&self) -> anyhow::Result<Registry> {
-        self.settings.notes().iter().for_each(Note::log);
-        crate::audit::check_file(&self.settings)?;
-        Ok(Registry::forwarding(&self.settings.config().name))
+        self.notes.iter().for_each(Note::log);
+        crate::audit::check_file(&self.config)?;
+        Ok(Registry::forwarding(&self.config.name))
     }
 
     /// The traffic between members runs on `peer_runtime`, that of clients on the current one.
@@ -90,8 +112,8 @@ impl ServerBuilder {
         registry: Registry,
         peer_runtime: Handle,
     ) -> Result<Server, StartError> {
-        tls::prepare(self.settings.config_mut())?;
-        let config = self.settings.config();
+        tls::prepare(&mut self.config)?;
+        let config = &self.config;
         let listeners = drystone_config::Listeners::open(config)?;
         milestones::configuring_listeners(config);
         let reuse_port = config.reuse_port;
@@ -125,7 +147,7 @@ impl ServerBuilder {
         let mut probes: Vec<_> = probes.into_iter().map(probe).collect();
 
         // Opening a large store takes a while, and probes must be answered meanwhile.
-        let metrics = Metrics::in_registry(registry, config.metrics_extensive);
+        let metrics = Metrics::new(registry, config.metrics_extensive);
         let starting =
             Server::start_at(self, metrics.clone(), peers, clients.chain(http).collect());
         let mut server = crate::http::while_loading(&mut probes, &metrics, starting).await?;
@@ -139,7 +161,7 @@ impl ServerBuilder {
 
 impl fmt::Debug for ServerBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ServerBuilder").field("settings", &self.settings).finish_non_exhaustive()
+        f.debug_struct("ServerBuilder").field("config", &self.config).finish_non_exhaustive()
     }
 }
 

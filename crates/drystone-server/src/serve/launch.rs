@@ -1,9 +1,9 @@
 //! Makes the parts of a member that starts, and its threads.
 
-use crate::audit::AuditStart;
 use crate::backup::Backup;
 use crate::bootstrap::recover::{Parts, open_store};
 use crate::member::cluster::{Cluster, Resumed};
+use crate::member::failure::Failure;
 use crate::member::hub::{HubHandle, HubThread};
 use crate::member::idle::IdleSlot;
 use crate::member::proposer::Proposer;
@@ -24,6 +24,7 @@ use drystone_config::{Config, scaled};
 use drystone_limits::memory::Memory;
 use drystone_limits::pool::Pool;
 use drystone_machine::{Auditor, Membership};
+use drystone_member::drive::LogLoop;
 use drystone_observability::calls::Observers;
 use drystone_observability::metrics::Metrics;
 use drystone_peer::{Dial, Fetch, ReverseDialer, Transport};
@@ -42,7 +43,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Threads {
     pub(super) threads: Vec<JoinHandle<()>>,
     /// Ends after the member's thread, when everything appended is synced.
-    pub(super) log: JoinHandle<()>,
+    pub(super) log: JoinHandle<Option<LogLoop>>,
 }
 
 /// How a member reaches the others.
@@ -51,10 +52,12 @@ pub(super) struct Network<'a> {
     pub(super) dialer: Arc<dyn Dial>,
 }
 
-/// Makes the handles, connects to the other members, and starts the threads.
+/// Makes the handles, connects to the other members, and starts the threads. `has_new_history` is whether the member
+/// bootstraps a cluster.
 pub(super) fn launch(
     config: Config,
-    audit: AuditStart,
+    has_new_history: bool,
+    failure: Arc<Failure>,
     metrics: Arc<Metrics>,
     parts: Parts,
     seed: u64,
@@ -66,8 +69,15 @@ pub(super) fn launch(
     let fetch = Fetch::new(Arc::new(dialer.clone()), fetch_timeout);
     let machine = applier.machine();
     let resumed = Resumed { machine, expected: &expected, terms };
-    let cluster =
-        Cluster::open(Identity { cluster, member }, config, layout, metrics, resumed, fetch)?;
+    let cluster = Cluster::open(
+        Identity { cluster, member },
+        config,
+        layout,
+        metrics,
+        resumed,
+        fetch,
+        failure.clone(),
+    )?;
     if machine.membership().is_removed(member) {
         cluster.lifecycle.leave();
     }
@@ -80,7 +90,7 @@ pub(super) fn launch(
     let snapshot = machine.reader().snapshot();
     let (hub, hub_commands) = HubHandle::new(snapshot.revision(), snapshot.compacted());
     drop(snapshot);
-    let audit = crate::audit::open(audit, &cluster, node.status().last)?;
+    let audit = crate::audit::open(&cluster, has_new_history, node.status().last)?;
     let auditor = audit.clone().map(|audit| audit as Arc<dyn Auditor>);
     let proposer = Arc::new(Proposer::new(Arc::new(cluster), to_apply));
     let services = Arc::new(make_services(proposer.clone(), hub, audit)?);
@@ -108,11 +118,15 @@ pub(super) fn launch(
     let for_log = idle_apply.clone();
     let for_member = proposer.clone();
     let for_flusher = proposer.clone();
+    let guarded = |name, body: Box<dyn FnOnce() + Send>| {
+        let failure = failure.clone();
+        spawn(name, move || failure.catch_panic(body).unwrap_or_default())
+    };
     let threads = vec![
-        spawn("member", move || run_member(&for_member.consensus, Box::new(rounds)))?,
-        spawn("apply", move || apply_thread.run(&idle_apply))?,
-        spawn("watch", move || hub_thread.run())?,
-        spawn("flush", move || run_flusher(&for_flusher.consensus, &flushes))?,
+        guarded("member", Box::new(move || run_member(&for_member.consensus, Box::new(rounds))))?,
+        guarded("apply", Box::new(move || apply_thread.run(&idle_apply)))?,
+        guarded("watch", Box::new(move || hub_thread.run()))?,
+        guarded("flush", Box::new(move || run_flusher(&for_flusher.consensus, &flushes)))?,
     ];
     let log = spawn("log", move || {
         run_log(&proposer.consensus, log, hold, &log_inputs, &on_sync, for_log)
@@ -176,13 +190,16 @@ fn apply_links(
 }
 
 /// Starts a thread in the runtime's context, so that both use the same clock.
-fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> anyhow::Result<JoinHandle<()>> {
+pub(super) fn spawn<T: Send + 'static>(
+    name: &str,
+    body: impl FnOnce() -> T + Send + 'static,
+) -> anyhow::Result<JoinHandle<T>> {
     let runtime = Handle::current();
     std::thread::Builder::new()
         .name(name.to_owned())
         .spawn(move || {
             let _context = runtime.enter();
-            body();
+            body()
         })
         .with_context(|| format!("cannot start the {name} thread"))
 }

@@ -1,5 +1,6 @@
 //! Passes a member's connections with its peers through a function of the caller.
 
+use crate::member::failure::{Failure, Gated};
 use drystone_peer::{AcceptedStream, Dial, Listen, PeerUrl, PendingStream, Stream};
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, TryFutureExt as _};
@@ -8,6 +9,11 @@ use std::sync::Arc;
 
 /// Takes a connection after its handshake, and returns the one to use.
 pub type WrapStream = Arc<dyn Fn(Box<dyn Stream>) -> Box<dyn Stream> + Send + Sync>;
+
+/// Adds the gate that closes after a fatal error.
+pub(super) fn gated(wrap: WrapStream, failure: Arc<Failure>) -> WrapStream {
+    Arc::new(move |stream| Box::new(Gated::new(wrap(stream), failure.clone())))
+}
 
 pub(super) struct Wrapped<T>(pub(super) T, pub(super) WrapStream);
 

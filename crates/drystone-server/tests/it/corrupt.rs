@@ -15,8 +15,9 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_backend::{Backend, Batch, Read as _, Table};
 use drystone_config::ClusterState;
+use drystone_config::Config;
 use drystone_rocks::RocksBackend;
-use drystone_server::{Config, Server};
+use drystone_server::Server;
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use tempfile::TempDir;
@@ -25,9 +26,9 @@ use tonic::transport::Channel;
 
 pub(crate) async fn start(configs: &[Config; 3]) -> [Server; 3] {
     let (a, b, c) = tokio::join!(
-        Server::start(configs[0].clone()),
-        Server::start(configs[1].clone()),
-        Server::start(configs[2].clone()),
+        crate::start_server(configs[0].clone()),
+        crate::start_server(configs[1].clone()),
+        crate::start_server(configs[2].clone()),
     );
     [a.unwrap(), b.unwrap(), c.unwrap()]
 }
@@ -94,11 +95,11 @@ async fn a_member_whose_store_was_altered_on_disk_does_not_start() {
     catch_up(&b).await;
     c.stop().await;
     damage(folders[2].path(), "what-was-written");
-    let refused = Server::start(configs[2].clone()).await.unwrap_err().to_string();
+    let refused = crate::start_server(configs[2].clone()).await.unwrap_err().to_string();
     assert!(refused.contains("found data inconsistency with peers"), "{refused}");
     // The others are the majority, so they start and serve clients.
     b.stop().await;
-    let b = Server::start(configs[1].clone()).await.unwrap();
+    let b = crate::start_server(configs[1].clone()).await.unwrap();
     write(&connect(&b).await, "a", "again").await;
 
     let (_, rest) = refused.split_once("`etcdctl member remove ").unwrap();
@@ -114,7 +115,7 @@ async fn a_member_whose_store_was_altered_on_disk_does_not_start() {
     std::fs::remove_dir_all(folders[2].path()).unwrap();
     let [.., mut joining] = configs;
     joining.initial_cluster_state = ClusterState::Existing;
-    let c = Server::start(joining).await.unwrap();
+    let c = crate::start_server(joining).await.unwrap();
     catch_up(&c).await;
     stop([a, b, c]).await;
 }
@@ -128,7 +129,7 @@ async fn a_compaction_shows_which_member_differs_and_writes_stop() {
     write(&connect(&c).await, "a", "what-was-written").await;
     c.stop().await;
     damage(folders[2].path(), "what-was-written");
-    let c = Server::start(configs[2].clone()).await.unwrap();
+    let c = crate::start_server(configs[2].clone()).await.unwrap();
     let channel = connect(&c).await;
     write(&channel, "b", "1").await;
     let mut kv = KvClient::new(channel.clone());
@@ -158,7 +159,7 @@ async fn a_member_with_different_data_is_quarantined_and_the_others_continue() {
     write(&connect(&c).await, "a", "what-was-written").await;
     c.stop().await;
     damage(folders[2].path(), "what-was-written");
-    let c = Server::start(configs[2].clone()).await.unwrap();
+    let c = crate::start_server(configs[2].clone()).await.unwrap();
     let (sound, differs) = (connect(&a).await, connect(&c).await);
     write(&differs, "b", "1").await;
     let compare = Compare {
@@ -200,7 +201,7 @@ async fn a_member_with_different_data_is_quarantined_and_the_others_continue() {
 
     // The quarantine outlasts a restart, and the member's hash raises no alarm after a compaction.
     c.stop().await;
-    let c = Server::start(configs[2].clone()).await.unwrap();
+    let c = crate::start_server(configs[2].clone()).await.unwrap();
     c.ready().await.unwrap();
     let differs = connect(&c).await;
     let compaction = CompactionRequest { revision, physical: true };
@@ -258,7 +259,7 @@ async fn a_store_that_was_altered_is_found_although_the_others_have_compacted_si
     let compaction = CompactionRequest { revision: 4, physical: true };
     KvClient::new(sound).compact(compaction).await.unwrap();
     catch_up(&b).await;
-    let c = Server::start(configs[2].clone()).await.unwrap();
+    let c = crate::start_server(configs[2].clone()).await.unwrap();
     c.ready().await.unwrap();
     let range = RangeRequest { key: "a".into(), ..Default::default() };
     let refused = KvClient::new(connect(&c).await).range(range).await.unwrap_err();
@@ -318,7 +319,7 @@ async fn a_leader_that_reads_a_damaged_block_is_quarantined_and_another_leads() 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_member_with_a_damaged_block_raises_an_alarm_and_its_start_says_what_to_do() {
     let folder = tempfile::tempdir().unwrap();
-    let start = || Server::start(config(folder.path()));
+    let start = || crate::start_server(config(folder.path()));
     let server = start().await.unwrap();
     write(&connect(&server).await, "a", &large_value()).await;
     server.stop().await;

@@ -4,7 +4,8 @@ use crate::{config_with, free_port, put};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::testing::{NameServer, SrvRecord};
 use drystone_client::{Client, Config as ClientConfig, Resolver, TlsSettings};
-use drystone_server::{Bootstrap, Config, Server};
+use drystone_config::{Bootstrap, Config};
+use drystone_server::Server;
 use drystone_tls::testing::{Authority, Order, write};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -38,7 +39,7 @@ impl Seeker {
 
 /// Starts members at the same time, since each waits for the others.
 async fn start_all(configs: Vec<Config>) -> Vec<Server> {
-    let started = futures::future::join_all(configs.into_iter().map(Server::start));
+    let started = futures::future::join_all(configs.into_iter().map(crate::start_server));
     let started = tokio::time::timeout(PATIENCE, started).await.unwrap();
     started.into_iter().map(Result::unwrap).collect()
 }
@@ -101,7 +102,7 @@ async fn three_members_find_each_other_by_dns() {
 
 /// A server with a registry for a cluster of this size in its keys.
 async fn registry(folder: &TempDir, size: &str) -> Server {
-    let server = Server::start(crate::config(folder.path())).await.unwrap();
+    let server = crate::start_server(crate::config(folder.path())).await.unwrap();
     tokio::time::timeout(PATIENCE, server.ready()).await.unwrap().unwrap();
     announce(&client_of(&server), size).await;
     server
@@ -116,7 +117,7 @@ fn meeting_at(registry: &Server) -> String {
 }
 
 async fn refusal(config: Config) -> String {
-    let refused = tokio::time::timeout(PATIENCE, Server::start(config)).await.unwrap();
+    let refused = tokio::time::timeout(PATIENCE, crate::start_server(config)).await.unwrap();
     format!("{:#}", refused.unwrap_err())
 }
 
@@ -177,7 +178,7 @@ async fn a_registry_with_tls_and_a_password_is_used() {
         ],
     );
     config.listen_client_urls = vec!["https://127.0.0.1:0".to_owned()];
-    let registry = Server::start(config).await.unwrap();
+    let registry = crate::start_server(config).await.unwrap();
     tokio::time::timeout(PATIENCE, registry.ready()).await.unwrap().unwrap();
     let mut as_root = ClientConfig::parse([registry.client_addresses()[0].to_string()]).unwrap();
     as_root.tls = Some(TlsSettings { trusted_ca: Some(ca.clone()), ..TlsSettings::default() });

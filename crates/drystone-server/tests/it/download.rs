@@ -166,13 +166,13 @@ async fn a_new_cluster_begins_with_a_snapshot() {
 
     let data = folder.path().join("new");
     let options = RestoreOptions::default();
-    drystone_server::restore(config_with(&data, &[]), |store| {
+    drystone_datadir::restore(config_with(&data, &[]), |store| {
         let file = SnapshotFile::open(&path)?;
         Ok(drystone_snapshot::restore(&file, store, &options, |_| {})?)
     })
     .await
     .unwrap();
-    let again = drystone_server::restore(config_with(&data, &[]), |_| Ok(())).await.unwrap_err();
+    let again = drystone_datadir::restore(config_with(&data, &[]), |_| Ok(())).await.unwrap_err();
     assert!(again.to_string().contains("not empty"), "{again}");
 
     let (server, channel) = start(&data).await;
@@ -193,7 +193,7 @@ async fn a_new_cluster_begins_with_a_snapshot() {
 async fn a_failed_restore_leaves_nothing_that_starts() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
-    let failed = drystone_server::restore(config_with(&data, &[]), |_| anyhow::bail!("damaged"));
+    let failed = drystone_datadir::restore(config_with(&data, &[]), |_| anyhow::bail!("damaged"));
     assert_eq!(failed.await.unwrap_err().to_string(), "damaged");
     assert!(!data.exists());
 }

@@ -8,6 +8,7 @@ mod corrupt;
 mod discovery;
 mod downgrade;
 mod download;
+mod fatal;
 mod floods;
 mod handover;
 mod http;
@@ -34,7 +35,8 @@ use drystone_api::etcdserverpb::{
     LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, WatchCreateRequest,
     WatchRequest, watch_request::RequestUnion,
 };
-use drystone_server::{Config, Parsed, Server, parse};
+use drystone_config::{Config, unchecked_settings};
+use drystone_server::{Error, ErrorKind, Server, ServerBuilder, Settings};
 use std::path::Path;
 use std::time::Duration;
 use tonic::transport::Channel;
@@ -61,10 +63,15 @@ fn config_with(folder: &Path, flags: &[&str]) -> Config {
 
 fn parsed(args: impl IntoIterator<Item = String>, flags: &[&str]) -> Config {
     let args = args.into_iter().chain(flags.iter().map(|flag| (*flag).to_owned()));
-    match parse(args, []).unwrap() {
-        Parsed::Run { config, .. } => *config,
-        Parsed::Print(text) => panic!("{text}"),
-    }
+    Settings::parse(args, []).unwrap().into_config()
+}
+
+fn builder(config: Config) -> ServerBuilder {
+    Server::builder(unchecked_settings(config))
+}
+
+async fn start_server(config: Config) -> Result<Server, Error> {
+    builder(config).start().await
 }
 
 async fn start(folder: &Path) -> (Server, Channel) {
@@ -72,7 +79,7 @@ async fn start(folder: &Path) -> (Server, Channel) {
 }
 
 async fn start_as(config: Config) -> (Server, Channel) {
-    let server = Server::start(config).await.unwrap();
+    let server = start_server(config).await.unwrap();
     let endpoint = format!("http://{}", server.client_addresses()[0]);
     (server, auth::connect(endpoint).await)
 }
@@ -162,9 +169,9 @@ async fn a_dropped_server_releases_its_data_directory() {
     let (server, _connection) = start(folder.path()).await;
     drop(server);
 
-    // Each of the member's threads keeps the directory locked.
+    // Canceled tasks keep the store open for a moment.
     let runtime = tokio::runtime::Handle::current();
-    let restart = || runtime.block_on(Server::start(config(folder.path())));
+    let restart = || runtime.block_on(start_server(config(folder.path())));
     let server = tokio::task::block_in_place(|| {
         drystone_process::awaited(|| restart().map_err(|error| format!("{error:#}")))
     });
@@ -176,9 +183,15 @@ async fn a_dropped_server_releases_its_data_directory() {
 async fn a_second_server_on_the_same_data_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let (server, _) = start(folder.path()).await;
-    let refused = Server::start(config(folder.path())).await.unwrap_err();
+    let refused = start_server(config(folder.path())).await.unwrap_err();
     let text = format!("{refused:#}");
     assert!(text.contains("in use by another process"), "{text}");
+    assert_eq!(refused.kind(), ErrorKind::DataDirInUse);
+
+    let other = tempfile::tempdir().unwrap();
+    let same_port = format!("--listen-client-urls=http://{}", server.client_addresses()[0]);
+    let refused = start_server(config_with(other.path(), &[&same_port])).await.unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::AddressInUse, "{refused:#}");
     server.stop().await;
 }
 
@@ -204,10 +217,11 @@ async fn a_damaged_log_stops_the_start_with_the_file_and_the_offset() {
     bytes[at] ^= 1;
     std::fs::write(&segment, bytes).unwrap();
 
-    let refused = Server::start(config(folder.path())).await.unwrap_err();
+    let refused = start_server(config(folder.path())).await.unwrap_err();
     let text = format!("{refused:#}");
     let name = segment.file_name().unwrap().to_string_lossy().into_owned();
     assert!(text.contains(&name) && text.contains("at byte"), "{text}");
+    assert_eq!(refused.kind(), ErrorKind::Corrupted);
 }
 
 fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
@@ -252,7 +266,7 @@ async fn a_member_that_lost_its_data_does_not_found_itself_again() {
     corrupt::write(&corrupt::connect(&c).await, "a", "1").await;
     c.stop().await;
     std::fs::remove_dir_all(folders[2].path()).unwrap();
-    let refused = Server::start(configs[2].clone()).await.unwrap_err().to_string();
+    let refused = start_server(configs[2].clone()).await.unwrap_err().to_string();
     assert!(refused.contains("has already been bootstrapped"), "{refused}");
     assert!(refused.contains("member remove"), "{refused}");
     assert!(!folders[2].path().join("member/wal").exists(), "nothing was begun");

@@ -6,8 +6,9 @@ use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use drystone_config::Config;
 use drystone_peer::{CallError, Fetch, TcpDialer};
-use drystone_server::{Config, Server};
+use drystone_server::Server;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +49,7 @@ impl Member {
     }
 
     pub(crate) async fn start(&mut self, cluster: &str, args: &[&str]) {
-        self.server = Some(Server::start(self.config(cluster, args)).await.unwrap());
+        self.server = Some(crate::start_server(self.config(cluster, args)).await.unwrap());
     }
 
     pub(crate) fn entry(&self) -> String {
@@ -350,12 +351,12 @@ async fn joining_a_cluster_that_is_another_is_refused() {
     let stranger = Member::new("s");
     let existing = &["--initial-cluster-state=existing"];
     let both = format!("{cluster},{}", stranger.entry());
-    let refused = Server::start(stranger.config(&both, existing)).await.unwrap_err();
+    let refused = crate::start_server(stranger.config(&both, existing)).await.unwrap_err();
     let text = format!("{refused:#}");
     assert!(text.starts_with("error validating peerURLs {ClusterID:"), "{text}");
     assert!(text.ends_with(": member count is unequal"), "{text}");
     let unreachable = format!("n=http://127.0.0.1:1,{}", stranger.entry());
-    let refused = Server::start(stranger.config(&unreachable, existing)).await.unwrap_err();
+    let refused = crate::start_server(stranger.config(&unreachable, existing)).await.unwrap_err();
     assert_eq!(
         format!("{refused:#}"),
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from \
@@ -440,7 +441,7 @@ async fn a_member_that_lost_its_data_is_refused_by_a_cluster_without_founders() 
     members[0].folder = tempfile::tempdir().unwrap();
     // A list without one of the members gives another cluster id.
     let two = initial(&members[..2]);
-    let refused = Server::start(members[0].config(&two, &[])).await.unwrap_err().to_string();
+    let refused = crate::start_server(members[0].config(&two, &[])).await.unwrap_err().to_string();
     assert!(refused.contains("has already been bootstrapped"), "{refused}");
     members[0].start(&two, &["--initial-cluster-token=new"]).await;
     stop_all(members).await;
@@ -530,7 +531,7 @@ async fn rejoin_timeout(config: Config) -> String {
     let start = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.spawn(skip_waiting);
-        runtime.block_on(Server::start(config)).unwrap_err().to_string()
+        runtime.block_on(crate::start_server(config)).unwrap_err().to_string()
     };
     tokio::task::spawn_blocking(start).await.unwrap()
 }

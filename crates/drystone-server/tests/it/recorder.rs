@@ -2,8 +2,9 @@
 
 use super::{config_with, eventually, put, start_as};
 use drystone_api::etcdserverpb::kv_client::KvClient;
-use metrics::{
-    Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit,
+use drystone_server::metrics::{
+    self, Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString,
+    Unit,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

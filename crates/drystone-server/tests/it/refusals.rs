@@ -18,7 +18,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 /// Writes a key and stops the server. Returns how often the key was written before.
-async fn write_and_stop(started: anyhow::Result<Server>) -> i64 {
+async fn write_and_stop(started: Result<Server, drystone_server::Error>) -> i64 {
     let server = started.unwrap();
     server.ready().await.unwrap();
     let endpoint = format!("http://{}", server.client_addresses()[0]);
@@ -29,7 +29,7 @@ async fn write_and_stop(started: anyhow::Result<Server>) -> i64 {
     response.into_inner().prev_kv.map_or(0, |pair| pair.version)
 }
 
-fn assert_advised(started: anyhow::Result<Server>, advice: &str) {
+fn assert_advised(started: Result<Server, drystone_server::Error>, advice: &str) {
     let refusal = format!("{:#}", started.unwrap_err());
     assert!(refusal.contains(advice), "{refusal}");
 }
@@ -57,7 +57,7 @@ fn set_feature_level(dir: &Path, level: String) {
 async fn data_of_a_later_release_is_left_intact_for_that_release() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path();
-    let start = || Server::start(config(dir));
+    let start = || crate::start_server(config(dir));
     write_and_stop(start().await).await;
 
     set_log_format(dir, 999);
@@ -75,7 +75,7 @@ async fn data_of_a_later_release_is_left_intact_for_that_release() {
 async fn a_directory_that_raft_rejects_is_restored_as_a_whole() {
     let folder = tempfile::tempdir().unwrap();
     let [dir, copy] = ["data", "copy"].map(|name| folder.path().join(name));
-    let start = || Server::start(config(&dir));
+    let start = || crate::start_server(config(&dir));
     write_and_stop(start().await).await;
     assert!(Command::new("cp").arg("-a").args([&dir, &copy]).status().unwrap().success());
 
@@ -94,9 +94,9 @@ async fn a_directory_that_raft_rejects_is_restored_as_a_whole() {
 }
 
 #[derive(Debug)]
-struct Simulated {
-    disk: SimDisk,
-    store: Arc<MemBackend>,
+pub(crate) struct Simulated {
+    pub(crate) disk: SimDisk,
+    pub(crate) store: Arc<MemBackend>,
 }
 
 impl Storage for Simulated {
@@ -118,7 +118,7 @@ async fn a_member_starts_again_once_its_disk_reads_consistently() {
     let folder = tempfile::tempdir().unwrap();
     let disk = SimDisk::new(0);
     let storage = Arc::new(Simulated { disk: disk.clone(), store: Arc::new(MemBackend::new()) });
-    let start = || Server::start_with(config(folder.path()), storage.clone());
+    let start = || crate::builder(config(folder.path())).storage(storage.clone()).start();
     write_and_stop(start().await).await;
 
     // The last read of each of the four attempts confirms the end of the log.

@@ -14,7 +14,8 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_client::raw::Transport;
 use drystone_client::{Client, Config as ClientConfig, TlsSettings};
-use drystone_server::{Config, Server};
+use drystone_config::Config;
+use drystone_server::Server;
 use drystone_tls::testing::{Authority, Order, write};
 use std::path::Path;
 use std::sync::Arc;
@@ -103,7 +104,7 @@ async fn one_port_serves_tls_and_clear_and_keeps_strangers_and_revoked_out() {
     let _ = Authority::new("A").issue(&Order::default()).write(files.folder.path(), "stranger");
     let list = write(&files.path("revoked.crl"), &files.authority.revoke(&[0xb0b]));
     let flag = format!("--client-crl-file={}", list.display());
-    let server = Server::start(files.server(data.path(), &[flag])).await.unwrap();
+    let server = crate::start_server(files.server(data.path(), &[flag])).await.unwrap();
     ready(&files.client(&server, "https", Some("alice"))).await;
     ready(&files.client(&server, "http", None)).await;
     let ends = server.certificate_expiries();
@@ -146,7 +147,7 @@ async fn a_certificate_identifies_its_user_only_with_client_cert_auth() {
         files.issue("alice", 2, "alice");
         files.issue("root", 3, "root");
         let flag = format!("--client-cert-auth={is_required}");
-        let server = Server::start(files.server(data.path(), &[flag])).await.unwrap();
+        let server = crate::start_server(files.server(data.path(), &[flag])).await.unwrap();
         let alice = files.client(&server, "https", Some("alice"));
         ready(&alice).await;
         enable_auth(Transport::new(&files.client(&server, "https", Some("root"))).unwrap()).await;
@@ -180,7 +181,7 @@ async fn a_certificate_without_a_common_name_is_a_caller_without_permissions() {
     let (files, data) = (TlsFiles::new(), tempfile::tempdir().unwrap());
     files.issue("probe", 2, "");
     let flags = ["--client-cert-auth".to_owned()];
-    let server = Server::start(files.server(data.path(), &flags)).await.unwrap();
+    let server = crate::start_server(files.server(data.path(), &flags)).await.unwrap();
     let probe = ready(&files.client(&server, "https", Some("probe"))).await;
     enable_auth(probe.transport()).await;
 
@@ -213,7 +214,7 @@ async fn a_member_makes_its_own_certificate_with_auto_tls() {
     let data = tempfile::tempdir().unwrap();
     let mut config = config_with(data.path(), &["--auto-tls"]);
     config.listen_client_urls = vec!["https://127.0.0.1:0".to_owned()];
-    let server = Server::start(config).await.unwrap();
+    let server = crate::start_server(config).await.unwrap();
     let endpoint = format!("https://{}", server.client_addresses()[0]);
     let mut client = ClientConfig::parse([endpoint]).unwrap();
     client.retries.attempts_max = 1;
@@ -234,7 +235,7 @@ async fn unix_sockets_are_served_with_and_without_tls() {
     drop(std::os::unix::net::UnixListener::bind(&clear).unwrap());
     let urls = [format!("unix://{}", clear.display()), format!("unixs://{}", secure.display())];
     config.listen_client_urls = urls.to_vec();
-    let server = Server::start(config).await.unwrap();
+    let server = crate::start_server(config).await.unwrap();
     for url in &urls {
         let mut client = ClientConfig::parse([url]).unwrap();
         client.retries.attempts_max = 1;
@@ -294,9 +295,9 @@ async fn three_members_change_certificates_and_authority_without_a_failed_reques
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let configs = three(&files, &folders);
     let (a, b, c) = tokio::join!(
-        Server::start(configs[0].clone()),
-        Server::start(configs[1].clone()),
-        Server::start(configs[2].clone()),
+        crate::start_server(configs[0].clone()),
+        crate::start_server(configs[1].clone()),
+        crate::start_server(configs[2].clone()),
     );
     let servers = [a.unwrap(), b.unwrap(), c.unwrap()];
     // A client reads its files when it is created, so each generation has its own. Members reload

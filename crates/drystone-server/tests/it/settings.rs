@@ -1,10 +1,10 @@
-//! The flags that only `Settings` holds, on embedded servers.
+//! Authentication, joining and the audit log on embedded servers.
 
 use super::{READY_MAX, eventually, put};
 use drystone_api::etcdserverpb::AuthRoleAddRequest;
 use drystone_client::Client;
 use drystone_process::free_ports;
-use drystone_server::{Server, Settings};
+use drystone_server::{ErrorKind, Server, Settings};
 use std::path::Path;
 
 /// Returns the server and its client URL.
@@ -62,6 +62,7 @@ async fn an_auth_file_that_does_not_apply_is_an_error_and_nobody_is_served() {
         launch(folder.path(), "a", &[format!("--initial-auth-file={}", file.display())]).await;
     let refusal = tokio::time::timeout(READY_MAX, server.ready()).await.unwrap().unwrap_err();
     assert!(refusal.to_string().contains("without authentication"), "{refusal}");
+    assert_eq!(refusal.kind(), ErrorKind::InitialAuth);
 
     let address = server.client_addresses()[0];
     eventually(|| async { std::net::TcpStream::connect(address).err() }).await;

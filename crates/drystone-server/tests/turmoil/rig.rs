@@ -16,7 +16,7 @@ use crate::socket::{Dialer, ServerSocket, Switch, Traffic};
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
-use drystone_server::{Config, Load, Observer, Parsed, Server, parse};
+use drystone_server::{Load, Observer, Server, Settings};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -85,7 +85,7 @@ impl Rig {
                     }
                 });
                 let incoming: Incoming = Box::pin(incoming);
-                let server = Server::start_over(config, Vec::new(), vec![incoming]).await?;
+                let server = Server::builder(config).start_over(Vec::new(), vec![incoming]).await?;
                 *observer.lock().unwrap() = Some(server.observer());
                 stop_requested.notified().await;
                 server.stop().await;
@@ -189,13 +189,10 @@ impl Rig {
 type Incoming =
     std::pin::Pin<Box<dyn futures::Stream<Item = std::io::Result<ServerSocket>> + Send>>;
 
-fn config(folder: &std::path::Path, args: &[&str]) -> Config {
+fn config(folder: &std::path::Path, args: &[&str]) -> Settings {
     let folder = format!("--data-dir={}", folder.display());
     let args = std::iter::once(folder).chain(args.iter().map(|arg| (*arg).to_owned()));
-    match parse(args, []).unwrap() {
-        Parsed::Run { config, .. } => *config,
-        Parsed::Print(text) => panic!("{text}"),
-    }
+    Settings::parse(args, []).unwrap()
 }
 
 /// A client, and the control of its connections.
@@ -252,15 +249,10 @@ async fn tls_is_refused_where_the_program_supplies_the_connections() {
         "--advertise-client-urls=https://127.0.0.1:0",
         "--auto-tls",
     ];
-    let settings = drystone_server::Settings::parse(flags, []).unwrap();
-    let config = settings.config().clone();
+    let settings = Settings::parse(flags, []).unwrap();
 
-    for started in [
-        Server::builder(settings).start_over(Vec::new(), Vec::<Incoming>::new()).await,
-        Server::start_over(config, Vec::new(), Vec::<Incoming>::new()).await,
-    ] {
-        let refused = started.map(drop).unwrap_err().to_string();
-        assert!(refused.contains("cannot serve https://127.0.0.1:0"), "{refused}");
-    }
+    let started = Server::builder(settings).start_over(Vec::new(), Vec::<Incoming>::new()).await;
+    let refused = started.map(drop).unwrap_err().to_string();
+    assert!(refused.contains("cannot serve https://127.0.0.1:0"), "{refused}");
     assert!(!folder.path().join("a").exists());
 }

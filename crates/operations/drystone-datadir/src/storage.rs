@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Another place for the log and the store, for `Server::start_with`.
+/// Another place for the log and the store, for `ServerBuilder::storage`.
 /// The member's identity and snapshots in transit are still files in the data directory.
 pub trait Storage: Debug + Send + Sync {
     /// The file system of the log.

@@ -18,11 +18,9 @@ mod table;
 mod values;
 
 pub use command::{Found, find};
-#[doc(hidden)]
 pub use help::help;
 pub use matches::matches;
 pub use split::ParseError;
-#[doc(hidden)]
 pub use split::in_plain_words;
 pub use table::{Flag, Kind};
 pub use values::Values;

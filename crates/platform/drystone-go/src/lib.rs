@@ -21,30 +21,21 @@
 //! * No input causes a panic.
 
 #[cfg(feature = "io")]
-#[doc(hidden)]
 pub mod dial;
 mod duration;
 pub mod flags;
-#[doc(hidden)]
 pub mod grpc;
 #[cfg(feature = "io")]
-#[doc(hidden)]
 pub mod half_close;
 pub mod net;
 mod number;
-#[doc(hidden)]
 pub mod origin;
-#[doc(hidden)]
 pub mod process;
-#[doc(hidden)]
 pub mod proxy;
 mod quote;
-#[doc(hidden)]
 pub mod read;
-#[doc(hidden)]
 pub mod rotation;
 #[cfg(feature = "io")]
-#[doc(hidden)]
 pub mod signals;
 
 pub use duration::{format_duration, format_nanoseconds, parse_duration, parse_nanoseconds};

@@ -11,6 +11,7 @@ pub const HEADER: &str = "drystone-client";
 /// Where a call comes from.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Origin {
+    /// The client's address; `None` for Unix sockets.
     pub address: Option<SocketAddr>,
     /// The common name in the client's verified certificate.
     pub common_name: Option<Arc<str>>,
@@ -19,6 +20,7 @@ pub struct Origin {
 }
 
 impl Origin {
+    /// The value of the header in which a proxy names this client.
     pub fn to_header(&self) -> HeaderValue {
         let [address, proxy] =
             [self.address, self.proxy].map(|it| it.map(|it| it.to_string()).unwrap_or_default());

@@ -18,14 +18,12 @@ const IGNORED: [c_int; 8] =
 const IGNORED_ON_LINUX: [std::ops::RangeInclusive<c_int>; 2] = [30..=30, 35..=64];
 
 /// The number after a name such as `VmRSS:` in the text of `/proc/self/status`. Sizes are in KiB.
-#[doc(hidden)]
 #[must_use]
 pub fn status_number(status: &str, name: &str) -> Option<u64> {
     status.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }
 
 /// The size with this name in `/proc/self/status`. `None` without `/proc`, or while no file can be opened.
-#[doc(hidden)]
 #[must_use]
 pub fn status_bytes(name: &str) -> Option<u64> {
     Some(status_number(&std::fs::read_to_string("/proc/self/status").ok()?, name)? << 10)

@@ -13,15 +13,20 @@ use url::{Position, Url};
 /// The values of `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`.
 #[derive(Debug)]
 pub struct Proxies {
+    /// The proxy for `http` URLs.
     pub http: Option<Proxy>,
+    /// The proxy for `https` URLs.
     pub https: Option<Proxy>,
+    /// The value of `NO_PROXY`.
     pub exceptions: String,
 }
 
+/// An HTTP proxy.
 #[derive(Clone, Debug)]
 pub struct Proxy {
     /// Without user and password.
     pub uri: Uri,
+    /// The value of the `Proxy-Authorization` header.
     pub authorization: Option<HeaderValue>,
 }
 
@@ -47,6 +52,7 @@ impl Proxy {
 }
 
 impl Proxies {
+    /// The proxy to use for `uri`, if any.
     pub fn find(&self, uri: &Uri) -> Option<&Proxy> {
         let is_tls = uri.scheme() == Some(&Scheme::HTTPS);
         let proxy = if is_tls { &self.https } else { &self.http }.as_ref()?;

@@ -55,7 +55,6 @@ pub fn backups(path: &Path, suffix: &str) -> io::Result<Vec<(SystemTime, PathBuf
 /// # Errors
 /// If the mode cannot be set.
 #[cfg(unix)]
-#[doc(hidden)]
 pub fn inherit_access(new: &std::fs::File, old: &std::fs::Metadata) -> io::Result<()> {
     use std::os::unix::fs::PermissionsExt as _;
 

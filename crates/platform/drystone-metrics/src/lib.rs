@@ -32,7 +32,6 @@
 //! * The output is sorted by name and labels, so that two scrapes can be compared.
 
 mod bounds;
-mod deprecated;
 mod family;
 mod forward;
 mod histogram;

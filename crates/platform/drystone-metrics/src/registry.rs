@@ -77,14 +77,12 @@ impl Registry {
     }
 
     /// A registry that also passes each update to the global recorder of the `metrics` crate.
-    #[doc(hidden)]
     #[must_use]
     pub fn forwarding(member: &str) -> Self {
         Self { forwards_as: Some(member.to_owned()), ..Self::new() }
     }
 
     /// Whether this is a [`Registry::forwarding`].
-    #[doc(hidden)]
     #[must_use]
     pub fn is_forwarding(&self) -> bool {
         self.forwards_as.is_some()
@@ -141,7 +139,6 @@ impl Registry {
     }
 
     /// The value of a gauge without labels. 0 until it is set.
-    #[doc(hidden)]
     #[must_use]
     pub fn value(&self, name: &'static str) -> f64 {
         match self.families.lock().get(name).and_then(|(_, series)| series.get(&[][..])) {

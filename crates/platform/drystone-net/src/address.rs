@@ -20,7 +20,6 @@ pub struct Address<'a> {
 
 /// Why a string is not a valid [`Address`]. The messages match Go's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum AddressError {
     /// There is no colon after the host, or nothing after the colon.
     #[error("address {0}: missing port in address")]

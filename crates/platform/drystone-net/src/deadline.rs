@@ -19,6 +19,7 @@ pub struct WriteDeadline<T> {
 }
 
 impl<T> WriteDeadline<T> {
+    /// `limit` is how long a write may be blocked.
     pub fn new(stream: T, limit: Duration) -> Self {
         Self { stream, limit, counts_reads: false, stalled: None }
     }

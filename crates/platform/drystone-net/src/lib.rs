@@ -10,8 +10,6 @@
 //! * Repeats never take the last threads from other names.
 //! * The time that a lookup takes is not charged to any `timeout` around it.
 
-#![doc(hidden)]
-
 pub mod address;
 mod deadline;
 #[cfg(feature = "dns")]

@@ -6,8 +6,11 @@ pub type Written = std::task::Poll<std::io::Result<usize>>;
 /// The method of `AsyncWrite` that was called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteStep {
+    /// `poll_write` or `poll_write_vectored`.
     Write,
+    /// `poll_flush`.
     Flush,
+    /// `poll_shutdown`.
     Shutdown,
 }
 

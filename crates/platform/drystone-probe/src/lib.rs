@@ -83,7 +83,3 @@ pub fn set_mutant(name: Option<&'static str>) {
 pub fn is_mutant_active(name: &str) -> bool {
     MUTANT.get() == Some(name)
 }
-
-mod deprecated;
-#[doc(hidden)]
-pub use deprecated::*;

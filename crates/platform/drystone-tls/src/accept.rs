@@ -118,7 +118,6 @@ impl Acceptor {
     ///
     /// # Errors
     /// Why the client was refused.
-    #[doc(hidden)]
     pub async fn accept_revocable<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,

@@ -126,7 +126,6 @@ impl Connector {
     ///
     /// # Errors
     /// Those of [`Connector::connect`].
-    #[doc(hidden)]
     pub async fn connect_revocable<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,

@@ -9,7 +9,6 @@ use std::time::Duration;
 /// Why settings or files are invalid. Fix them and restart, or, for files that are watched, just
 /// fix them.
 #[derive(Clone, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// A certificate without its key, or the other way round.
     #[error("KeyFile and CertFile must both be present[key: {key}, cert: {cert}]")]
@@ -154,7 +153,6 @@ pub const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// Why a connection was refused. It is closed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Rejected {
     /// The client closed it before the handshake.
     #[error("EOF")]

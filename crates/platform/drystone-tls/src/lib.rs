@@ -48,7 +48,6 @@ mod certificate;
 mod chain;
 mod connect;
 mod constraints;
-mod deprecated;
 mod error;
 mod files;
 mod key;
@@ -69,7 +68,6 @@ mod verify;
 mod version;
 
 #[cfg(feature = "testing")]
-#[doc(hidden)]
 pub mod fuzzing;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -80,13 +78,9 @@ pub use auto::{SelfSigned, self_signed};
 pub use connect::Connector;
 pub use error::{Error, HANDSHAKE_MAX, Rejected};
 pub use materials::Expiry;
-#[doc(hidden)]
 pub use revocable::Revocable;
 /// The version that [`Connector::from_rustls`] takes.
 pub use rustls;
 pub use san::{Resolver, SystemResolver};
 pub use settings::{Pair, Settings};
 pub use version::Version;
-
-#[doc(hidden)]
-pub use deprecated::*;

@@ -248,6 +248,7 @@ pub struct Authorized<T> {
 }
 
 impl<T> Authorized<T> {
+    /// Pairs a request with the authority that allows it.
     pub fn new(request: T, authority: Authority) -> Self {
         Self { request, authority }
     }

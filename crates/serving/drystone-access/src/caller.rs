@@ -91,6 +91,7 @@ impl Caller {
         self.memory.as_ref()
     }
 
+    /// The batch in which the linearizable reads of this call are confirmed, if any.
     pub fn reads(&self) -> Option<&ReadBatch> {
         self.reads.as_deref()
     }
@@ -102,6 +103,7 @@ impl Caller {
         Self { token: token.as_deref().map(strip), common_name, ..Self::default() }
     }
 
+    /// The auth token that the client has sent, if any.
     pub fn token(&self) -> Option<&str> {
         self.token.as_deref()
     }

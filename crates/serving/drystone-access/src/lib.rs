@@ -10,8 +10,6 @@
 //! The check also adds a tenant's prefix to the keys in the request, so that no service can forget
 //! to.
 
-#![doc(hidden)]
-
 mod authority;
 mod caller;
 pub mod passwords;

@@ -11,6 +11,7 @@ use drystone_machine::{Attachments, Call};
 /// What a request asks for.
 #[derive(Clone, Debug)]
 pub enum Access<'a> {
+    /// A request that the state machine also checks.
     Etcd(Call<'a>),
     /// A call or page of Drystone's own, whose permission does not depend on its message.
     Drystone(Need),

@@ -4,5 +4,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    drystone_config::check_config(std::env::args().skip(1))
+    drystone_config::check_config(std::env::args().skip(1), |_| Ok(()))
 }

@@ -33,7 +33,7 @@ pub struct SrvConfig {
     pub domain: String,
     /// Suffix of the SRV service names; may be empty.
     pub service: String,
-    /// The name servers. There is no flag for them: [`parse()`](crate::parse()) sets the system's.
+    /// The name servers. There is no flag for them: parsing sets the system's.
     pub resolver: Resolver,
 }
 

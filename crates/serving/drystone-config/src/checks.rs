@@ -6,7 +6,6 @@ use super::kind::Kind;
 use super::note::Note;
 use super::numbers::format_nanoseconds;
 use super::secrets::masked;
-use super::security::concerns_security;
 use super::urls::{check_advertised_client, check_advertised_peer, check_bind};
 use super::usage::UsageError;
 use super::values::{Given, Source, Values};
@@ -255,35 +254,25 @@ fn note_idle(values: &Values, notes: &mut Vec<Note>) {
     }
 }
 
-/// Refuses or notes the flags that a server cannot act on with what it `has`.
-pub(super) fn unmet_needs(
-    values: &Values,
-    has: Needs,
-    notes: &mut Vec<Note>,
-) -> Result<(), UsageError> {
-    const USE_SETTINGS: &str = "start the server with Settings::parse and Server::builder";
-
-    for (flag, given) in values.iter().filter(|(flag, _)| flag.needs > has) {
+/// Notes the flags that an embedded server cannot act on by itself.
+pub(super) fn note_embedded(values: &Values, notes: &mut Vec<Note>) {
+    for (flag, given) in values.iter() {
+        let Some(needs) = flag.needs else { continue };
         // Such a value asks for nothing, which is what it gets.
         if given.text.is_empty() || flag.kind == Kind::Bool && !values.bool(flag.name) {
             continue;
         }
 
         let given = shown(flag.name, given);
-        if concerns_security(flag) || flag.name == "join" {
-            return Err(UsageError::config(format!("{given} would be ignored: {USE_SETTINGS}")));
-        }
-        notes.push(match flag.needs {
+        notes.push(match needs {
             Needs::Process => Note::warn(format!(
                 "{given} has no effect in an embedded server, because it needs a process of its own"
             )),
             Needs::Logging => {
                 Note::info(format!("{given} applies only if the program calls start_logging"))
             }
-            _ => Note::warn(format!("{given} has no effect: {USE_SETTINGS}")),
         });
     }
-    Ok(())
 }
 
 /// A setting as it was given, with secrets masked.

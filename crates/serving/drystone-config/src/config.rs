@@ -2,10 +2,11 @@
 
 use super::{Bootstrap, Feature, LogFormat, LogOutput, LogRotation, TlsConfig, Tracing};
 use crate::backup::Backup;
+use crate::join::JoinConfig;
 use crate::tls::is_exposed_without_tls;
 use crate::{UsageError, is_secure};
-use drystone_types::Quota;
 use drystone_types::auth::TokenSpec;
+use drystone_types::{LeaderPriority, Quota};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -31,8 +32,7 @@ pub enum AutoCompaction {
 
 /// What a server does about damaged data. A repair restarts the process, so a server inside another
 /// program only scans.
-#[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug)]
 pub struct RepairConfig {
     /// Whether the data is fetched again from the other members.
     pub is_automatic: bool,
@@ -51,8 +51,7 @@ pub struct AuditConfig {
     pub backups_max: u64,
 }
 
-/// The settings that a server had in its first releases. Programs may name every field, so this struct cannot grow:
-/// newer settings are in `Settings`.
+/// The settings of a server.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Name of this member.
@@ -197,6 +196,20 @@ pub struct Config {
     pub block_cache_bytes: usize,
     /// Size of the store's write buffers, in bytes.
     pub write_buffer_bytes: usize,
+    /// What the server does about damaged data.
+    pub repair: RepairConfig,
+    /// The audit trail; `None` disables it.
+    pub audit: Option<AuditConfig>,
+    /// This member's priority as a leader.
+    pub leader_priority: LeaderPriority,
+    /// Whether a cluster of one member skips its syncs.
+    pub unsafe_no_fsync: bool,
+    /// The cluster that a new member adds itself to; `None` without `--join`.
+    pub join: Option<JoinConfig>,
+    /// The file with the users and roles of a new cluster.
+    pub initial_auth_file: Option<String>,
+    /// Whether `--settings-dir` is set.
+    pub has_settings_dir: bool,
 }
 
 impl Config {

@@ -16,13 +16,9 @@ pub(crate) enum Fate {
     Refused(&'static str),
 }
 
-/// What a server needs for a flag to take effect. Each includes the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// What an embedded server needs for a flag to take effect.
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Needs {
-    /// The flag has a field in `Config`.
-    Config,
-    /// The flag has a field in `settings::Extra`, as every new one does.
-    Settings,
     /// The program calls `start_logging`.
     Logging,
     /// The flag affects the whole process.
@@ -36,18 +32,18 @@ pub(crate) struct Flag {
     pub(crate) kind: Kind,
     pub(crate) default: &'static str,
     pub(crate) fate: Fate,
-    pub(crate) needs: Needs,
+    pub(crate) needs: Option<Needs>,
     pub(crate) help: &'static str,
 }
 
 impl Flag {
     const fn needs(self, needs: Needs) -> Self {
-        Self { needs, ..self }
+        Self { needs: Some(needs), ..self }
     }
 }
 
 const fn used(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, fate: Fate::Used, needs: Needs::Config, help }
+    Flag { name, kind, default, fate: Fate::Used, needs: None, help }
 }
 
 /// Stands for the only key that has no flag, so that a misspelling of it is recognized. Not in [`all`].
@@ -185,8 +181,7 @@ const STORAGE: &[Flag] = &[
         "false",
         "Disable fsync while the cluster has only one member; a power loss can then destroy its \
          data",
-    )
-    .needs(Needs::Settings),
+    ),
     used(
         "force-new-cluster",
         Kind::Bool,
@@ -551,8 +546,7 @@ const SECURITY: &[Flag] = &[
         "",
         "Path to a YAML file that lists the users, roles and tenants to create before the first \
          client is served",
-    )
-    .needs(Needs::Settings),
+    ),
     used(
         "auth-token",
         Kind::Text,
@@ -706,28 +700,23 @@ const OWN: &[Flag] = &[
         Kind::Text,
         "",
         "Client URLs of a running cluster to join; ignored once this member has data",
-    )
-    .needs(Needs::Settings),
-    used("join-user", Kind::Text, "", "User name for --join; the user must have the root role")
-        .needs(Needs::Settings),
-    used("join-password", Kind::Text, "", "Password for --join-user").needs(Needs::Settings),
+    ),
+    used("join-user", Kind::Text, "", "User name for --join; the user must have the root role"),
+    used("join-password", Kind::Text, "", "Password for --join-user"),
     used(
         "join-cert-file",
         Kind::Text,
         "",
         "Path to the client certificate for --join (default: --cert-file)",
-    )
-    .needs(Needs::Settings),
-    used("join-key-file", Kind::Text, "", "Path to the private key for --join-cert-file")
-        .needs(Needs::Settings),
+    ),
+    used("join-key-file", Kind::Text, "", "Path to the private key for --join-cert-file"),
     used(
         "join-trusted-ca-file",
         Kind::Text,
         "",
         "Path to the CA certificates used to verify the --join servers (default: \
          --trusted-ca-file)",
-    )
-    .needs(Needs::Settings),
+    ),
     used(
         "auto-join",
         Kind::Bool,
@@ -741,8 +730,7 @@ const OWN: &[Flag] = &[
         "Leader priority, from 0 to 100; the healthy member with the highest priority becomes the \
          leader. A member with priority 0 is an arbiter, which votes and stores data but avoids \
          leadership",
-    )
-    .needs(Needs::Settings),
+    ),
     used(
         "auto-repair",
         Kind::Bool,
@@ -755,8 +743,7 @@ const OWN: &[Flag] = &[
         Kind::Duration,
         "6h",
         "Pause between corruption scans of the WAL and the store; 0 disables scanning",
-    )
-    .needs(Needs::Settings),
+    ),
     used(
         "drystone-max-connections-per-address",
         Kind::Uint,
@@ -789,22 +776,19 @@ const OWN: &[Flag] = &[
         Kind::Text,
         "",
         "Enable the audit log, which records all changes, and write it to this file",
-    )
-    .needs(Needs::Settings),
+    ),
     used(
         "audit-log-maxsize",
         Kind::Uint,
         "100",
         "Size in megabytes at which the audit log is rotated; 0 disables rotation",
-    )
-    .needs(Needs::Settings),
+    ),
     used(
         "audit-log-maxbackup",
         Kind::Uint,
         "10",
         "Number of rotated audit log files to keep; 0 keeps all files",
-    )
-    .needs(Needs::Settings),
+    ),
     used(
         "value-cache-bytes",
         Kind::Size,

@@ -12,28 +12,37 @@ use tree::Node;
 /// The accounts that a new cluster begins with.
 #[derive(Debug, Default)]
 pub struct InitialAuth {
+    /// The roles, by name.
     pub roles: Vec<(Text, Role)>,
+    /// The users, by name.
     pub users: Vec<(Text, Account)>,
+    /// The tenants, by name.
     pub tenants: Vec<(Text, Account)>,
 }
 
-/// The first three lists have key prefixes.
+/// What a role grants.
 #[derive(Debug, Default)]
 pub struct Role {
+    /// The key prefixes that the role may read.
     pub read: Vec<Text>,
+    /// The key prefixes that the role may write.
     pub write: Vec<Text>,
+    /// The key prefixes that the role may read and write.
     pub readwrite: Vec<Text>,
+    /// The names of the role's privileges.
     pub privileges: Vec<Text>,
 }
 
 /// A user or a tenant.
 #[derive(Debug, Default)]
 pub struct Account {
+    /// `None` for an account without a password.
     pub password: Option<Text>,
     /// Only for users.
     pub roles: Vec<Text>,
     /// Only for tenants.
     pub quota_bytes: u64,
+    /// A tenant's key prefix.
     pub prefix: Option<Text>,
 }
 
@@ -55,6 +64,7 @@ impl InitialAuth {
         passwords.filter(|it| it.text.trim() != it.text).map(|it| it.error(WARNING))
     }
 
+    /// Parses the text of a file. `load` returns the content of a password file.
     pub fn parse(
         text: &str,
         load: &dyn Fn(&str) -> Result<String, String>,

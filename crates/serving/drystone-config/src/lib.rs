@@ -2,9 +2,9 @@
 //! configuration file) into a validated [`Config`].
 //!
 //! # What it is
-//! `Settings::parse` reads a command line and an environment the way etcd does. It returns all
-//! settings of a server, or a [`UsageError`] with etcd's message and exit code. [`parse()`] returns
-//! only the part of them that is in a [`Config`], or the text of `--help` or `--version`.
+//! [`Settings::parse`] reads a command line and an environment the way etcd does. It returns all
+//! settings of a server, or a [`UsageError`] with etcd's message and exit code. [`parse_process`]
+//! does the same for a server that has its own process, and also answers `--help` and `--version`.
 //! One flag table (`flags.rs`) drives the command line, the environment variables, the file keys,
 //! `--help`, and the description for man pages and shell completion ([`describe()`]). [`report()`]
 //! implements `drystone config check`, which prints each setting with its source and reports any
@@ -24,16 +24,15 @@
 //!
 //! # Example
 //! ```
-//! use drystone_config::{Parsed, parse};
+//! use drystone_config::Settings;
 //! use std::time::Duration;
 //!
-//! let arguments = ["--name=a".to_owned(), "--heartbeat-interval=50".to_owned()];
 //! let environment = [("ETCD_MAX_TXN_OPS".to_owned(), "256".to_owned())];
-//! let Ok(Parsed::Run { config, .. }) = parse(arguments, environment) else { panic!() };
-//! assert_eq!(config.heartbeat_interval, Duration::from_millis(50));
-//! assert_eq!(config.max_txn_ops, 256);
+//! let settings = Settings::parse(["--name=a", "--heartbeat-interval=50"], environment).unwrap();
+//! assert_eq!(settings.config().heartbeat_interval, Duration::from_millis(50));
+//! assert_eq!(settings.config().max_txn_ops, 256);
 //!
-//! let error = parse(["--heartbeat-interval=0".to_owned()], []).unwrap_err();
+//! let error = Settings::parse(["--heartbeat-interval=0"], []).unwrap_err();
 //! assert_eq!(error.message, "--heartbeat-interval must be >0 (set to 0ms)");
 //! ```
 //!
@@ -42,7 +41,7 @@
 //!   rejected with etcd's message and exit code. `docs/reference/configuration.md` lists the
 //!   exceptions.
 //! * A security setting is honored or refused, unless etcd ignores it in the same place.
-//! * A flag that cannot take effect, because of how the server is started, is refused or noted.
+//! * A flag that cannot take effect, because of how the server is started, causes a note.
 //! * No secret appears in a note, an error or a report.
 //! * No input causes a panic, and the memory used to parse a configuration file is bounded.
 
@@ -52,14 +51,12 @@ mod bootstrap;
 mod checks;
 mod config;
 mod config_file;
-mod deprecated;
 mod describe;
 mod environment;
 mod file;
 mod flags;
 mod gates;
 mod help;
-#[doc(hidden)]
 pub mod initial_auth;
 mod join;
 mod kind;
@@ -84,30 +81,22 @@ mod yaml;
 
 pub use backup::Backup;
 pub use bootstrap::{Bootstrap, RegistryConfig, SrvConfig, parse_initial_cluster};
-#[doc(hidden)]
-pub use config::AuditConfig;
-pub use config::{AutoCompaction, ClusterState, Config, RepairConfig};
+pub use config::{AuditConfig, AutoCompaction, ClusterState, Config, RepairConfig};
 pub use describe::describe;
 pub use environment::variables;
 pub use gates::Feature;
 pub use help::{ETCD_VERSION, arch};
-#[doc(hidden)]
 pub use join::JoinConfig;
 pub use listeners::{ClientTls, Listeners, certificates};
 pub use log::{LogFormat, LogOutput, LogRotation};
 pub use members::{MembersError, check_members, check_unique_urls, format_members, own_urls};
-#[doc(hidden)]
-pub use memory::hard_memory_limit;
-pub use memory::{memory_limit, scaled};
+pub use memory::{hard_memory_limit, memory_limit, scaled};
 pub use note::{Note, NoteLevel};
 pub use numbers::{format_nanoseconds, parse_bool, parse_nanoseconds};
-#[doc(hidden)]
-pub use parse::{Invocation, parse_process};
-pub use parse::{Parsed, Printout, parse, parse_with_repair};
-pub use report::{check_config, check_config_with, report};
+pub use parse::{Invocation, Printout, parse_process};
+pub use report::{check_config, report};
 pub use secrets::{is_secret, without_secrets};
-#[doc(hidden)]
-pub use settings::{Extra, Settings};
+pub use settings::{Settings, unchecked_settings};
 pub use spans::Tracing;
 pub use tls::TlsConfig;
 pub use urls::{bind_address, check_urls, is_secure, parse_urls, split_host_port};

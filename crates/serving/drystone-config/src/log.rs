@@ -229,13 +229,13 @@ fn kind(value: &Value) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Config, Parsed, parse};
+    use crate::{Config, Invocation, parse_process};
 
     fn run(args: &[&str]) -> Result<(Config, Vec<Note>), UsageError> {
         let args = args.iter().map(|arg| (*arg).to_owned());
-        match parse(args, std::iter::empty())? {
-            Parsed::Run { config, notes } => Ok((*config, notes)),
-            Parsed::Print(text) => panic!("unexpected text {text}"),
+        match parse_process(args, std::iter::empty())? {
+            Invocation::Run(settings) => Ok((settings.config, settings.notes)),
+            Invocation::Print(text) => panic!("unexpected text {text}"),
         }
     }
 

@@ -4,7 +4,6 @@ use super::{Bootstrap, Config};
 
 /// Why a member cannot start with its initial cluster, with etcd's text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum MembersError {
     /// The list cannot be read.
     #[error("error setting up initial cluster: {0}")]

@@ -43,7 +43,6 @@ fn setting() -> Option<std::ffi::OsString> {
 
 /// The memory that the process really has: that of the variable, else the lower of the cgroup's and the machine's.
 /// A process can exceed `GOMEMLIMIT`, so that is no reason to refuse a request. A very low limit counts as 128 MiB.
-#[doc(hidden)]
 #[must_use]
 pub fn hard_memory_limit() -> Option<usize> {
     HARD_LIMIT.as_ref().ok()?.map(|bytes| bytes.max(BYTES_MIN))

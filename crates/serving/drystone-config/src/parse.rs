@@ -1,15 +1,15 @@
 //! From a command line and environment variables to checked [`Settings`].
 
 use super::args::{self, Request};
-use super::flags::{Needs, variable};
+use super::flags::variable;
 use super::gates::{COMPACT_HASH_CHECK, INITIAL_CORRUPT_CHECK};
 use super::note::Note;
 use super::numbers::parse_duration;
-use super::settings::{Extra, Settings};
+use super::settings::Settings;
 use super::urls::{default_host, parts};
 use super::usage::UsageError;
 use super::values::Values;
-use super::{AutoCompaction, ClusterState, Config, RepairConfig, log};
+use super::{AuditConfig, AutoCompaction, ClusterState, Config, RepairConfig, log};
 use super::{bootstrap, checks, config_file, environment, help};
 use drystone_types::auth::{COST_MAX, COST_MIN, TokenSpec};
 use std::collections::BTreeMap;
@@ -31,20 +31,6 @@ const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// heartbeat every third of it.
 const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
-/// What a command line requests.
-#[derive(Debug)]
-pub enum Parsed {
-    /// Start a server.
-    Run {
-        /// Its configuration.
-        config: Box<Config>,
-        /// Messages to log once the log is open.
-        notes: Vec<Note>,
-    },
-    /// Print this and exit with code 0.
-    Print(Printout),
-}
-
 /// The output of `--help` or `--version`.
 #[derive(Debug)]
 pub struct Printout {
@@ -60,7 +46,7 @@ impl fmt::Display for Printout {
     }
 }
 
-/// What a command line requests, with all settings.
+/// What a command line requests.
 #[derive(Debug)]
 pub enum Invocation {
     /// Start a server.
@@ -82,42 +68,13 @@ impl Settings {
         arguments: impl IntoIterator<Item = impl Into<String>>,
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, UsageError> {
-        match read(arguments.into_iter().map(Into::into), environment, Needs::Settings)? {
+        match read(arguments.into_iter().map(Into::into), environment, Mode::Embedded)? {
             Invocation::Run(settings) => Ok(*settings),
             Invocation::Print(_) => {
                 Err(UsageError::config("--help and --version do not start a server; remove them"))
             }
         }
     }
-}
-
-/// Like `Settings::parse`, but returns only a [`Config`], or the text of `--help` or `--version`.
-///
-/// # Errors
-/// [`UsageError`] names the flag or variable, its value, and valid values. A flag that a `Config` cannot hold is an
-/// error if it concerns security, auditing or membership, as `--initial-auth-file` does. Otherwise it causes a note.
-pub fn parse(
-    arguments: impl IntoIterator<Item = String>,
-    environment: impl IntoIterator<Item = (String, String)>,
-) -> Result<Parsed, UsageError> {
-    parse_with_repair(arguments, environment).map(|(parsed, _)| parsed)
-}
-
-/// [`parse`], which also returns the flags for repairs.
-///
-/// # Errors
-/// Those of [`parse`].
-pub fn parse_with_repair(
-    arguments: impl IntoIterator<Item = String>,
-    environment: impl IntoIterator<Item = (String, String)>,
-) -> Result<(Parsed, RepairConfig), UsageError> {
-    Ok(match read(arguments, environment, Needs::Config)? {
-        Invocation::Print(printout) => (Parsed::Print(printout), RepairConfig::default()),
-        Invocation::Run(settings) => {
-            let Settings { config, notes, extra } = *settings;
-            (Parsed::Run { config: Box::new(config), notes }, extra.repair)
-        }
-    })
 }
 
 /// Reads the settings of a server that has its process to itself.
@@ -128,14 +85,20 @@ pub fn parse_process(
     arguments: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Invocation, UsageError> {
-    read(arguments, environment, Needs::Process)
+    read(arguments, environment, Mode::Process)
 }
 
-/// `has` is what the server will have. Flags that need more are refused or noted.
+/// Whether a server has its process to itself.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Process,
+    Embedded,
+}
+
 fn read(
     arguments: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
-    has: Needs,
+    mode: Mode,
 ) -> Result<Invocation, UsageError> {
     let print =
         |stderr: &str, stdout| Invocation::Print(Printout { stderr: stderr.into(), stdout });
@@ -147,9 +110,10 @@ fn read(
         Request::Version => Ok(print("", help::version())),
         Request::Run(values) => {
             let config = build(&values, &mut notes)?;
-            let extra = Extra::read(&values)?;
-            checks::unmet_needs(&values, has, &mut notes)?;
-            Ok(Invocation::Run(Box::new(Settings { config, notes: notes.clone(), extra })))
+            if mode == Mode::Embedded {
+                checks::note_embedded(&values, &mut notes);
+            }
+            Ok(Invocation::Run(Box::new(Settings { config, notes: notes.clone() })))
         }
     });
     invocation.map_err(|error| error.after(notes))
@@ -205,8 +169,11 @@ pub(super) fn build(values: &Values, notes: &mut Vec<Note>) -> Result<Config, Us
 }
 
 fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> {
-    // These are not part of a `Config`, but `config check` must refuse them too.
-    Extra::read(values)?;
+    let leader_priority = values.text("leader-priority");
+    let leader_priority = leader_priority.parse().map_err(|error| {
+        UsageError::config(format!("invalid --leader-priority {leader_priority:?}: {error}"))
+    })?;
+    let join = super::join::join(values)?;
     let name = values.text("name").to_owned();
     let gates = checks::gates(values, notes)?;
     checks::check(values, &gates, notes)?;
@@ -215,7 +182,7 @@ fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> 
     let election = values.uint("election-timeout");
     let peer_urls = advertised(values, "initial-advertise-peer-urls", "listen-peer-urls", notes);
     let data_dir = data_dir(values, &name, notes);
-    let wal_dir = Some(values.text("wal-dir")).filter(|dir| !dir.is_empty()).map(PathBuf::from);
+    let path = |flag| Some(values.text(flag)).filter(|path| !path.is_empty());
     let interval = progress_interval(values, notes);
     let (bootstrap, initial_cluster) = bootstrap::bootstrap(values, &name, &peer_urls)?;
 
@@ -224,7 +191,7 @@ fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> 
         initial_cluster,
         name,
         data_dir,
-        wal_dir,
+        wal_dir: path("wal-dir").map(PathBuf::from),
         listen_peer_urls: values.urls("listen-peer-urls"),
         listen_client_urls: values.urls("listen-client-urls"),
         listen_client_http_urls: values.urls("listen-client-http-urls"),
@@ -315,6 +282,20 @@ fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> 
         value_cache_bytes: values.memory("value-cache-bytes"),
         block_cache_bytes: values.memory("block-cache-bytes"),
         write_buffer_bytes: values.memory("write-buffer-bytes"),
+        repair: RepairConfig {
+            is_automatic: values.bool("auto-repair"),
+            scan_interval: values.duration("damage-scan-interval"),
+        },
+        audit: path("audit-log-path").map(|path| AuditConfig {
+            path: path.into(),
+            file_bytes_max: values.uint("audit-log-maxsize").saturating_mul(1 << 20),
+            backups_max: values.uint("audit-log-maxbackup"),
+        }),
+        leader_priority,
+        unsafe_no_fsync: values.bool("unsafe-no-fsync"),
+        join,
+        initial_auth_file: path("initial-auth-file").map(str::to_owned),
+        has_settings_dir: path("settings-dir").is_some(),
     })
 }
 

@@ -16,15 +16,8 @@ use std::process::ExitCode;
 
 /// Shows each setting and its source, then warnings and notes, then the error if there is one.
 /// Secrets are masked. Returns the text and the exit code: 0, or that of a server with the same
-/// arguments.
+/// arguments. `check` is a further check of a valid configuration, and returns what is wrong.
 pub fn report(
-    args: impl IntoIterator<Item = String>,
-    environment: impl IntoIterator<Item = (String, String)>,
-) -> (String, u8) {
-    report_with(args, environment, |_| Ok(()))
-}
-
-fn report_with(
     args: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
     check: impl FnOnce(&Config) -> Result<(), String>,
@@ -69,16 +62,11 @@ fn report_with(
 
 /// Runs `config check` as a program: prints the [`report()`] of these arguments and the environment
 /// of the process.
-pub fn check_config(args: impl IntoIterator<Item = String>) -> ExitCode {
-    check_config_with(args, |_| Ok(()))
-}
-
-/// [`check_config`] with a further check, which returns what is wrong.
-pub fn check_config_with(
+pub fn check_config(
     args: impl IntoIterator<Item = String>,
     check: impl FnOnce(&Config) -> Result<(), String>,
 ) -> ExitCode {
-    let (text, code) = report_with(args, variables(), check);
+    let (text, code) = report(args, variables(), check);
     write_text(std::io::stdout(), &text);
     ExitCode::from(code)
 }
@@ -156,7 +144,7 @@ mod tests {
     fn check(args: &[&str], environment: &[(&str, &str)]) -> (String, u8) {
         let args = args.iter().map(|arg| (*arg).to_owned());
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-        report(args, environment.iter().map(owned))
+        report(args, environment.iter().map(owned), |_| Ok(()))
     }
 
     #[test]

@@ -30,15 +30,11 @@ pub(super) fn tracing(values: &Values) -> Option<Tracing> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Parsed, parse};
+    use crate::Settings;
 
     fn tracing_of(args: &[&str]) -> Result<Option<Tracing>, String> {
-        let args = args.iter().map(|arg| (*arg).to_owned());
-        match parse(args, []) {
-            Ok(Parsed::Run { config, .. }) => Ok(config.tracing),
-            Ok(Parsed::Print(text)) => panic!("{text}"),
-            Err(error) => Err(error.message),
-        }
+        let settings = Settings::parse(args.iter().copied(), []).map_err(|error| error.message)?;
+        Ok(settings.config.tracing)
     }
 
     #[test]

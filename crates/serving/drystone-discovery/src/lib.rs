@@ -1,11 +1,9 @@
 //! Discovers the members of a new cluster and validates the member list.
 
-mod deprecated;
 mod registry;
 mod srv;
 mod urls;
 
-pub use deprecated::look_up;
 pub use urls::{same_text, same_urls};
 
 use anyhow::{Context, anyhow, bail};

@@ -1,13 +1,10 @@
 use super::*;
 use drystone_client::Resolver;
 use drystone_client::testing::{NameServer, SrvRecord};
-use drystone_config::{Parsed, parse};
+use drystone_config::Settings;
 
 fn config(args: &[&str]) -> Config {
-    match parse(args.iter().map(|arg| (*arg).to_owned()), []).unwrap() {
-        Parsed::Run { config, .. } => *config,
-        Parsed::Print(text) => panic!("{text}"),
-    }
+    Settings::parse(args.iter().copied(), []).unwrap().into_config()
 }
 
 #[tokio::test]

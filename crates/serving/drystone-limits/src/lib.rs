@@ -1,11 +1,10 @@
 //! Limits on client connections, frames, memory and time.
 
-#![doc(hidden)]
+#![expect(missing_docs, reason = "fields and methods whose names say it all have no comment")]
 
 pub mod account;
 pub mod admission;
 pub mod connection;
-mod deprecated;
 pub mod fair;
 pub mod frames;
 pub mod memory;

@@ -28,10 +28,8 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 pub use line::{Fields, timestamp};
-#[doc(hidden)]
 pub use names::name_member;
 pub use output::OpenError;
-#[doc(hidden)]
 pub use paths::with_real_paths;
 pub use side::SideLog;
 

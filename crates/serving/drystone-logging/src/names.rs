@@ -11,7 +11,6 @@ const NAMES_MAX: usize = 1_024;
 static NAMES: RwLock<BTreeMap<u64, String>> = RwLock::new(BTreeMap::new());
 
 /// From now on, a field such as `peer` with this ID is followed by `peer-name`.
-#[doc(hidden)]
 pub fn name_member(id: u64, name: &str) {
     let mut names = NAMES.write();
     if names.len() >= NAMES_MAX {

@@ -15,7 +15,6 @@ const JOURNAL: &str = "/run/systemd/journal/socket";
 
 /// An output that cannot be opened.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum OpenError {
     /// A file, named or rotated.
     #[error("couldn't open sink {path:?}: open {}: {}", path.display(), io_error(.error))]

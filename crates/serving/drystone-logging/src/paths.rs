@@ -6,7 +6,6 @@ use std::path::Path;
 const DESCRIPTORS: &str = "/proc/self/fd/";
 
 /// Replaces each `/proc/self/fd/N` that names an open directory with that directory's current path.
-#[doc(hidden)]
 #[must_use]
 pub fn with_real_paths(text: &str) -> Cow<'_, str> {
     let Some((head, tail)) = text.split_once(DESCRIPTORS) else { return text.into() };

@@ -1,6 +1,6 @@
 //! Metrics, the access log, traces, CPU profiles, and warnings about slow operations.
 
-#![doc(hidden)]
+#![expect(missing_docs, reason = "fields and methods whose names say it all have no comment")]
 
 pub mod calls;
 pub mod metrics;

@@ -68,14 +68,8 @@ pub struct Scrapes {
 }
 
 impl Metrics {
-    /// Metrics with value 0. With `extensive` there are histograms of calls too.
-    pub fn new(extensive: bool) -> Arc<Self> {
-        Self::in_registry(Registry::new(), extensive)
-    }
-
-    /// [`Metrics::new`] in an empty registry of the caller's choice.
-    #[doc(hidden)]
-    pub fn in_registry(registry: Registry, extensive: bool) -> Arc<Self> {
+    /// Registers metrics with value 0 in an empty registry. With `extensive` there are histograms of calls too.
+    pub fn new(registry: Registry, extensive: bool) -> Arc<Self> {
         let registry = Arc::new(registry);
         let scrapes = Scrapes {
             in_flight: registry.gauge(metric!("promhttp_metric_handler_requests_in_flight"), &[]),

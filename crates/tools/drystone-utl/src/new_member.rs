@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use anyhow::{Context, bail};
 use clap::Args;
-use drystone_config::{Config, Parsed, parse};
+use drystone_config::{Config, Settings};
 use drystone_snapshot::RestoreOptions;
 use std::path::{Path, PathBuf};
 
@@ -61,11 +61,8 @@ impl NewMember {
         if let Some(wal_dir) = &self.wal_dir {
             flags.push(format!("--wal-dir={}", text(wal_dir)?));
         }
-        match parse(flags, []) {
-            Ok(Parsed::Run { config, .. }) => Ok(*config),
-            Ok(_) => {
-                bail!("a flag value was interpreted as a server command; check the flag values")
-            }
+        match Settings::parse(flags, []) {
+            Ok(settings) => Ok(settings.into_config()),
             Err(error) => bail!(error.message),
         }
     }

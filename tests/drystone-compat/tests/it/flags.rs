@@ -59,7 +59,9 @@ fn check(folder: &Path, input: &str) -> (String, u8) {
     if let Some(text) = input.strip_prefix("file: ") {
         let path = folder.join("drystone.yml");
         std::fs::write(&path, text).unwrap();
-        return drystone_server::report([format!("--config-file={}", path.display())], []);
+        return drystone_config::report([format!("--config-file={}", path.display())], [], |_| {
+            Ok(())
+        });
     }
     let (variables, flags): (Vec<&str>, Vec<&str>) =
         input.split(' ').partition(|word| word.starts_with("ETCD_"));
@@ -67,7 +69,7 @@ fn check(folder: &Path, input: &str) -> (String, u8) {
         let (name, value) = variable.split_once('=').unwrap();
         (name.to_owned(), value.to_owned())
     });
-    drystone_server::report(flags.into_iter().map(str::to_owned), variables)
+    drystone_config::report(flags.into_iter().map(str::to_owned), variables, |_| Ok(()))
 }
 
 /// By flag, by variable and in the file.

@@ -3,8 +3,8 @@
 use super::*;
 use crate::bootstrap::create::create;
 use crate::bootstrap::founding::StartMode;
-use crate::{Parsed, parse};
 use drystone_backend::{Batch, Table};
+use drystone_config::Settings;
 use drystone_member::{QuarantineRecord, Work};
 use drystone_wal::FsDisk;
 use std::collections::BTreeMap;
@@ -18,10 +18,10 @@ fn start(folder: &Path) -> Result<Parts, StartError> {
 fn start_with(folder: &Path, is_forced: bool) -> Result<Parts, StartError> {
     let flags =
         [format!("--data-dir={}", folder.display()), format!("--force-new-cluster={is_forced}")];
-    let Parsed::Run { config, .. } = parse(flags, []).unwrap() else { panic!("it runs") };
+    let config = Settings::parse(flags, []).unwrap().into_config();
     let layout = Layout::new(&config.data_dir, None);
-    let metrics = Metrics::new(false);
-    match recover(&config, &Extra::default(), &layout, &metrics, 1)? {
+    let metrics = Metrics::new(drystone_metrics::Registry::new(), false);
+    match recover(&config, &layout, &metrics, 1)? {
         Found::Member(parts) => Ok(*parts),
         Found::Nothing => Ok(create(&config, &layout, &metrics, 1, &StartMode::Founder)?),
         Found::Lost(lost) => Err(lost.into_error(&config, &layout)),

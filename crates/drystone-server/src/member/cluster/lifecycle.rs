@@ -1,5 +1,6 @@
 //! How far a member's start or stop has come. `serve.rs` takes the steps; only a removal can come from elsewhere.
 
+use crate::error::{Error, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
@@ -62,7 +63,7 @@ impl Lifecycle {
     }
 
     /// Waits until this member serves clients, or has refused to.
-    pub(crate) async fn wait_until_ready(&self) -> anyhow::Result<()> {
+    pub(crate) async fn wait_until_ready(&self) -> Result<(), Error> {
         let mut ready = self.ready.subscribe();
         let mut refusal = self.refusal.subscribe();
 
@@ -71,7 +72,8 @@ impl Lifecycle {
             _ = ready.wait_for(|is_ready| *is_ready) => {}
             _ = refusal.wait_for(Option::is_some) => {}
         }
-        self.refusal.borrow().clone().map_or(Ok(()), |reason| Err(anyhow::Error::msg(reason)))
+        let Some(reason) = self.refusal.borrow().clone() else { return Ok(()) };
+        Err(Error::new(ErrorKind::InitialAuth, anyhow::Error::msg(reason)))
     }
 
     pub(crate) fn refuse_proposals(&self) {

@@ -11,7 +11,7 @@ fn hub() -> (HubThread, HubHandle) {
     let (handle, commands) = HubHandle::new(1, -1);
     let config = drystone_watch::Config::default();
     let origin = Instant::now();
-    let metrics = Metrics::new(false);
+    let metrics = Metrics::new(drystone_metrics::Registry::new(), false);
     (HubThread::new(config, 7, handle.clone(), commands, view, origin, metrics), handle)
 }
 

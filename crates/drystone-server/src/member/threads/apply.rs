@@ -4,7 +4,8 @@
 mod inline;
 mod respond;
 
-use super::{fatal, release, send, store_failed};
+use super::{release, send, store_failed};
+use crate::error::ErrorKind;
 use crate::member::checkpoint;
 use crate::member::cluster::Cluster;
 use crate::member::hub::HubHandle;
@@ -125,7 +126,7 @@ impl ApplyThread {
         }
     }
 
-    /// Runs until [`ApplyInput::Stop`].
+    /// Runs until [`ApplyInput::Stop`] or a fatal error.
     pub(crate) fn run(self, idle: &IdleSlot<Self>) {
         let inputs = self.inputs.clone();
         let mut state = Box::new(self);
@@ -142,7 +143,9 @@ impl ApplyThread {
                 state.wakes_at = now + wait;
                 (state, input) = idle.lend(state, || receive(&inputs, wait));
                 // The log's thread may have left entries here, which precede this input.
-                state.apply_or_exit();
+                if !state.apply_pending() {
+                    return;
+                }
             }
 
             match input {
@@ -155,7 +158,9 @@ impl ApplyThread {
                 }
                 Err(RecvTimeoutError::Timeout) => {}
             }
-            state.apply_or_exit();
+            if !state.apply_pending() {
+                return;
+            }
             state.run_inspections();
         }
     }
@@ -176,8 +181,10 @@ impl ApplyThread {
             }
         }
 
-        if self.apply.is_sweep_due(now) {
-            self.sweep().unwrap_or_else(|e| store_failed(&self.cluster, "compaction failed", &e));
+        if self.apply.is_sweep_due(now)
+            && let Err(error) = self.sweep()
+        {
+            store_failed(&self.cluster, "compaction failed", &error);
         }
     }
 
@@ -187,10 +194,12 @@ impl ApplyThread {
         self.apply.wait(now).min(wait_max)
     }
 
-    fn apply_or_exit(&mut self) {
-        self.apply_all().unwrap_or_else(|e| {
-            store_failed(&self.cluster, "failed to apply committed entries", &e)
-        });
+    /// Returns false after a fatal error on any thread. The state machine may then be in the middle of a batch.
+    fn apply_pending(&mut self) -> bool {
+        if let Err(error) = self.apply_all() {
+            store_failed(&self.cluster, "failed to apply committed entries", &error);
+        }
+        !self.cluster.failure.has_occurred()
     }
 
     /// Takes `work` and the work that is queued behind it. Returns the input that it has stopped at.
@@ -220,7 +229,7 @@ impl ApplyThread {
     }
 
     fn apply_all(&mut self) -> Result<(), MachineError> {
-        while self.apply.has_work() {
+        while self.apply.has_work() && !self.cluster.failure.has_occurred() {
             let now = self.now();
             let began = Instant::now();
             let persisted = self.cluster.durable.persisted();
@@ -237,7 +246,11 @@ impl ApplyThread {
                 // The store must not be replaced before the log has recorded the snapshot: after a
                 // crash the log would not match the store.
                 ApplyStep::WaitForLog => {
-                    self.links.synced.recv().expect("the log syncs all appends")
+                    let is_synced = self.links.synced.recv().is_ok();
+                    assert!(
+                        is_synced || self.cluster.failure.has_occurred(),
+                        "the log syncs all appends"
+                    );
                 }
                 ApplyStep::Install(snapshot) => self.install(&snapshot)?,
             }
@@ -372,12 +385,14 @@ impl ApplyThread {
             *received = later;
             found
         };
-        let fail = |error: anyhow::Error| -> ! {
-            let text = format!("{error:#}");
-            fatal("failed to install a snapshot", &std::io::Error::other(text))
+        let failure = self.cluster.failure.clone();
+        // The flag ends the caller's loop.
+        let fail = |error: anyhow::Error| {
+            failure.report(ErrorKind::Storage, "failed to install a snapshot", &*error);
+            Ok(())
         };
         let Some(dir) = received else {
-            fail(anyhow::anyhow!(
+            return fail(anyhow::anyhow!(
                 "the files of the snapshot at index {} are missing",
                 snapshot.index
             ));
@@ -385,10 +400,13 @@ impl ApplyThread {
         // From now on a restart opens the new store. The old one cannot be used any more, since it
         // lacks entries that the log has dropped.
         if let Err(error) = self.cluster.layout.set_current_store(&dir) {
-            fail(error);
+            return fail(error);
         }
         self.drop_keys(&dir)?;
-        let store = (self.links.open_store)(&dir).unwrap_or_else(|error| fail(error));
+        let store = match (self.links.open_store)(&dir) {
+            Ok(store) => store,
+            Err(error) => return fail(error),
+        };
         let batch = self.apply.install(store, self.now())?;
         let index = batch.done.applied.index;
         tracing::info!(%index, "installed a snapshot");
@@ -439,7 +457,8 @@ impl ApplyDriver<Oneshot> for ApplyThread {
     fn cluster_changed(&mut self) {
         let machine = self.apply.machine();
         if let Err(error) = drystone_datadir::version::refuse_newer(machine.membership()) {
-            fatal("this member's version is older than the cluster version", &error);
+            let what = "this member's version is older than the cluster version";
+            return self.cluster.failure.report(ErrorKind::Other, what, &error);
         }
         let view = View::of(machine);
         if let Some(transport) = self.cluster.transport.get() {

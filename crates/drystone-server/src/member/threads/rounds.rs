@@ -1,6 +1,7 @@
 //! Rounds of the consensus loop, and their effects. `handover.rs` decides which thread runs them.
 
-use super::{Handover, fatal, release, send, shortcut};
+use super::{Handover, release, send, shortcut};
+use crate::error::ErrorKind;
 use crate::member::cluster::Cluster;
 use crate::member::inbox::Class;
 use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
@@ -66,14 +67,27 @@ impl Rounds {
         self.core.node().leadership().is_leader
     }
 
-    /// Runs one round, or more if the inputs do not fit into one.
+    /// Runs one round, or more if the inputs do not fit into one. After a fatal error, stops consensus instead.
     pub(super) fn run(&mut self, consensus: &Consensus, inputs: Vec<Input>) {
+        let failure = &consensus.cluster.failure;
+        if !failure.has_occurred() {
+            failure.catch_panic(|| self.take_all(consensus, inputs));
+        }
+        if failure.has_occurred() {
+            consensus.stop();
+        }
+    }
+
+    fn take_all(&mut self, consensus: &Consensus, inputs: Vec<Input>) {
         for input in inputs {
             if self.core.is_full() {
                 self.finish(consensus);
             }
             if let Err(error) = self.core.take(input) {
-                exit_unless_harmless(consensus, &error);
+                fail_unless_harmless(consensus, &error);
+                if consensus.cluster.failure.has_occurred() {
+                    return;
+                }
             }
         }
         self.finish(consensus);
@@ -253,17 +267,17 @@ impl Consensus {
     }
 }
 
-/// Ends the process after a message which shows that this member must not run.
-fn exit_unless_harmless(consensus: &Consensus, error: &StepError) {
+/// Reports a fatal error after a message which shows that this member must not run.
+fn fail_unless_harmless(consensus: &Consensus, error: &StepError) {
+    let fail = |what| consensus.cluster.failure.report(ErrorKind::Other, what, error);
     let StepError::UnknownLeader { leader, .. } = error else {
-        fatal(
+        return fail(
             "two processes are running from copies of the same data directory, or most members \
              were started from old copies of their data directories. If a second process is \
              running as this member, stop that process. Otherwise, do not delete any data. Start \
              this member again and run `endpoint status`. Members that it reports as forked have \
              committed different entries",
-            error,
-        )
+        );
     };
     // It may have been sent before that member was removed.
     if consensus.cluster.view().membership.is_removed(*leader) {
@@ -274,14 +288,15 @@ fn exit_unless_harmless(consensus: &Consensus, error: &StepError) {
         let urls = Vec::from_iter(peer.urls.iter().map(ToString::to_string));
         let _ = consensus.cluster.layout.set_peer_urls(&urls);
     }
-    // Without the mark, each restart would acknowledge writes alone until the next heartbeat.
+    // Without the mark, each restart would acknowledge writes alone until the next heartbeat. It precedes the
+    // report, because a handler may restart the member at once.
     if let Err(error) = consensus.cluster.layout.set_stale(*leader) {
         tracing::error!(
             error = format!("{error:#}"),
             "cannot write the file that prevents this member from restarting with stale data"
         );
     }
-    fatal("this member's ID was already used in a cluster that is still running", error)
+    fail("this member's ID was already used in a cluster that is still running");
 }
 
 /// Passes the effects of a round to the other threads and to the requests that wait.

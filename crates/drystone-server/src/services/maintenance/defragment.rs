@@ -68,7 +68,7 @@ pub(super) async fn run(
     let membership = cluster.membership();
     let member = cluster.clone();
     let flushed = tokio::task::spawn_blocking(move || crate::member::threads::flush(&member));
-    flushed.await.map_err(|_| EtcdError::Stopped)?;
+    flushed.await.map_err(|_| EtcdError::Stopped)??;
     if let Some(error) = cluster.own_store().and_then(|it| it.reclaimer()?.defragment_error()) {
         return Err(Status::internal(format!("defragmentation failed: {error}")));
     }
@@ -119,7 +119,7 @@ pub(crate) async fn resume_erasure(proposer: Arc<Proposer>, mut stop: watch::Rec
     push_backup(&proposer);
     let member = cluster.clone();
     let flushed = tokio::task::spawn_blocking(move || crate::member::threads::flush(&member));
-    if flushed.await.is_ok()
+    if matches!(flushed.await, Ok(Ok(())))
         && await_resumed(cluster, &mut stop, || erasure.obstacle().is_none()).await
     {
         record_erasure(cluster).await;

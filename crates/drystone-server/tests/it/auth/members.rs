@@ -14,7 +14,8 @@ const HANG_MAX: Duration = Duration::from_secs(60);
 /// Three members with authentication enabled.
 pub(super) async fn cluster(folders: &[TempDir; 3]) -> ([Server; 3], [Channel; 3]) {
     let [a, b, c] = three_with(folders, &["--bcrypt-cost=4"]);
-    let (a, b, c) = tokio::join!(Server::start(a), Server::start(b), Server::start(c));
+    let (a, b, c) =
+        tokio::join!(crate::start_server(a), crate::start_server(b), crate::start_server(c));
     let servers = [a.unwrap(), b.unwrap(), c.unwrap()];
     let [a, b, c] =
         [0, 1, 2].map(|n| connect(format!("http://{}", servers[n].client_addresses()[0])));

@@ -3,7 +3,6 @@
 use super::ask::{PATIENCE, get, try_ask};
 use crate::{config_with, put, start, start_as};
 use drystone_api::etcdserverpb::kv_client::KvClient;
-use drystone_server::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic::transport::Channel;
@@ -64,7 +63,7 @@ async fn an_address_with_too_many_connections_gets_no_more_until_it_lets_some_go
     let folder = tempfile::tempdir().unwrap();
     let flags =
         ["--drystone-max-connections-per-address=3", "--listen-metrics-urls=http://127.0.0.1:0"];
-    let server = Server::start(config_with(folder.path(), &flags)).await.unwrap();
+    let server = crate::start_server(config_with(folder.path(), &flags)).await.unwrap();
     let to = server.client_addresses()[0];
     let mut held = Vec::new();
     for _ in 0..3 {

@@ -6,7 +6,6 @@ use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_metrics::Scrape;
-use drystone_server::Server;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tonic::transport::Channel;
@@ -182,14 +181,14 @@ async fn alarms_are_reported_until_they_are_cleared() {
 async fn without_a_leader_a_member_is_alive_and_not_ready() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let configs = three_with(&folders, &[PROBES, FAST[0], FAST[1]]);
-    let first = Server::start(configs[0].clone()).await.unwrap();
+    let first = crate::start_server(configs[0].clone()).await.unwrap();
     let to = first.metrics_addresses()[0];
     // Health checks are served before clients are.
     assert_eq!(health(to, "").await, ill("RAFT NO LEADER"));
     assert_eq!(health(to, "?serializable=true").await, well());
     green(&get(to, "/livez").await);
     red_is(to, "linearizable_read", "etcdserver: request timed out").await;
-    let second = Server::start(configs[1].clone()).await.unwrap();
+    let second = crate::start_server(configs[1].clone()).await.unwrap();
     green(&until(to, "/readyz", 200).await);
     assert_eq!(health(to, "").await, well());
 
@@ -240,7 +239,7 @@ async fn a_stopping_member_reports_it_to_health_checks_until_the_end() {
     let configs = three_with(&folders, &[PROBES, slow[0], slow[1]]);
     let mut members = Vec::new();
     for config in &configs[..2] {
-        members.push(Server::start(config.clone()).await.unwrap());
+        members.push(crate::start_server(config.clone()).await.unwrap());
     }
     for member in &members {
         green(&until(member.metrics_addresses()[0], "/readyz", 200).await);

@@ -54,7 +54,7 @@ async fn a_denied_watch_on_a_lagging_member_does_not_hold_up_its_stream() {
     ];
     let starts = (0..2).map(|n| {
         let config = member(&files, &folders[n], n, &cluster, &flags);
-        Server::start_wrapped(config, None, pausable(is_paused.clone()))
+        crate::builder(config).wrap(pausable(is_paused.clone())).start()
     });
     let servers = futures::future::try_join_all(starts).await.unwrap();
 
@@ -96,7 +96,7 @@ async fn enabling_authentication_ends_only_the_watchers_whose_certificates_lack_
         files.issue(name, serial, name);
     }
     let flags = ["--client-cert-auth", "--bcrypt-cost=4"].map(String::from);
-    let server = Server::start(files.server(data.path(), &flags)).await.unwrap();
+    let server = crate::start_server(files.server(data.path(), &flags)).await.unwrap();
     let config = |name| files.client(&server, "https", Some(name));
     let root = ready(&config("root")).await;
 

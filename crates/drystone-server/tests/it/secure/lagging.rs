@@ -39,7 +39,7 @@ async fn start(files: &TlsFiles) -> (Vec<Server>, [Arc<Notify>; 3], [tempfile::T
     let flags = ["--client-cert-auth", "--election-timeout=4000", "--bcrypt-cost=4"];
     let starts = (0..3).map(|n| {
         let config = member(files, &folders[n], n, &cluster, &flags);
-        Server::start_wrapped(config, None, pausing(pauses[n].clone()))
+        crate::builder(config).wrap(pausing(pauses[n].clone())).start()
     });
     let servers = futures::future::try_join_all(starts).await.unwrap();
     (servers, pauses, folders)

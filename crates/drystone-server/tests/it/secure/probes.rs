@@ -2,7 +2,6 @@
 
 use super::TlsFiles;
 use crate::config_with;
-use drystone_server::Server;
 use drystone_tls::testing::Order;
 use drystone_tls::{Connector, Pair, Settings};
 use std::net::SocketAddr;
@@ -52,7 +51,7 @@ async fn only_health_checks_compare_the_certificate_with_the_remote_address() {
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
     let mut config = config_with(data.path(), &flags);
     config.listen_client_urls = vec!["https://127.0.0.1:0".to_owned()];
-    let server = Server::start(config).await.unwrap();
+    let server = crate::start_server(config).await.unwrap();
     server.ready().await.unwrap();
     let (probes, clients) = (server.metrics_addresses()[0], server.client_addresses()[0]);
     for name in ["near", "anywhere"] {

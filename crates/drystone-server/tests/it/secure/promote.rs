@@ -51,7 +51,7 @@ async fn a_user_with_only_a_certificate_can_promote_through_a_follower() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let mut cluster = vec![entry(0), entry(1)];
     let [a, b] = [0, 1].map(|n| member(&files, &folders[n], n, &cluster, &[NAMED]));
-    let (a, b) = tokio::join!(Server::start(a), Server::start(b));
+    let (a, b) = tokio::join!(crate::start_server(a), crate::start_server(b));
     let servers = [a.unwrap(), b.unwrap()];
     for server in &servers {
         ready(&files.client(server, "https", Some("root"))).await;
@@ -81,7 +81,7 @@ async fn a_user_with_only_a_certificate_can_promote_through_a_follower() {
     cluster.push(learner);
     let flags = [NAMED, "--initial-cluster-state=existing"];
     let third = member(&files, &folders[2], 2, &cluster, &flags);
-    let third = Server::start(third).await.unwrap();
+    let third = crate::start_server(third).await.unwrap();
 
     let follower = 1 - leader;
     let promote = pb::MemberPromoteRequest { id };

@@ -5,7 +5,6 @@ use clap::{Arg, Command};
 
 /// The command that a command line selects.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Found<'a> {
     /// From the root to the command.
     pub path: Vec<&'a Command>,

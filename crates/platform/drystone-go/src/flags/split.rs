@@ -4,7 +4,6 @@ use clap::Arg;
 
 /// Why the flags of a command line cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ParseError {
     /// `-h` or `--help` was given.
     #[error("pflag: help requested")]
@@ -16,7 +15,6 @@ pub enum ParseError {
 
 /// A message about a flag, with what the flag expects in place of the error of Go's parser. Under the names of etcd's
 /// programs the message stays, because scripts may depend on it.
-#[doc(hidden)]
 #[must_use]
 pub fn in_plain_words(program: &str, message: &str) -> String {
     const EXPECTED: [(&str, &str); 4] = [

@@ -4,7 +4,6 @@ use clap::Arg;
 
 /// A flag of a command.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Flag {
     /// The name without dashes.
     pub name: &'static str,
@@ -22,7 +21,6 @@ pub struct Flag {
 
 /// The type of a flag's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Kind {
     /// `--f` or `--f=true`; never uses the next argument.
     Bool,
@@ -39,7 +37,6 @@ pub enum Kind {
     /// A line of CSV; repeating appends.
     List,
     /// Any bytes, commas too; repeating appends.
-    #[doc(hidden)]
     Repeated,
 }
 

@@ -100,7 +100,6 @@ impl Values {
     }
 
     /// The values of a repeated flag.
-    #[doc(hidden)]
     #[must_use]
     pub fn repeated(&self, name: &str) -> &[Vec<u8>] {
         match self.values.get(name) {

@@ -1,5 +1,5 @@
 use super::super::flags::all;
-use super::super::{Config, Note, Parsed, UsageError, parse};
+use super::super::{Config, Invocation, Note, UsageError, parse_process};
 use super::*;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,9 +11,9 @@ fn run(text: impl AsRef<[u8]>, args: &[&str]) -> Result<(Config, Vec<Note>), Usa
     let file = format!("--config-file={}", path.display());
     let args = args.iter().map(|arg| (*arg).to_owned()).chain([file]);
     let variables = [("ETCD_NAME".to_owned(), "ignored".to_owned())];
-    match parse(args, variables)? {
-        Parsed::Run { config, notes } => Ok((*config, notes)),
-        Parsed::Print(text) => panic!("{text}"),
+    match parse_process(args, variables)? {
+        Invocation::Run(settings) => Ok((settings.config, settings.notes)),
+        Invocation::Print(text) => panic!("{text}"),
     }
 }
 
@@ -30,7 +30,7 @@ fn with_a_configuration_file_flags_and_variables_are_ignored() {
     let (config, _) = run("", &[]).unwrap();
     assert_eq!(config.name, "default", "variables are ignored too");
     let variables = [("ETCD_CONFIG_FILE".to_owned(), "/nonexistent".to_owned())];
-    let error = parse([], variables).unwrap_err();
+    let error = parse_process([], variables).unwrap_err();
     assert_eq!(error.message, "open /nonexistent: no such file or directory");
 }
 

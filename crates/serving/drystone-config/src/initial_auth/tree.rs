@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 /// A text in the file.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Text {
+    /// The text without quotes.
     pub text: String,
+    /// Its line number, starting at 1.
     pub line: usize,
 }
 
@@ -18,6 +20,7 @@ impl std::fmt::Debug for Text {
 }
 
 impl Text {
+    /// An error message that names the line.
     pub fn error(&self, message: impl std::fmt::Display) -> String {
         format!("line {}: {message}", self.line)
     }

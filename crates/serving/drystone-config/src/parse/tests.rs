@@ -3,9 +3,9 @@ use super::*;
 fn run(args: &[&str], environment: &[(&str, &str)]) -> Result<(Config, Vec<Note>), UsageError> {
     let args = args.iter().map(|arg| (*arg).to_owned());
     let environment = environment.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
-    match parse(args, environment)? {
-        Parsed::Run { config, notes } => Ok((*config, notes)),
-        Parsed::Print(text) => panic!("unexpected text {text}"),
+    match parse_process(args, environment)? {
+        Invocation::Run(settings) => Ok((settings.config, settings.notes)),
+        Invocation::Print(text) => panic!("unexpected text {text}"),
     }
 }
 
@@ -198,9 +198,9 @@ fn compaction_retention_reads_as_in_etcd() {
 #[test]
 fn help_and_version_are_printed() {
     for (arg, text) in [("--help", "--initial-cluster"), ("--version", "etcd Version: 3.7")] {
-        match parse([arg.to_owned()], []).unwrap() {
-            Parsed::Print(printed) => assert!(printed.stdout.contains(text)),
-            Parsed::Run { .. } => panic!("{arg} must not start a server"),
+        match parse_process([arg.to_owned()], []).unwrap() {
+            Invocation::Print(printed) => assert!(printed.stdout.contains(text)),
+            Invocation::Run(_) => panic!("{arg} must not start a server"),
         }
     }
 }

@@ -1,14 +1,12 @@
 //! Valid and invalid TLS flags.
 
-use crate::{Config, Parsed, parse};
+use crate::{Config, Settings};
 use std::path::Path;
 
-fn config(args: &[&str]) -> Result<Box<Config>, String> {
-    let args = args.iter().map(|&arg| arg.to_owned());
-    match parse(args, []).map_err(|error| error.message)? {
-        Parsed::Run { config, .. } => Ok(config),
-        other => panic!("{other:?}"),
-    }
+fn config(args: &[&str]) -> Result<Config, String> {
+    Settings::parse(args.iter().copied(), [])
+        .map(Settings::into_config)
+        .map_err(|error| error.message)
 }
 
 #[test]

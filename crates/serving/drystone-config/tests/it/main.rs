@@ -13,5 +13,7 @@ fn check(flag: &str, text: &str, args: &[&str], variables: &[(&str, &str)]) -> (
     let path = if flag == "--settings-dir" { dir.path() } else { &file };
     let args = args.iter().map(|arg| (*arg).to_owned());
     let variables = variables.iter().map(|(name, it)| ((*name).to_owned(), (*it).to_owned()));
-    drystone_config::report(args.chain([format!("{flag}={}", path.display())]), variables)
+    drystone_config::report(args.chain([format!("{flag}={}", path.display())]), variables, |_| {
+        Ok(())
+    })
 }

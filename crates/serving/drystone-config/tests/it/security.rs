@@ -86,7 +86,9 @@ fn revocation_lists_in_a_file_are_honored() {
 
 #[test]
 fn a_restriction_that_no_listener_would_enforce_is_refused() {
-    let run = |args: String| drystone_config::report(args.split_whitespace().map(String::from), []);
+    let run = |args: String| {
+        drystone_config::report(args.split_whitespace().map(String::from), [], |_| Ok(()))
+    };
     for (prefix, side, filters) in [
         ("", "client", "--client-crl-file=a --client-cert-allowed-hostname=a"),
         (
@@ -264,8 +266,9 @@ fn allowed_common_names_of_clients_are_honored_as_in_etcd() {
     std::fs::write(&file, CLIENT_TLS.replace('}', ", allowed-cn: [a, b]}")).unwrap();
 
     for (flag, path) in [("--settings-dir", dir.path()), ("--config-file", &file)] {
-        let parsed = drystone_config::parse([format!("{flag}={}", path.display())], []).unwrap();
-        let drystone_config::Parsed::Run { config, .. } = parsed else { panic!("{parsed:?}") };
+        let config = drystone_config::Settings::parse([format!("{flag}={}", path.display())], [])
+            .unwrap()
+            .into_config();
         assert_eq!(config.tls.client.allowed_cns, ["a", "b"]);
     }
 }
@@ -333,8 +336,9 @@ fn a_new_cluster_refuses_a_peer_ca_that_nothing_would_use() {
         (",b=https://b:2 --peer-trusted-ca-file=a --listen-peer-urls=http://0.0.0.0:2", true),
     ] {
         let args = format!("{own}{rest}");
-        let parsed = drystone_config::parse(args.split(' ').map(String::from), []).unwrap();
-        let drystone_config::Parsed::Run { config, .. } = parsed else { panic!("{parsed:?}") };
+        let config = drystone_config::Settings::parse(args.split(' ').map(String::from), [])
+            .unwrap()
+            .into_config();
         assert_eq!(config.check_peer_ca_of_new_cluster().is_ok(), is_accepted, "{rest}");
     }
 }

@@ -24,7 +24,7 @@ fn written_paths(settings: &Settings) -> Vec<PathBuf> {
 
     let mut paths = vec![config.data_dir.clone()];
     paths.extend(config.wal_dir.clone());
-    paths.extend(settings.extra.audit.as_ref().map(|audit| audit.path.clone()));
+    paths.extend(config.audit.as_ref().map(|audit| audit.path.clone()));
     paths.extend(
         config.backup.as_ref().and_then(|it| it.url.strip_prefix("file://")).map(PathBuf::from),
     );

@@ -24,7 +24,11 @@ impl ApplyShortcut for IdleSlot<ApplyThread> {
     fn apply(&self) {
         // If this fails, the apply thread has woken up since and applies the work.
         self.try_use(|state| {
-            state.apply_or_exit();
+            // A panic must be reported before the apply thread gets its state back.
+            let failure = state.cluster.failure.clone();
+            if failure.catch_panic(|| state.apply_pending()) != Some(true) {
+                return;
+            }
 
             // The entries may have begun a compaction, granted the first lease, or filled the store.
             let now = state.now();
