@@ -1,7 +1,7 @@
 //! The checks of CI, and automatic fixes.
 
 use crate::process::{Step, skip};
-use crate::{codegen, console, docs, etcd, features, layers, prerequisites, test_run, tools};
+use crate::{codegen, console, docs, etcd, examples, features, layers, prerequisites, test_run, tools};
 use std::path::Path;
 
 const SCRIPTS: &str = ".ci/run xtask/src/*/*.sh packaging/*.sh deploy/helm/*/files/*.sh tests/drystone-cluster/node/*.sh";
@@ -14,8 +14,8 @@ pub(crate) struct CiArgs {
     without_tests: bool,
 }
 
-/// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, features, fuzz targets, docs
-/// and tests. Changes no file of the repository.
+/// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, features, fuzz targets, docs,
+/// the last release's examples and tests. Changes no file of the repository.
 pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
     Step::cargo(root).args("fmt --all -- --check").run()?;
@@ -39,6 +39,7 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
         .args("doc --workspace --all-features --no-deps --document-private-items")
         .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links")
         .run()?;
+    examples::run(root)?;
     if args.without_tests { Ok(()) } else { test_run::run(&test_run::Args::default(), root) }
 }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// The crates that `etcd-client` needs without TLS.
 const CLIENT_CRATES_MAX: usize = 93;
-/// Released programs use backup, tracing and profiles without naming a feature.
+/// An embedded server takes the flags of backup, tracing and profiles without any feature.
 const IN_EACH_SERVER: [&str; 3] = ["object_store", "opentelemetry", "pprof"];
 const CLIENT_TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-gnu"];
 

@@ -9,6 +9,7 @@ mod console;
 mod dependencies;
 mod docs;
 mod etcd;
+mod examples;
 mod features;
 mod files;
 mod fuzz;
@@ -54,7 +55,6 @@ enum Verb {
         release: bool,
     },
     /// Run stress tests on a cluster of real processes. Use `stress --help` to list the tests.
-    #[command(visible_alias = "cluster")]
     Stress(programs::Arguments),
     /// Inject process, disk and network faults into a cluster under load, and check what
     /// clients saw. Requires root.
@@ -85,6 +85,8 @@ enum Verb {
     /// Test the last commit from outside the checkout: install the server, and run each library's example
     /// in a new project.
     Outside,
+    /// Build and run the last release's examples against the working tree, in a project outside the workspace.
+    Examples,
     /// Check that the libraries can be packaged for a registry.
     Crates,
     /// Check prerequisites, then run the tests. Use --quick after an edit, and --all to include the slow tests.
@@ -120,6 +122,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Release(args) => release::run(&args, &root),
         Verb::Image => image::run(&root),
         Verb::Outside => libraries::outside(&root),
+        Verb::Examples => examples::run(&root),
         Verb::Crates => libraries::package(&root),
         Verb::Test(args) => test_run::run(&args, &root),
         Verb::Ci(args) => checks::ci(&args, &root),

@@ -3,9 +3,7 @@
 mod ctl;
 mod flags;
 mod monitoring;
-mod programs;
 mod released_archive;
 mod released_cluster;
 mod released_data;
-mod released_examples;
 mod server;
