@@ -155,3 +155,7 @@ pub use prost;
 /// The compiled descriptors of everything in `proto/` but Drystone's own packages: a serialized
 /// `google.protobuf.FileDescriptorSet` without source information.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("generated/descriptor.bin");
+
+#[cfg(all(doctest, feature = "grpc"))]
+#[doc = include_str!("../README.md")]
+struct Readme;

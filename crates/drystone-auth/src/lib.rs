@@ -98,3 +98,7 @@ pub use drystone_backend as backend;
 pub use drystone_types as types;
 #[cfg(feature = "testing")]
 pub use rand;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

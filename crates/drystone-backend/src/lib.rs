@@ -87,3 +87,7 @@ pub use table::{KeyBounds, Table};
 // The crates whose types are in the signatures.
 pub use bytes;
 pub use drystone_types as types;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -85,3 +85,7 @@ pub use database::Database;
 pub use error::{Error, Flaw};
 pub use source::ReadAt;
 pub use writer::{KEY_BYTES_MAX, Layout, VALUE_BYTES_MAX, WriteError, Writer, write_file};
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

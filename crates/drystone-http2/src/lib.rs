@@ -71,3 +71,7 @@ pub use timeout::Timeout;
 // The crates whose types are in the signatures.
 pub use http;
 pub use http_body;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

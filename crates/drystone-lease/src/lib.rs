@@ -61,3 +61,7 @@ pub use lessor::{Granted, Lessor, Renewed, TTL_SECONDS_MAX, TimeToLive};
 pub use bytes;
 pub use drystone_backend as backend;
 pub use drystone_types as types;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -133,3 +133,7 @@ pub const SCHEDULED_COMPACT: &str = "scheduledCompactRev";
 /// The key in [`Table::Meta`](drystone_backend::Table::Meta) of the last compaction whose
 /// removal is complete, in the same form.
 pub const FINISHED_COMPACT: &str = "finishedCompactRev";
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

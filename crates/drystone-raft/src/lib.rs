@@ -99,3 +99,7 @@ pub use replica::{
 pub use bytes;
 pub use drystone_types as types;
 pub use rand;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -104,3 +104,7 @@ pub use rocks_backend::RocksBackend;
 // The crates whose types are in the signatures.
 pub use drystone_backend as backend;
 pub use drystone_types as types;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

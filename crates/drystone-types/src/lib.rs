@@ -44,3 +44,7 @@ pub use quota::Quota;
 pub use range::{KeyRange, RangeEnd, prefix_end};
 pub use resolver::Resolver;
 pub use revision::Revision;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

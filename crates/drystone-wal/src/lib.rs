@@ -93,3 +93,7 @@ pub use wal::{ReadLog, Wal};
 // The crates whose types are in the signatures.
 pub use bytes;
 pub use drystone_types as types;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -87,3 +87,7 @@ pub use watcher::Create;
 pub use bytes;
 pub use drystone_api as api;
 pub use drystone_types as types;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

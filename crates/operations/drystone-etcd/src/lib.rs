@@ -40,3 +40,7 @@ pub use log::records::{Damage, Records};
 pub use log::writer::LogWriter;
 pub use log::{Log, Torn};
 pub use snap::{SnapshotMembers, snap_file, v2_store};
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -114,3 +114,7 @@ pub use outcome::{Answer, AuthReply, Outcome, Output, TokenChange};
 pub use priority::Priorities;
 pub use privilege::Privilege;
 pub use settings::EntrySettings;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
