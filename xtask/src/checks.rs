@@ -1,7 +1,9 @@
 //! The checks of CI, and automatic fixes.
 
 use crate::process::{Step, skip};
-use crate::{codegen, console, docs, etcd, examples, features, layers, prerequisites, test_run, tools};
+use crate::{
+    codegen, console, docs, etcd, examples, features, layers, prerequisites, test_run, tools,
+};
 use std::path::Path;
 
 const SCRIPTS: &str = ".ci/run xtask/src/*/*.sh packaging/*.sh deploy/helm/*/files/*.sh tests/drystone-cluster/node/*.sh";

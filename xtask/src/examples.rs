@@ -53,7 +53,8 @@ fn apply_patches(project: &Path, parent: &Path) -> anyhow::Result<()> {
 
     for patch in files::list(&patches)? {
         // Inside a repository, git would resolve the patch's paths from its root, and silently skip them.
-        let git = Step::new(project, "git").env("GIT_CEILING_DIRECTORIES", &parent.to_string_lossy());
+        let git =
+            Step::new(project, "git").env("GIT_CEILING_DIRECTORIES", &parent.to_string_lossy());
         git.arg("apply").path(&patch).run()?;
     }
     Ok(())
@@ -99,7 +100,8 @@ fn write_workspace_features(root: &Path, dir: &Path) -> anyhow::Result<()> {
     let dependencies = BTreeSet::from_iter(tree.lines().filter_map(dependency));
 
     let mut manifest =
-        "[package]\nname = \"workspace-features\"\nedition = \"2024\"\n\n[dependencies]\n".to_owned();
+        "[package]\nname = \"workspace-features\"\nedition = \"2024\"\n\n[dependencies]\n"
+            .to_owned();
     manifest.extend(dependencies);
     files::empty_folder(&dir.join("src"))?;
     fs::write(dir.join("Cargo.toml"), manifest)?;

@@ -10,8 +10,8 @@ pub mod client {
     use super::{Outcome, TTL};
     pub use drystone_client::discover_endpoints;
     use drystone_client::{
-        BlockingClient, Client, Config, Error, ErrorKind, Event, Isolation, JsonValue as _, Keys, Kv,
-        Tls, TryStreamExt as _, etcdserverpb, rustls,
+        BlockingClient, Client, Config, Error, ErrorKind, Event, Isolation, JsonValue as _, Keys,
+        Kv, Tls, TryStreamExt as _, etcdserverpb, rustls,
     };
 
     pub async fn connections(handshakes: rustls::ClientConfig) -> Outcome {
