@@ -3,9 +3,10 @@
 
 use drystone_auth::TokenSpec;
 use drystone_backend::Size;
-use drystone_config::{AutoCompaction, Bootstrap, ClusterState, Config, format_nanoseconds};
+use drystone_config::{AutoCompaction, Bootstrap, ClusterState, Config};
 use drystone_go::format_bytes;
 use drystone_go::format_duration;
+use drystone_go::format_nanoseconds;
 use drystone_machine::Membership;
 use drystone_types::{ClusterId, MemberId};
 use std::path::Path;

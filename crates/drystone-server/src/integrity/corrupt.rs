@@ -23,8 +23,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Read timeout while another member hashes its store. It sends progress during that time, except
-/// members of older releases.
+/// Read timeout while another member hashes its store. Drystone sends progress during that time, but
+/// etcd does not.
 const HASH_SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Compaction checks that pass before the whole store is hashed again. Some prefix may be compacted all the time.
 const CHECKS_BETWEEN_HASHES: u32 = 4;

@@ -4,7 +4,7 @@ use drystone_config::Config;
 use drystone_machine::{EntrySettings, FeatureLevel};
 
 /// The settings that this member's flags give in a cluster at `level`. etcd rounds the minimum TTL down
-/// to whole heartbeats first, the first releases of Drystone do not.
+/// to whole heartbeats first. The levels below [`FeatureLevel::ETCD_RULES`] do not.
 pub(crate) fn settings(config: &Config, level: FeatureLevel) -> EntrySettings {
     if level < FeatureLevel::ETCD_RULES {
         return EntrySettings::new(config.learners_max, config.lease_ttl_seconds_min());

@@ -35,7 +35,7 @@ impl Connection for Incoming {
             return Ok((self.raw.into_stream(), PeerIdentity::plaintext(address)));
         };
         let remote = address.map(|address| address.ip());
-        let accepted = tls.acceptor.accept_revocable(self.raw.into_stream(), remote).await;
+        let accepted = tls.acceptor.accept(self.raw.into_stream(), remote).await;
         let (stream, far_end) = accepted.map_err(|why| {
             log_rejected("client", address, &why);
             already_logged()

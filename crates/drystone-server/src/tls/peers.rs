@@ -51,7 +51,7 @@ impl Listen for PeerListener {
                     return Ok(AcceptedStream::unauthenticated(raw.into_stream()));
                 };
                 let remote = address.map(|address| address.ip());
-                let accepted = acceptor.accept_revocable(raw.into_stream(), remote).await;
+                let accepted = acceptor.accept(raw.into_stream(), remote).await;
                 let (stream, far_end) = accepted.map_err(|why| {
                     log_rejected("peer", address, &why);
                     already_logged()
@@ -87,7 +87,7 @@ impl Dial for PeerDialer {
                 Scheme::Http | Scheme::Unix => stream,
                 Scheme::Https | Scheme::Unixs => {
                     // Raft's streams are responses, so a revoked member could keep sending on this connection.
-                    let handshake = connector.connect_revocable(stream, url.host());
+                    let handshake = connector.connect(stream, url.host());
                     // As in etcd, the handshake has its own timeout, on top of the one for connecting.
                     Box::new(drystone_net::untimed(handshake).await?)
                 }

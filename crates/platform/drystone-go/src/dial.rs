@@ -19,8 +19,7 @@ const PROXY_DELAY: Duration = Duration::from_secs(1);
 
 /// Connects to a gRPC server at `host:port`. With or without TLS, `HTTPS_PROXY` and `NO_PROXY` apply.
 ///
-/// If the proxy fails or stays silent, it connects directly. The variable may be meant for backups only, and earlier releases
-/// ignored it here.
+/// If the proxy fails or stays silent, it connects directly. The variable may be meant for backups only.
 ///
 /// # Errors
 /// Why the server cannot be reached either way.

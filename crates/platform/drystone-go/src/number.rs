@@ -2,23 +2,50 @@
 
 use crate::quote;
 
+/// `strconv.NumError`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("strconv.{function}: parsing {}: {kind}", quote(text.as_bytes()))]
+pub struct NumberError {
+    function: &'static str,
+    text: String,
+    /// Why the text was rejected.
+    pub kind: NumberErrorKind,
+}
+
+/// Why a text is not a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NumberErrorKind {
+    /// It has other characters than the digits of its base.
+    #[error("invalid syntax")]
+    Syntax,
+    /// Its value does not fit into the type.
+    #[error("value out of range")]
+    OutOfRange,
+}
+
+impl From<NumberError> for String {
+    fn from(error: NumberError) -> Self {
+        error.to_string()
+    }
+}
+
 /// `strconv.ParseInt(text, 10, 64)`.
-pub fn parse_i64(text: &str) -> Result<i64, String> {
+pub fn parse_i64(text: &str) -> Result<i64, NumberError> {
     signed(text, 10, text)
 }
 
 /// `strconv.ParseInt(text, 16, 64)`.
-pub fn parse_hex_i64(text: &str) -> Result<i64, String> {
+pub fn parse_hex_i64(text: &str) -> Result<i64, NumberError> {
     signed(text, 16, text)
 }
 
 /// `strconv.ParseUint(text, 16, 64)`.
-pub fn parse_hex_u64(text: &str) -> Result<u64, String> {
+pub fn parse_hex_u64(text: &str) -> Result<u64, NumberError> {
     unsigned(text, 16).map_err(|kind| failure("ParseUint", text, kind))
 }
 
 /// `strconv.ParseInt(text, 0, 64)`: Go's integer literals with their prefixes and `_`.
-pub fn parse_i64_any_base(text: &str) -> Result<i64, String> {
+pub fn parse_i64_any_base(text: &str) -> Result<i64, NumberError> {
     let (sign, digits) = text.split_at(usize::from(text.starts_with(['-', '+'])));
     let (digits, base) = literal(digits);
     // The sign of the text is the only one.
@@ -26,9 +53,10 @@ pub fn parse_i64_any_base(text: &str) -> Result<i64, String> {
 }
 
 /// `strconv.ParseUint(text, 0, bits)`, for a type whose largest number is `max`.
-pub fn parse_u64_any_base(text: &str, max: u64) -> Result<u64, String> {
+pub fn parse_u64_any_base(text: &str, max: u64) -> Result<u64, NumberError> {
     let (digits, base) = literal(text);
-    let fitting = |number| if number <= max { Ok(number) } else { Err("value out of range") };
+    let fitting =
+        |number| if number <= max { Ok(number) } else { Err(NumberErrorKind::OutOfRange) };
     unsigned(&digits, base).and_then(fitting).map_err(|kind| failure("ParseUint", text, kind))
 }
 
@@ -37,7 +65,7 @@ pub fn parse_bool(text: &str) -> Result<bool, String> {
     match text {
         "1" | "t" | "T" | "TRUE" | "true" | "True" => Ok(true),
         "0" | "f" | "F" | "FALSE" | "false" | "False" => Ok(false),
-        _ => Err(failure("ParseBool", text, "invalid syntax")),
+        _ => Err(failure("ParseBool", text, NumberErrorKind::Syntax).into()),
     }
 }
 
@@ -55,7 +83,7 @@ fn literal(text: &str) -> (String, u32) {
     (if is_misplaced { digits.to_owned() } else { digits.replace('_', "") }, base)
 }
 
-fn signed(text: &str, base: u32, shown: &str) -> Result<i64, String> {
+fn signed(text: &str, base: u32, shown: &str) -> Result<i64, NumberError> {
     let (negative, digits) = match text.as_bytes() {
         [b'-', ..] => (true, &text[1..]),
         [b'+', ..] => (false, &text[1..]),
@@ -64,18 +92,18 @@ fn signed(text: &str, base: u32, shown: &str) -> Result<i64, String> {
     let fail = |kind| failure("ParseInt", shown, kind);
     let size = unsigned(digits, base).map_err(fail)?;
     let value = if negative { 0_i64.checked_sub_unsigned(size) } else { i64::try_from(size).ok() };
-    value.ok_or_else(|| fail("value out of range"))
+    value.ok_or_else(|| fail(NumberErrorKind::OutOfRange))
 }
 
-fn unsigned(digits: &str, base: u32) -> Result<u64, &'static str> {
+fn unsigned(digits: &str, base: u32) -> Result<u64, NumberErrorKind> {
     if digits.is_empty() || !digits.chars().all(|c| c.is_digit(base)) {
-        return Err("invalid syntax");
+        return Err(NumberErrorKind::Syntax);
     }
-    u64::from_str_radix(digits, base).map_err(|_| "value out of range")
+    u64::from_str_radix(digits, base).map_err(|_| NumberErrorKind::OutOfRange)
 }
 
-fn failure(function: &str, text: &str, kind: &str) -> String {
-    format!("strconv.{function}: parsing {}: {kind}", quote(text.as_bytes()))
+fn failure(function: &'static str, text: &str, kind: NumberErrorKind) -> NumberError {
+    NumberError { function, text: text.to_owned(), kind }
 }
 
 /// A number of bytes with units of 1000, as Go's humanize library formats it.
@@ -103,18 +131,18 @@ mod tests {
         assert_eq!(parse_i64("+7"), Ok(7));
         assert_eq!(parse_i64("-9223372036854775808"), Ok(i64::MIN));
         assert_eq!(
-            parse_i64("9223372036854775808").unwrap_err(),
+            parse_i64("9223372036854775808").unwrap_err().to_string(),
             r#"strconv.ParseInt: parsing "9223372036854775808": value out of range"#
         );
         assert_eq!(
-            parse_hex_i64("zz").unwrap_err(),
+            parse_hex_i64("zz").unwrap_err().to_string(),
             r#"strconv.ParseInt: parsing "zz": invalid syntax"#
         );
         assert_eq!(parse_hex_i64("694da1f981f0f410"), Ok(0x694d_a1f9_81f0_f410));
         assert!(parse_hex_i64("0x1").is_err());
         assert_eq!(parse_hex_u64("ffffffffffffffff"), Ok(u64::MAX));
         assert_eq!(
-            parse_hex_u64("-1").unwrap_err(),
+            parse_hex_u64("-1").unwrap_err().to_string(),
             r#"strconv.ParseUint: parsing "-1": invalid syntax"#
         );
         assert!(parse_i64("").is_err());

@@ -10,6 +10,7 @@ mod zone;
 pub use local::{in_local_zone, time};
 pub use time::time_at;
 
+use crate::NumberError;
 use std::time::Duration;
 
 /// Go's durations, and those with more units or with spaces, such as `30d` and `1 hour 30 minutes`.
@@ -62,7 +63,7 @@ pub fn with_exponent(text: &str) -> Option<u64> {
 ///
 /// # Errors
 /// Go's message for a number.
-pub fn seconds(text: &str) -> Result<i64, String> {
+pub fn seconds(text: &str) -> Result<i64, NumberError> {
     let other = || {
         let whole = duration(text).ok().filter(|time| time.subsec_nanos() == 0);
         i64::try_from(whole.map(|time| time.as_secs()).or_else(|| with_exponent(text))?).ok()
@@ -75,7 +76,7 @@ pub fn seconds(text: &str) -> Result<i64, String> {
 ///
 /// # Errors
 /// Go's message for a number.
-pub fn size(text: &str) -> Result<u64, String> {
+pub fn size(text: &str) -> Result<u64, NumberError> {
     let with_unit = || {
         let text = text.trim().to_ascii_lowercase();
         let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic())?);
@@ -114,7 +115,7 @@ fn is_digits(text: &str) -> bool {
 ///
 /// # Errors
 /// Go's message.
-pub fn id(text: &str) -> Result<u64, String> {
+pub fn id(text: &str) -> Result<u64, NumberError> {
     crate::parse_hex_u64(text).or_else(|error| other_id(text.trim()).ok_or(error))
 }
 
@@ -122,7 +123,7 @@ pub fn id(text: &str) -> Result<u64, String> {
 ///
 /// # Errors
 /// Go's message.
-pub fn lease_id(text: &str) -> Result<i64, String> {
+pub fn lease_id(text: &str) -> Result<i64, NumberError> {
     let other = || {
         let (is_negative, digits) = split_sign(text.trim());
         let size = i128::from(other_id(digits)?);

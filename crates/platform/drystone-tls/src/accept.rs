@@ -65,7 +65,7 @@ pub struct HandshakeInfo {
 #[derive(Debug)]
 pub struct Accepted<S> {
     /// The decrypted stream.
-    pub stream: TlsStream<S>,
+    pub stream: Revocable<TlsStream<S>>,
     /// The client.
     pub far_end: HandshakeInfo,
 }
@@ -97,8 +97,8 @@ impl Acceptor {
     }
 
     /// Performs the handshake, within [`HANDSHAKE_MAX`]. `remote` is the client's IP address, if
-    /// there is one. Call this in a separate task for each connection. A later revocation does not
-    /// close the connection.
+    /// there is one. Call this in a separate task for each connection. The connection is closed when its
+    /// certificate is revoked.
     ///
     /// # Errors
     /// Why the client was refused.
@@ -112,21 +112,6 @@ impl Acceptor {
     {
         let shaken = timeout(HANDSHAKE_MAX, self.shake_hands(stream, remote)).await;
         shaken.unwrap_or(Err(Rejected::Late))
-    }
-
-    /// [`Acceptor::accept`] for a connection that is closed when its certificate is revoked.
-    ///
-    /// # Errors
-    /// Why the client was refused.
-    pub async fn accept_revocable<S: AsyncRead + AsyncWrite + Unpin>(
-        &self,
-        stream: S,
-        remote: Option<IpAddr>,
-    ) -> Result<(Revocable<TlsStream<S>>, HandshakeInfo), Rejected> {
-        let Accepted { stream, far_end } = self.accept(stream, remote).await?;
-        let list = self.shared.materials.revoked.as_ref();
-        let stream = Revocable::new(stream, list, |it| it.get_ref().1.peer_certificates());
-        Ok((stream.map_err(|error| rejected(&error, None))?, far_end))
     }
 
     /// The expiry times of this listener's certificates. Blocks on file I/O.
@@ -178,7 +163,9 @@ impl Acceptor {
             verified: leaf.is_some(),
             common_name: leaf.and_then(|leaf| leaf.common_name).filter(|name| !name.is_empty()),
         };
-        Ok(Accepted { stream, far_end })
+        let list = self.shared.materials.revoked.as_ref();
+        let stream = Revocable::new(stream, list, |stream| stream.get_ref().1.peer_certificates());
+        Ok(Accepted { stream: stream.map_err(|error| rejected(&error, None))?, far_end })
     }
 
     /// The configurations for the current files.

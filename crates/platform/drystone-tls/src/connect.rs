@@ -110,33 +110,24 @@ impl Connector {
     }
 
     /// Performs the handshake, within [`HANDSHAKE_MAX`]. `host` is the server's host in its URL: a
-    /// name, or an address without brackets; [`Settings::server_name`] overrides it.
+    /// name, or an address without brackets; [`Settings::server_name`] overrides it. The connection is
+    /// closed when the server's certificate is revoked.
     ///
     /// # Errors
     /// When the handshake fails or the server's certificate is refused. The text is for people.
-    pub async fn connect<S>(&self, stream: S, host: &str) -> io::Result<TlsStream<S>>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
-        timeout(HANDSHAKE_MAX, self.shake_hands(stream, host)).await.map_err(late)?
-    }
-
-    /// [`Connector::connect`] for a connection that is closed when the server's certificate is revoked.
-    ///
-    /// # Errors
-    /// Those of [`Connector::connect`].
-    pub async fn connect_revocable<S: AsyncRead + AsyncWrite + Unpin>(
+    pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
         host: &str,
     ) -> io::Result<Revocable<TlsStream<S>>> {
+        let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
+        let stream =
+            timeout(HANDSHAKE_MAX, self.shake_hands(stream, host)).await.map_err(late)??;
+
         let TlsFiles { settings, revoked, .. } = &*self.shared.materials;
         // A handshake that does not verify the server ignores the list too.
         let list = if settings.skip_verify { None } else { revoked.as_ref() };
-        Revocable::new(self.connect(stream, host).await?, list, |it| {
-            it.get_ref().1.peer_certificates()
-        })
+        Revocable::new(stream, list, |stream| stream.get_ref().1.peer_certificates())
     }
 
     /// The expiry times of the certificates used for dialling. Blocks on file I/O.

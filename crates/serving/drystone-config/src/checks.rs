@@ -4,11 +4,11 @@ use super::flags::{Fate, Needs, OLD_GATES, OLD_NAMES, variable};
 use super::gates::{Gates, LEASE_CHECKPOINT, LEASE_CHECKPOINT_PERSIST};
 use super::kind::Kind;
 use super::note::Note;
-use super::numbers::format_nanoseconds;
 use super::secrets::masked;
 use super::urls::{check_advertised_client, check_advertised_peer, check_bind};
 use super::usage::UsageError;
 use super::values::{Given, Source, Values};
+use drystone_go::format_nanoseconds;
 
 /// Maximum election timeout, as in etcd.
 const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;

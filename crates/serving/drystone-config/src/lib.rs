@@ -92,7 +92,6 @@ pub use log::{LogFormat, LogOutput, LogRotation};
 pub use members::{MembersError, check_members, check_unique_urls, format_members, own_urls};
 pub use memory::{hard_memory_limit, memory_limit, scaled};
 pub use note::{Note, NoteLevel};
-pub use numbers::{format_nanoseconds, parse_bool, parse_nanoseconds};
 pub use parse::{Invocation, Printout, parse_process};
 pub use report::{check_config, report};
 pub use secrets::{is_secret, without_secrets};

@@ -1,9 +1,7 @@
 //! Booleans, numbers and durations in the syntax of Go's `flag` package.
 
-use drystone_go::read;
+use drystone_go::{NumberError, NumberErrorKind, read};
 use std::time::Duration;
-
-pub use drystone_go::{format_nanoseconds, parse_nanoseconds};
 
 /// Go's error for an invalid number.
 pub(super) const PARSE_ERROR: &str = "parse error";
@@ -11,7 +9,7 @@ pub(super) const PARSE_ERROR: &str = "parse error";
 pub(super) const OUT_OF_RANGE: &str = "value out of range";
 
 /// Reads a boolean.
-pub fn parse_bool(text: &str) -> Option<bool> {
+pub(super) fn parse_bool(text: &str) -> Option<bool> {
     drystone_go::parse_bool(text).ok()
 }
 
@@ -35,8 +33,11 @@ pub(super) fn parse_int(text: &str) -> Result<i64, &'static str> {
 }
 
 /// What the package `flag` makes of an error of `strconv`.
-fn shortened(error: &str) -> &'static str {
-    if error.ends_with(OUT_OF_RANGE) { OUT_OF_RANGE } else { PARSE_ERROR }
+fn shortened(error: &NumberError) -> &'static str {
+    match error.kind {
+        NumberErrorKind::Syntax => PARSE_ERROR,
+        NumberErrorKind::OutOfRange => OUT_OF_RANGE,
+    }
 }
 
 /// Reads a duration; `None` if it is invalid or negative.

@@ -129,7 +129,7 @@ async fn connection(stream: TcpStream, acceptor: Option<Acceptor>, router: Route
     let mut peer = Peer { address: stream.peer_addr().ok()?, common_name: None };
     let (stream, is_http2): (Box<dyn Connection>, _) = match acceptor {
         Some(acceptor) => {
-            let (stream, far_end) = acceptor.accept_revocable(stream, None).await.ok()?;
+            let (stream, far_end) = acceptor.accept(stream, None).await.ok()?;
             peer.common_name = far_end.common_name;
             (Box::new(stream), far_end.http2)
         }

@@ -38,11 +38,9 @@ fn with_list(rig: &Rig, settings: Settings) -> Settings {
 async fn open(acceptor: &Acceptor, dials: &Settings) -> (impl Io + use<>, impl Io + use<>) {
     let connector = Connector::new(dials, &[]).unwrap();
     let (near, far) = duplex(64 << 10);
-    let (accepted, connected) = tokio::join!(
-        acceptor.accept_revocable(near, None),
-        connector.connect_revocable(far, "localhost")
-    );
-    (accepted.unwrap().0, connected.unwrap())
+    let (accepted, connected) =
+        tokio::join!(acceptor.accept(near, None), connector.connect(far, "localhost"));
+    (accepted.unwrap().stream, connected.unwrap())
 }
 
 async fn works((server, client): &mut (impl Io, impl Io)) -> bool {

@@ -3,8 +3,8 @@
 
 use crate::flags::{Flag, is_own};
 use crate::note::Note;
-use crate::numbers::format_nanoseconds;
 use crate::usage::UsageError;
+use drystone_go::format_nanoseconds;
 
 const MILLISECOND: i64 = 1_000_000;
 

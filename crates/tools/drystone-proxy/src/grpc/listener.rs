@@ -93,7 +93,7 @@ impl Service {
         let Some(tls) = self.tls.clone() else { return self.serve(stream, client, stop).await };
 
         let remote = client.address.map(|address| address.ip());
-        match tls.accept_revocable(stream, remote).await {
+        match tls.accept(stream, remote).await {
             Ok((stream, far_end)) => {
                 let common_name = far_end.common_name.map(Into::into);
                 self.serve(stream, Origin { common_name, ..client }, stop).await;
