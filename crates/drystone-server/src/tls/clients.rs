@@ -5,6 +5,7 @@ use super::{already_logged, log_rejected};
 use drystone_config::ClientTls;
 use drystone_limits::connection::{Accept, Connection, PeerIdentity};
 use drystone_peer::Stream;
+use drystone_tls::Accepted;
 use std::io;
 use std::net::SocketAddr;
 
@@ -36,7 +37,7 @@ impl Connection for Incoming {
         };
         let remote = address.map(|address| address.ip());
         let accepted = tls.acceptor.accept(self.raw.into_stream(), remote).await;
-        let (stream, far_end) = accepted.map_err(|why| {
+        let Accepted { stream, far_end } = accepted.map_err(|why| {
             log_rejected("client", address, &why);
             already_logged()
         })?;

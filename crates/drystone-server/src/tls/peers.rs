@@ -7,7 +7,7 @@ use drystone_config::Config;
 use drystone_peer::{
     AcceptedStream, Dial, Listen, PeerUrl, PendingStream, Scheme, Stream, connect,
 };
-use drystone_tls::{Acceptor, Connector};
+use drystone_tls::{Accepted, Acceptor, Connector};
 use futures::future::BoxFuture;
 use std::io;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ impl Listen for PeerListener {
                 };
                 let remote = address.map(|address| address.ip());
                 let accepted = acceptor.accept(raw.into_stream(), remote).await;
-                let (stream, far_end) = accepted.map_err(|why| {
+                let Accepted { stream, far_end } = accepted.map_err(|why| {
                     log_rejected("peer", address, &why);
                     already_logged()
                 })?;

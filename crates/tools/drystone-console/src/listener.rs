@@ -9,7 +9,7 @@ use drystone_client::Connection;
 use drystone_go::half_close::HalfClosable;
 use drystone_inspect::{Error, Inspector, Result};
 use drystone_net::address::Address;
-use drystone_tls::Acceptor;
+use drystone_tls::{Accepted, Acceptor};
 use drystone_types::text::with_sources;
 use hyper::server::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -129,7 +129,7 @@ async fn connection(stream: TcpStream, acceptor: Option<Acceptor>, router: Route
     let mut peer = Peer { address: stream.peer_addr().ok()?, common_name: None };
     let (stream, is_http2): (Box<dyn Connection>, _) = match acceptor {
         Some(acceptor) => {
-            let (stream, far_end) = acceptor.accept(stream, None).await.ok()?;
+            let Accepted { stream, far_end } = acceptor.accept(stream, None).await.ok()?;
             peer.common_name = far_end.common_name;
             (Box::new(stream), far_end.http2)
         }

@@ -8,7 +8,7 @@ use drystone_go::grpc::respell_status;
 use drystone_go::origin::{self, Origin};
 use drystone_http2::FramedBody;
 use drystone_net::Progress;
-use drystone_tls::Acceptor;
+use drystone_tls::{Accepted, Acceptor};
 use http::{Method, Request, Response, Version, header};
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
@@ -94,7 +94,7 @@ impl Service {
 
         let remote = client.address.map(|address| address.ip());
         match tls.accept(stream, remote).await {
-            Ok((stream, far_end)) => {
+            Ok(Accepted { stream, far_end }) => {
                 let common_name = far_end.common_name.map(Into::into);
                 self.serve(stream, Origin { common_name, ..client }, stop).await;
             }
