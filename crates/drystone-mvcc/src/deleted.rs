@@ -4,7 +4,7 @@
 use drystone_backend::{BackendError, Batch, Read, Table};
 
 /// In [`Table::Meta`], among the records of standby states.
-pub const RECORD: &[u8] = b"drystoneStandby/deleted";
+const RECORD: &[u8] = b"drystoneStandby/deleted";
 const BYTES: usize = (1 << u16::BITS) / 8;
 
 /// A Bloom filter, so that an abandoned restore does not make it grow. It is part of the replicated state.

@@ -98,8 +98,6 @@ mod view;
 
 pub use codec::{DecodeError, KeyValue};
 pub use config::Config;
-#[doc(hidden)]
-pub use deleted::RECORD as DELETED_KEYS_RECORD;
 pub use digest::DigestMark;
 pub use error::{Error, OpError};
 pub use outcome::{

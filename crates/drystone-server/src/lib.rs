@@ -75,3 +75,11 @@ pub use metrics;
 pub use observe::{Load, Observer};
 pub use process::run;
 pub use serve::{Server, ServerBuilder, WrapStream};
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/use/embedding.md")]
+struct Manual;

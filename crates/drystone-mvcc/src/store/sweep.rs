@@ -252,7 +252,6 @@ impl Store {
     }
 
     /// Whether this record no longer counts in [`Store::live_bytes`], although the backend may still have it.
-    #[doc(hidden)]
     #[must_use]
     pub fn awaits_purge(&self, record: Revision) -> bool {
         let part = self.sweeper.running.as_ref().map(|running| &running.part);

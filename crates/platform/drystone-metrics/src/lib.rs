@@ -48,3 +48,7 @@ pub use page::page;
 pub use registry::{Registry, SERIES_MAX};
 pub use scrape::{BrokenScrape, Sample, Scrape, Scraped};
 pub use table::{TABLE, find};
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

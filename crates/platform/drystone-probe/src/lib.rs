@@ -83,3 +83,7 @@ pub fn set_mutant(name: Option<&'static str>) {
 pub fn is_mutant_active(name: &str) -> bool {
     MUTANT.get() == Some(name)
 }
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
