@@ -1,4 +1,4 @@
-//! Manual pages and shell completion, generated from the tables that also parse the command lines.
+//! Manual pages and shell completion, generated from the declarations that also parse the command lines.
 
 use anyhow::{Context, bail};
 use clap::{Args, Command, CommandFactory, Parser};
@@ -132,7 +132,7 @@ Without a command, `drystone` runs the server, whose flags are in [Configuration
     fn for_reference(arg: Arg) -> Arg {
         let is_switch = arg.is_require_equals_set();
         let arg = arg.hide_env_values(true);
-        if is_switch { arg.value_name("BOOL").hide_possible_values(true) } else { arg }
+        if is_switch { arg.hide_possible_values(true) } else { arg }
     }
 
     /// The sections of a command's subcommands, and of theirs.

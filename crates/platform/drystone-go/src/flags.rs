@@ -7,20 +7,21 @@
 //! * A switch never takes the next argument, but may have `=true` or `=false`.
 //! * Of a repeated flag the last counts, unless it collects its values.
 //!
-//! A program that is declared with `clap` calls [`matches()`]. One with a table of [`Flag`]s, which
-//! has pflag's types and error texts, calls [`find`] and [`Values::read`].
+//! A program that wants `clap`'s messages calls [`matches()`]. One that needs pflag's types and messages
+//! passes its command through [`declare`], and calls [`find`] and [`Found::read`].
 
 mod command;
+mod declare;
 mod help;
+mod line;
 mod matches;
 mod split;
-mod table;
 mod values;
 
 pub use command::{Found, find};
+pub use declare::{command_of, declare, long_name};
 pub use help::help;
+pub use line::{Line, check, read};
 pub use matches::matches;
-pub use split::ParseError;
-pub use split::in_plain_words;
-pub use table::{Flag, Kind};
-pub use values::Values;
+pub use split::{ParseError, in_plain_words};
+pub use values::{Csv, Suggested, duration, int, items, size, uint, uint32};

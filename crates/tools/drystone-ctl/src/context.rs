@@ -5,24 +5,27 @@ use std::process::{Command as Process, Stdio};
 use std::time::Duration;
 
 use drystone_client::{Client, Config, Credentials, Endpoint, Pair, Target, TlsSettings};
+use drystone_go::flags::{self, Line, items, long_name};
 use rand::seq::SliceRandom as _;
 
 use drystone_net::address::Address;
 
-use crate::cli::Values;
 use crate::connections::Connections;
 use crate::discovery::Discovery;
 use crate::exit::{Exit, Failure, call_message};
 use crate::go;
 use crate::io::{Io, read_password};
 use crate::print::{Answer, Format, Printer, log_line};
-use crate::tree::GLOBAL;
+use crate::tree::{Confirmation, Global, MirrorFlags, MoveFlags};
 
 /// One run of one command.
 #[derive(Debug)]
 pub(crate) struct Context<'a> {
     pub(crate) io: &'a mut Io,
-    pub(crate) flags: Values,
+    /// The arguments, and the flags as they were typed.
+    pub(crate) line: Line,
+    /// After [`Context::settings`], these include the environment.
+    pub(crate) global: Global,
     /// Whether long commands print their progress.
     pub(crate) shows_progress: bool,
     pub(crate) connections: Connections,
@@ -72,7 +75,7 @@ pub(crate) const ENV_WATCH_RANGE_END: &str = "ETCDCTL_WATCH_RANGE_END";
 
 impl Context<'_> {
     pub(crate) fn args(&self) -> &[Vec<u8>] {
-        &self.flags.args
+        &self.line.args
     }
 
     /// Writes to standard output.
@@ -88,21 +91,31 @@ impl Context<'_> {
     }
 
     /// Fails unless `--yes` is given, or the answer is yes.
-    pub(crate) async fn confirm(&mut self, question: &str) -> Result<(), Failure> {
-        self.ask(&format!("{question} [y/N]"), &["yes", "y"]).await
+    pub(crate) async fn confirm(
+        &mut self,
+        flag: Confirmation,
+        question: &str,
+    ) -> Result<(), Failure> {
+        self.ask(flag, &format!("{question} [y/N]"), &["yes", "y"]).await
     }
 
     /// Fails unless `--yes` is given, or the answer is `word`.
     pub(crate) async fn confirm_by_typing(
         &mut self,
+        flag: Confirmation,
         question: &str,
         word: &str,
     ) -> Result<(), Failure> {
-        self.ask(question, &[word]).await
+        self.ask(flag, question, &[word]).await
     }
 
-    async fn ask(&mut self, question: &str, accepted: &[&str]) -> Result<(), Failure> {
-        if self.flags.bool("yes") {
+    async fn ask(
+        &mut self,
+        flag: Confirmation,
+        question: &str,
+        accepted: &[&str],
+    ) -> Result<(), Failure> {
+        if flag.yes {
             return Ok(());
         }
         write!(self.io.stderr, "{question} ")?;
@@ -142,41 +155,42 @@ impl Context<'_> {
         limit: Limit,
         watch: bool,
     ) -> Result<Settings, Failure> {
-        self.environment(watch)?;
-        if self.flags.bool("debug") {
-            self.dump_flags();
-        }
-        let format = Format::parse(self.flags.text("write-out"))?;
-        let printer = Printer { format, hex: self.flags.bool("hex") };
+        self.apply_environment(watch);
+        let format = Format::parse(&self.global.write_out)?;
+        let printer = Printer { format, hex: self.global.hex };
         printer.check(formats)?;
-        let tls = self.tls("")?;
+        let tls = self.tls()?;
         let mut config = Config::new(Vec::new());
         config.tls = tls;
-        let timeout = |name| match self.flags.duration(name) {
+        let timeout = |given: Duration| match given {
             Duration::ZERO => TIMEOUT_OF_ZERO,
             timeout => timeout,
         };
-        config.timeouts.connect = timeout("dial-timeout");
+        config.timeouts.connect = timeout(self.global.dial_timeout);
         config.timeouts.call = match limit {
-            Limit::Command => Some(self.flags.duration("command-timeout")),
+            Limit::Command => Some(self.global.command_timeout),
             Limit::Given | Limit::Transfer => self.given_timeout(),
             Limit::None => None,
         };
-        config.timeouts.keepalive_interval = self.flags.duration("keepalive-time");
-        config.timeouts.keepalive_answer = timeout("keepalive-timeout");
+        config.timeouts.keepalive_interval = self.global.keepalive_time;
+        config.timeouts.keepalive_answer = timeout(self.global.keepalive_timeout);
         let counts_attempts = limit == Limit::Transfer && config.timeouts.call.is_none();
         config.retries.attempts_max =
             if counts_attempts { TRANSFER_ATTEMPTS_MAX } else { u32::MAX };
         config.retries.pause_max = Duration::from_millis(500);
-        if let Some(bytes) = positive(self.flags.int("max-request-bytes")) {
+        if let Some(bytes) = positive(self.global.max_request_bytes) {
             config.request_bytes_max = bytes;
         }
-        if let Some(bytes) = positive(self.flags.int("max-recv-bytes")) {
+        if let Some(bytes) = positive(self.global.max_recv_bytes) {
             config.response_bytes_max = bytes;
         }
-        config.credentials = self.credentials("", "Password: ")?;
-        let endpoints = without_empty(self.flags.list("endpoints"));
-        let discovery = Discovery::from_flags(&self.flags);
+        let Global { auth_jwt_token, user, password, .. } = &self.global;
+        config.credentials = match auth_jwt_token.is_empty() {
+            true => self.credentials(user.clone(), password.clone(), "Password: ")?,
+            false => Credentials::Token(auth_jwt_token.clone()),
+        };
+        let endpoints = without_empty(&items(&self.global.endpoints));
+        let discovery = Discovery::from_flags(&self.global);
         Ok(Settings {
             endpoints,
             printer,
@@ -221,12 +235,13 @@ impl Context<'_> {
     fn given_timeout(&self) -> Option<Duration> {
         let name = "command-timeout";
         let value = self.io.env.get(&variable(name));
-        let given = self.flags.changed(name)
-            || value.is_some_and(|value| go::read::nanoseconds(value).is_ok());
-        given.then(|| self.flags.duration(name))
+        let given =
+            self.line.has(name) || value.is_some_and(|value| go::read::nanoseconds(value).is_ok());
+        given.then_some(self.global.command_timeout)
     }
 
-    fn environment(&mut self, watch: bool) -> Result<(), Failure> {
+    /// Adds the variables to the global flags, and prints the result with `--debug`.
+    fn apply_environment(&mut self, watch: bool) {
         let known = |name: &str| {
             name == "ETCDCTL_API" || (watch && [ENV_WATCH_KEY, ENV_WATCH_RANGE_END].contains(&name))
         };
@@ -237,24 +252,41 @@ impl Context<'_> {
             .filter(|(name, value)| name.starts_with("ETCDCTL_") && !value.is_empty())
             .map(|(name, value)| (name.clone(), value.clone()))
             .collect();
+
+        let declared = flags::command_of::<Global>();
+        let word = |flag: &str, value: &[u8]| [format!("--{flag}=").as_bytes(), value].concat();
+        let mut words = Vec::new();
+        for flag in declared.get_arguments().map(long_name) {
+            words.extend(self.line.values(flag).map(|value| word(flag, value)));
+        }
+
         for (name, value) in given {
-            let Some(flag) = GLOBAL.iter().find(|flag| variable(flag.name) == name) else {
+            let mut all = declared.get_arguments();
+            let Some(flag) = all.find(|flag| variable(long_name(flag)) == name) else {
                 if !known(&name) {
                     // The name may be a misspelling of one that takes a password.
                     self.log("warn", "unrecognized environment variable", &name);
                 }
                 continue;
             };
-            if self.flags.changed(flag.name) {
+            if self.line.has(long_name(flag)) {
                 // etcdctl exits instead, so that no flag could override a sourced `env` file.
                 continue;
             }
-            if let Err(reason) = self.flags.set(flag, &value) {
-                let message = format!("environment variable ignored: {reason}");
-                self.log("warn", &message, &format!("{name}={value}"));
+            match flags::check(flag, &value) {
+                Ok(()) => words.push(word(long_name(flag), value.as_bytes())),
+                Err(reason) => {
+                    let message = format!("environment variable ignored: {reason}");
+                    self.log("warn", &message, &format!("{name}={value}"));
+                }
             }
         }
-        Ok(())
+
+        let merged = flags::read::<Global>(&words).expect("every value has been checked");
+        self.global = merged.parse();
+        if self.global.debug {
+            self.dump_flags(&declared, &merged);
+        }
     }
 
     /// A line in the format of etcdctl's log.
@@ -266,13 +298,12 @@ impl Context<'_> {
         ]));
     }
 
-    fn dump_flags(&mut self) {
-        let mut names: Vec<&str> = GLOBAL.iter().map(|flag| flag.name).collect();
-        names.sort_unstable();
-        for name in names {
-            let line =
-                format!("{}={}", variable(name), without_secret(name, self.flags.shown(name)));
-            self.err(line);
+    fn dump_flags(&mut self, declared: &clap::Command, merged: &Line) {
+        let mut all = Vec::from_iter(declared.get_arguments());
+        all.sort_unstable_by_key(|&flag| long_name(flag));
+        for flag in all {
+            let name = long_name(flag);
+            self.err(format!("{}={}", variable(name), without_secret(name, merged.shown(flag))));
         }
     }
 
@@ -282,71 +313,66 @@ impl Context<'_> {
         &mut self,
         source: &Settings,
         endpoint: String,
+        flags: &MirrorFlags,
     ) -> Result<Settings, Failure> {
         let mut config = source.config.clone();
-        config.tls = self.tls("dest-")?;
-        config.credentials = self.credentials("dest-", "Destination Password: ")?;
+        let files = tls_files("dest-", [&flags.dest_cert, &flags.dest_key, &flags.dest_cacert])?;
+        config.tls = if_wanted(files, flags.dest_insecure_transport);
+        config.credentials = self.credentials(
+            flags.dest_user.clone(),
+            flags.dest_password.clone(),
+            "Destination Password: ",
+        )?;
         Ok(Settings { endpoints: vec![endpoint], discovery: None, config, ..source.clone() })
     }
 
     /// A client of the cluster in `--to`, with the source's settings except where a `--to-*` flag is given.
-    pub(crate) async fn target(&mut self, source: &Settings) -> Result<Client, Failure> {
+    pub(crate) async fn target(
+        &mut self,
+        source: &Settings,
+        flags: &MoveFlags,
+    ) -> Result<Client, Failure> {
         let mut config = source.config.clone();
-        let given = self.tls("to-")?.unwrap_or_default();
+        let given = tls_files("to-", [&flags.to_cert, &flags.to_key, &flags.to_cacert])?;
         if given != TlsSettings::default() {
             let tls = config.tls.get_or_insert_default();
             tls.client_pair = given.client_pair.or(tls.client_pair.take());
             tls.trusted_ca = given.trusted_ca.or(tls.trusted_ca.take());
             tls.server_name = given.server_name;
         }
-        if self.flags.changed("to-user") {
-            config.credentials = self.credentials("to-", "Target password: ")?;
+        if let Some(user) = &flags.to_user {
+            config.credentials =
+                self.credentials(user.clone(), String::new(), "Target password: ")?;
         }
 
-        let endpoints = without_empty(self.flags.list("to"));
+        let endpoints = without_empty(&items(&flags.to));
         Settings { config, endpoints: endpoints.clone(), ..source.clone() }.client(&endpoints).await
     }
 
-    /// The TLS settings from the flags whose names begin with `side`; `None` without any. An
-    /// `https` endpoint uses TLS in any case.
-    fn tls(&self, side: &str) -> Result<Option<TlsSettings>, Failure> {
-        let flag = |name: &str| format!("{side}{name}");
-        for name in ["cert", "key", "cacert"].map(flag) {
-            if self.flags.changed(&name) && self.flags.text(&name).is_empty() {
-                let message = format!("empty string is passed to --{name} option");
-                return Err(Failure::arguments(message));
-            }
-        }
-        let pair = Pair::of(self.flags.text(&flag("cert")), self.flags.text(&flag("key")))
-            .map_err(|error| Failure::arguments(error.to_string()))?;
-        let text = |name| Some(self.flags.text(&flag(name))).filter(|text| !text.is_empty());
+    /// The TLS settings from the global flags.
+    fn tls(&self) -> Result<Option<TlsSettings>, Failure> {
+        let global = &self.global;
+        let given = |text: &String| (!text.is_empty()).then(|| text.clone());
         // With secure discovery, the servers' certificates must be valid for the domain.
-        let domain =
-            if self.flags.bool("insecure-discovery") { None } else { text("discovery-srv") };
+        let domain = if global.insecure_discovery { None } else { given(&global.discovery_srv) };
         let settings = TlsSettings {
-            client_pair: pair,
-            trusted_ca: text("cacert").map(Into::into),
-            skip_verify: self.flags.bool(&flag("insecure-skip-tls-verify")),
-            server_name: text("tls-server-name").or(domain).map(str::to_owned),
-            ..TlsSettings::default()
+            skip_verify: global.insecure_skip_tls_verify,
+            server_name: given(&global.tls_server_name).or(domain),
+            ..tls_files("", [&global.cert, &global.key, &global.cacert])?
         };
-        let wanted =
-            settings != TlsSettings::default() || !self.flags.bool(&flag("insecure-transport"));
-        Ok(wanted.then_some(settings))
+        Ok(if_wanted(settings, global.insecure_transport))
     }
 
-    /// The user from the flags whose names begin with `side`.
-    fn credentials(&mut self, side: &str, prompt: &str) -> Result<Credentials, Failure> {
-        let flag = |name: &str| format!("{side}{name}");
-        let token = self.flags.text(&flag("auth-jwt-token"));
-        if !token.is_empty() {
-            return Ok(Credentials::Token(token.to_owned()));
-        }
-        let user = self.flags.text(&flag("user")).to_owned();
+    /// The password is the `given` one, or follows a colon in `user`, or is asked for.
+    fn credentials(
+        &mut self,
+        user: String,
+        given: String,
+        prompt: &str,
+    ) -> Result<Credentials, Failure> {
         if user.is_empty() {
             return Ok(Credentials::None);
         }
-        let given = self.flags.text(&flag("password")).to_owned();
         let (user, password) = match user.split_once(':') {
             _ if !given.is_empty() => (user, given),
             Some((user, password)) => (user.to_owned(), password.to_owned()),
@@ -368,6 +394,27 @@ impl Context<'_> {
         self.out("\n")?;
         Ok(password?)
     }
+}
+
+/// The settings from `--cert`, `--key` and `--cacert`, whose names begin with `side`.
+fn tls_files(side: &str, files: [&Option<String>; 3]) -> Result<TlsSettings, Failure> {
+    for (name, file) in ["cert", "key", "cacert"].into_iter().zip(files) {
+        if file.as_deref() == Some("") {
+            return Err(Failure::arguments(format!(
+                "empty string is passed to --{side}{name} option"
+            )));
+        }
+    }
+
+    let [cert, key, cacert] = files.map(Option::as_deref);
+    let client_pair = Pair::of(cert.unwrap_or_default(), key.unwrap_or_default())
+        .map_err(|error| Failure::arguments(error.to_string()))?;
+    Ok(TlsSettings { client_pair, trusted_ca: cacert.map(Into::into), ..TlsSettings::default() })
+}
+
+/// `None` if no flag asks for TLS. An `https` endpoint uses TLS in any case.
+fn if_wanted(settings: TlsSettings, insecure_transport: bool) -> Option<TlsSettings> {
+    (settings != TlsSettings::default() || !insecure_transport).then_some(settings)
 }
 
 /// Switches the terminal's echo; does nothing without a terminal.

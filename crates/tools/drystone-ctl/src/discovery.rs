@@ -2,8 +2,8 @@
 
 use drystone_client::{Resolver, discover_endpoints};
 
-use crate::cli::Values;
 use crate::exit::{Exit, Failure};
+use crate::tree::Global;
 
 /// The settings of the discovery.
 #[derive(Clone, Debug)]
@@ -25,12 +25,12 @@ pub(crate) struct Found {
 
 impl Discovery {
     /// The settings from the flags; `None` if discovery is off.
-    pub(crate) fn from_flags(flags: &Values) -> Option<Discovery> {
-        let domain = flags.text("discovery-srv");
+    pub(crate) fn from_flags(flags: &Global) -> Option<Discovery> {
+        let domain = &flags.discovery_srv;
         (!domain.is_empty()).then(|| Discovery {
-            domain: domain.to_owned(),
-            suffix: flags.text("discovery-srv-name").to_owned(),
-            accepts_plaintext: flags.bool("insecure-discovery"),
+            domain: domain.clone(),
+            suffix: flags.discovery_srv_name.clone(),
+            accepts_plaintext: flags.insecure_discovery,
             resolver: Resolver::System,
         })
     }

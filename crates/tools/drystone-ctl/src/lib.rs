@@ -11,7 +11,7 @@
 //! `revert` is in `drystone-inspect`.
 //!
 //! # Model
-//! Commands are looked up in a static tree, and can be abbreviated to any unambiguous prefix. Flags are
+//! Commands are looked up in a tree, and can be abbreviated to any unambiguous prefix. Flags are
 //! parsed with pflag's rules, as in etcdctl. A command first validates its arguments (exit code 128),
 //! then the environment (exit code 1) and the output format (exit code 4), and only then sends
 //! requests. Output is produced by functions that convert a response to bytes.

@@ -4,21 +4,23 @@ use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::os::unix::ffi::OsStringExt;
 
-use crate::cli::{self, Command, ParseError, Resolved, Values};
+use drystone_go::flags::{self, Found, ParseError};
+
+use crate::cli;
 use crate::commands;
 use crate::completion;
 use crate::connections::{Connections, SharedWriter};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::io::Io;
-use crate::tree::{ROOT, UI};
+use crate::tree::{self, Command};
 
 /// Runs one command line: `args` are the arguments after the program's name, `program` is its name
 /// in messages.
 ///
 /// Errors are printed on `io.stderr` and determine the exit code.
 pub async fn run(program: &str, args: impl IntoIterator<Item = OsString>, io: &mut Io) -> Exit {
-    run_with_progress(&ROOT, program, to_bytes(args), io, false).await
+    run_with_progress(&tree::ctl(), program, to_bytes(args), io, false).await
 }
 
 fn to_bytes(args: impl IntoIterator<Item = OsString>) -> Vec<Vec<u8>> {
@@ -27,7 +29,7 @@ fn to_bytes(args: impl IntoIterator<Item = OsString>) -> Vec<Vec<u8>> {
 
 /// [`run`], with progress on `io.stderr` if that is a terminal.
 async fn run_with_progress(
-    root: &'static Command,
+    root: &clap::Command,
     program: &str,
     args: Vec<Vec<u8>>,
     io: &mut Io,
@@ -48,17 +50,17 @@ async fn run_with_progress(
 
 /// [`run`] with the process's streams and its own runtime, for `main`.
 pub fn run_process(program: &str, args: impl IntoIterator<Item = OsString>) -> Exit {
-    run_tree(&ROOT, program, to_bytes(args))
+    run_tree(&tree::ctl(), program, to_bytes(args))
 }
 
 /// The same for `drystone ui`, which has the global flags and variables too. It fails without the
 /// feature `console`.
 pub fn run_ui_process(program: &str, args: impl IntoIterator<Item = OsString>) -> Exit {
-    run_tree(&UI, program, to_bytes(args))
+    run_tree(&tree::ui(), program, to_bytes(args))
 }
 
 /// Not generic, because otherwise each program that calls it would compile all the commands again.
-fn run_tree(root: &'static Command, program: &str, args: Vec<Vec<u8>>) -> Exit {
+fn run_tree(root: &clap::Command, program: &str, args: Vec<Vec<u8>>) -> Exit {
     let mut io = Io::process();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {
@@ -78,53 +80,56 @@ fn run_tree(root: &'static Command, program: &str, args: Vec<Vec<u8>>) -> Exit {
 }
 
 async fn dispatch(
-    root: &'static Command,
+    root: &clap::Command,
     program: &str,
     args: &[Vec<u8>],
     io: &mut Io,
     shows_progress: bool,
 ) -> Result<Exit, Failure> {
-    let resolved = cli::resolve(root, args);
-    let flags = match (Values::read(&resolved.flags(), &resolved.args), &resolved.unknown) {
+    let found = flags::find(root, args);
+    let line = match (found.read(), &found.unknown) {
         // `--help` after an unknown command still prints the help.
-        (Err(ParseError::Help), _) => return print(io, cli::help(program, &resolved.path)),
+        (Err(ParseError::Help), _) => return print(io, cli::help(program, &found.path)),
         // Below a group, etcdctl prints the help and succeeds. That would pass for a backup that was saved, or for
         // a member that can be stopped.
-        (_, Some(arg)) => return Err(unknown_command(program, &resolved.path, arg)),
+        (_, Some(arg)) => return Err(unknown_command(program, &found.path, arg)),
         (Err(error), _) => {
-            let message = drystone_go::flags::in_plain_words(program, &error.to_string());
-            return Err(bad_usage(program, &resolved, message));
+            let message = flags::in_plain_words(program, &error.to_string());
+            return Err(bad_usage(program, &found, message));
         }
-        (Ok(flags), _) => flags,
+        (Ok(line), _) => line,
     };
 
-    let names = cli::names(&resolved.path);
-    let is_group = !resolved.command().children.is_empty();
-    match names[..] {
-        // After `--`, a word is not looked up as a command.
-        _ if is_group && let Some(arg) = flags.args.first() => {
-            Err(unknown_command(program, &resolved.path, &String::from_utf8_lossy(arg)))
-        }
-        _ if is_group => print(io, cli::help(program, &resolved.path)),
-        ["help"] => {
-            let Resolved { path, unknown, .. } = cli::resolve(&ROOT, &flags.args);
+    if found.command().has_subcommands() {
+        return match line.args.first() {
+            // After `--`, a word is not looked up as a command.
+            Some(arg) => Err(unknown_command(program, &found.path, &String::from_utf8_lossy(arg))),
+            None => print(io, cli::help(program, &found.path)),
+        };
+    }
+
+    let names = found.names();
+    let command = if names.is_empty() { Command::Ui(line.parse()) } else { line.parse() };
+    match command {
+        Command::Help => {
+            let Found { path, unknown, .. } = flags::find(root, &line.args);
             match unknown {
                 Some(arg) => Err(unknown_command(program, &path, &arg)),
                 None => print(io, cli::help(program, &path)),
             }
         }
-        ["completion"] => match completion::script(&flags.args) {
+        Command::Completion => match completion::script(&line.args) {
             Ok(script) => print(io, script),
-            Err(message) => Err(bad_usage(program, &resolved, message)),
+            Err(message) => Err(bad_usage(program, &found, message)),
         },
-        _ => {
-            let handler = commands::handler(&names).expect("a test finds one for every command");
+        command => {
             let connections = Connections::default();
             let stderr = SharedWriter::share(&mut io.stderr);
+            let global = line.parse();
             let mut context =
-                Context { io, flags, shows_progress, connections: connections.clone() };
-            let command = handler(&mut context);
-            let result = connections.log_errors(stderr.clone(), command).await;
+                Context { io, line, global, shows_progress, connections: connections.clone() };
+            let running = commands::run(&command, &mut context);
+            let result = connections.log_errors(stderr.clone(), running).await;
             io.stderr = stderr.take();
             result.map_err(|failure| match commands::requirement(&names) {
                 Some(needed) => failure.requiring(needed),
@@ -135,8 +140,8 @@ async fn dispatch(
 }
 
 /// An error that is followed by the command's usage.
-fn bad_usage(program: &str, resolved: &Resolved, message: String) -> Failure {
-    let after = cli::usage(program, &resolved.path) + "\n";
+fn bad_usage(program: &str, found: &Found<'_>, message: String) -> Failure {
+    let after = cli::usage(program, &found.path) + "\n";
     Failure { after, ..Failure::new(Exit::ERROR, message) }
 }
 
@@ -146,10 +151,12 @@ fn print(io: &mut Io, text: impl AsRef<[u8]>) -> Result<Exit, Failure> {
     Ok(Exit::SUCCESS)
 }
 
-fn unknown_command(program: &str, path: &[&Command], arg: &str) -> Failure {
+fn unknown_command(program: &str, path: &[&clap::Command], arg: &str) -> Failure {
     let group = path[path.len() - 1];
-    let program = path[1..].iter().fold(program.to_owned(), |words, it| words + " " + it.name);
-    let near = group.suggestions(arg);
+    let program = path[1..]
+        .iter()
+        .fold(program.to_owned(), |words, command| words + " " + command.get_name());
+    let near = cli::suggestions(group, arg);
     let mut after = String::new();
     if !near.is_empty() {
         after += "\nDid you mean this?\n";
@@ -159,7 +166,7 @@ fn unknown_command(program: &str, path: &[&Command], arg: &str) -> Failure {
         after += "\n";
     }
     after += &format!("Run '{program} --help' for usage.\n");
-    if group.name == "snapshot" {
+    if group.get_name() == "snapshot" {
         after += "For restore and status, use drystone utl (etcdutl)\n";
     }
     let message = format!("unknown command {arg:?} for {program:?}");

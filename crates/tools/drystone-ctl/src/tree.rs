@@ -1,496 +1,424 @@
-//! etcdctl's commands and their flags.
+//! etcdctl's commands and their flags. The comments on variants and fields are their help texts.
 
 mod cluster;
+mod flags;
 mod inspect;
 mod tenancy;
 
-pub(crate) use inspect::{BACKUP, SELECTION, UI};
+pub(crate) use cluster::*;
+pub(crate) use flags::*;
+pub(crate) use inspect::*;
+pub(crate) use tenancy::*;
 
-use crate::cli::{Command, Flag, Kind};
+use clap::{Arg, Args as _, Subcommand};
+use drystone_go::flags::{Csv, declare, int};
 
-/// The root of all commands; its shared flags are the global ones.
-pub(crate) static ROOT: Command = Command {
-    name: "etcdctl",
-    arguments: "",
-    about: "A command-line client for Drystone and etcd v3.",
-    flags: &[],
-    shared: GLOBAL,
-    children: COMMANDS,
-};
-
-/// Global flags. Each can be set in the environment: `ETCDCTL_` and the name in capitals.
-pub(crate) const GLOBAL: &[Flag] = &[
-    Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "Comma-separated server endpoints"),
-    Flag::text("write-out", "simple", "Output format: simple, json, fields, table or protobuf")
-        .short('w')
-        .values(&["simple", "json", "fields", "table", "protobuf"]),
-    Flag::bool("hex", "Print byte strings and IDs in hexadecimal"),
-    Flag::duration("command-timeout", "5s", "Command timeout, excluding the time to connect"),
-    Flag::duration("dial-timeout", "2s", "Timeout for connecting to a server"),
-    Flag::duration("keepalive-time", "2s", "Idle time before sending a keepalive ping"),
-    Flag::duration("keepalive-timeout", "6s", "Timeout for the response to a keepalive ping"),
-    Flag::int("max-request-bytes", "Maximum request size in bytes (0 means 2 MiB)"),
-    Flag::int("max-recv-bytes", "Maximum response size in bytes (0 means 2 GiB)"),
-    Flag::bool("debug", "Print the values of the global flags"),
-    Flag::new(
-        "insecure-transport",
-        Kind::Bool,
-        "true",
-        "Use plaintext for endpoints that do not start with https://",
-    ),
-    Flag::bool("insecure-skip-tls-verify", "Skip verification of the server's certificate"),
-    Flag::new(
-        "insecure-discovery",
-        Kind::Bool,
-        "true",
-        "Accept discovered servers that do not use TLS",
-    ),
-    Flag::text("cacert", "", "CA bundle for verifying server certificates"),
-    Flag::text("cert", "", "TLS client certificate file"),
-    Flag::text("key", "", "TLS client key file"),
-    Flag::text("tls-server-name", "", "Server name to expect in server certificates"),
-    Flag::text("discovery-srv", "", "Domain to query for SRV records that list the servers")
-        .short('d'),
-    Flag::text("discovery-srv-name", "", "Service name suffix for --discovery-srv"),
-    Flag::text("user", "", "User to authenticate as, in the form name[:password]"),
-    Flag::text("password", "", "Password for --user"),
-    Flag::text("auth-jwt-token", "", "JWT token to authenticate with"),
-];
-
-const PREFIX: Flag = Flag::bool("prefix", "Match all keys that start with the given key");
-const FROM_KEY: Flag =
-    Flag::bool("from-key", "Match all keys greater than or equal to the given key");
-const PREV_KV: Flag = Flag::bool("prev-kv", "Also print the previous key-value pair");
-
-const CONSISTENCY: Flag =
-    Flag::text("consistency", "l", "Read consistency: linearizable (l) or serializable (s)")
-        .values(&["l", "s"]);
-
-const CLUSTER: Flag = Flag::bool("cluster", "Use the endpoints of all cluster members");
-
-/// Flags of `put`, also in transactions.
-pub(crate) const PUT: &[Flag] = &[
-    Flag::text("lease", "0", "ID of the lease to attach to the key, in hexadecimal"),
-    PREV_KV,
-    Flag::bool("ignore-value", "Keep the key's current value"),
-    Flag::bool("ignore-lease", "Keep the key's current lease"),
-];
-
-/// Flags of `get`, also in transactions.
-pub(crate) const GET: &[Flag] = &[
-    CONSISTENCY,
-    Flag::text("order", "", "Sort order: ASCEND or DESCEND").values(&["ASCEND", "DESCEND"]),
-    Flag::text("sort-by", "", "Sort by CREATE, KEY, MODIFY, VALUE or VERSION")
-        .values(&["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"]),
-    Flag::int("limit", "Maximum number of keys to return"),
-    PREFIX,
-    FROM_KEY,
-    Flag::int("rev", "Revision to read at"),
-    Flag::bool("keys-only", "Print only the keys"),
-    Flag::bool("count-only", "Print only the number of keys"),
-    Flag::bool("print-value-only", "Print only the values"),
-    Flag::int("min-create-rev", "Minimum create revision"),
-    Flag::int("max-create-rev", "Maximum create revision"),
-    Flag::int("min-mod-rev", "Minimum modification revision"),
-    Flag::int("max-mod-rev", "Maximum modification revision"),
-    Flag::bool("stream", "Stream the results in chunks"),
-];
-
-/// Flags of `del`, also in transactions.
-pub(crate) const DEL: &[Flag] = &[
-    PREFIX,
-    FROM_KEY,
-    PREV_KV,
-    Flag::bool("range", "Delete a range of keys without the warning and its 2-second delay"),
-];
-
-/// Flags of `watch`, also in lines of `watch -i`.
-pub(crate) const WATCH: &[Flag] = &[
-    Flag::bool("interactive", "Read watch commands from standard input").short('i'),
-    PREFIX,
-    Flag::int("rev", "Revision to start watching from"),
-    PREV_KV,
-    Flag::bool("progress-notify", "Request periodic progress notifications"),
-];
-
-const fn leaf(
-    name: &'static str,
-    arguments: &'static str,
-    about: &'static str,
-    flags: &'static [Flag],
-) -> Command {
-    Command { name, arguments, about, flags, shared: &[], children: &[] }
+/// The root of all commands.
+pub(crate) fn ctl() -> clap::Command {
+    let root = Command::augment_subcommands(Global::augment_args(clap::Command::new("etcdctl")));
+    declare(root.about("A command-line client for Drystone and etcd v3."))
 }
 
-const fn group(
-    name: &'static str,
-    about: &'static str,
-    shared: &'static [Flag],
-    children: &'static [Command],
-) -> Command {
-    Command { name, arguments: "", about, flags: &[], shared, children }
+/// `drystone ui`, a tree of one command.
+pub(crate) fn ui() -> clap::Command {
+    let root = Global::augment_args(UiFlags::augment_args(clap::Command::new("ui")));
+    declare(root.about("Serve the web console and print its URL"))
 }
 
-const COMMANDS: &[Command] = &[
-    leaf("put", "<key> [value]", "Write a key", PUT),
-    leaf("get", "<key> [range_end]", "Read a key or a range of keys", GET),
-    leaf("del", "<key> [range_end]", "Delete a key or a range of keys", DEL),
-    leaf(
-        "txn",
-        "",
-        "Run a transaction: operations that depend on comparisons
+/// The arguments in a command's usage line. The command checks them itself, with etcdctl's messages.
+fn arguments(usage: &'static str) -> Arg {
+    Arg::new("arguments").value_name(usage).num_args(0..).hide(true)
+}
 
-The transaction is read from standard input. It has three sections, each ended by an empty line:
+// etcdctl accepts the aliases as abbreviations. Here `top`, `history`, `revert` and `audit` begin with them too.
+/// The commands below the root.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Write a key.
+    #[command(arg = arguments("<key> [value]"))]
+    Put(PutFlags),
+    /// Read a key or a range of keys.
+    #[command(arg = arguments("<key> [range_end]"))]
+    Get(GetFlags),
+    /// Delete a key or a range of keys.
+    #[command(arg = arguments("<key> [range_end]"))]
+    Del(DelFlags),
+    /// Run a transaction: operations that depend on comparisons
+    ///
+    /// The transaction is read from standard input. It has three sections, each ended by an empty line:
+    ///
+    ///   1. Comparisons, one per line.
+    ///   2. Operations to run if all comparisons are true.
+    ///   3. Operations to run if any comparison is false.
+    ///
+    /// A section may be empty, but still needs its empty line.
+    ///
+    /// A comparison has the form TARGET("KEY") OPERATOR "VALUE". The quotes and spaces are required.
+    ///
+    ///   TARGET    value, version, create (create revision), mod (modification revision),
+    ///             or lease (lease ID in hexadecimal)
+    ///   OPERATOR  =, !=, < or >
+    ///
+    /// An operation is a put, get or del command with its usual arguments and flags. Put double quotes
+    /// around a key or value that contains spaces.
+    ///
+    /// The output is SUCCESS or FAILURE, followed by the results of the operations that ran.
+    #[command(verbatim_doc_comment, alias = "t")]
+    Txn {
+        /// Prompt for each section of the transaction.
+        #[arg(long, short = 'i')]
+        interactive: bool,
+    },
+    /// Watch keys and print changes as they happen.
+    #[command(arg = arguments("[key] [range_end] [-- command ...]"))]
+    Watch {
+        /// Read watch commands from standard input.
+        #[arg(long, short = 'i')]
+        interactive: bool,
+        #[command(flatten)]
+        watch: WatchFlags,
+    },
+    /// Discard the key history before a revision.
+    #[command(arg = arguments("<revision>"))]
+    Compaction {
+        /// Wait until the old revisions are physically removed.
+        #[arg(long)]
+        physical: bool,
+    },
+    /// Manage alarms.
+    #[command(subcommand)]
+    Alarm(Alarm),
+    /// Acquire a lock, and optionally run a command while holding it.
+    #[command(arg = arguments("<name> [command ...]"))]
+    Lock {
+        /// Lease TTL in seconds. A holder that cannot renew its lease for this long loses the lock,
+        /// and its command is killed.
+        #[arg(long, default_value = "10", value_parser = int)]
+        ttl: i64,
+    },
+    /// Campaign in a leader election, or observe the election.
+    #[command(arg = arguments("<election> [proposal]"))]
+    Elect {
+        /// Print each elected leader instead of campaigning.
+        #[arg(long, short = 'l')]
+        listen: bool,
+    },
+    /// Manage leases.
+    #[command(subcommand)]
+    Lease(Lease),
+    /// Check cluster health, or restore the cluster.
+    #[command(subcommand)]
+    Cluster(Cluster),
+    /// Manage cluster members.
+    #[command(subcommand)]
+    Member(Member),
+    /// Transfer leadership to a member.
+    #[command(arg = arguments("<memberID|name>"))]
+    MoveLeader,
+    /// Check individual endpoints.
+    Endpoint {
+        /// Use the endpoints of all cluster members.
+        #[arg(long, global = true)]
+        cluster: bool,
+        #[command(subcommand)]
+        command: Endpoint,
+    },
+    /// Defragment server storage (Drystone does this automatically).
+    Defrag {
+        /// Use the endpoints of all cluster members.
+        #[arg(long)]
+        cluster: bool,
+    },
+    /// Save snapshots.
+    #[command(subcommand)]
+    Snapshot(Snapshot),
+    /// Mirror keys to another cluster continuously.
+    #[command(arg = arguments("<destination>"))]
+    MakeMirror(MirrorFlags),
+    /// Test cluster performance under load.
+    #[command(subcommand)]
+    Check(Check),
+    /// Manage a downgrade to the previous minor version.
+    #[command(subcommand)]
+    Downgrade(Downgrade),
+    /// Migrate a running cluster from etcd to Drystone, or back.
+    #[command(subcommand)]
+    Migrate(Migrate),
+    /// Show lagging watchers and the load by client, method and key.
+    Top(TopFlags),
+    /// Show the space used by keys and their history, per prefix.
+    #[command(arg = arguments("[prefix]"))]
+    Du(DuFlags),
+    /// Show a key's history: what changed, who changed it and when.
+    #[command(arg = arguments("<key>"))]
+    History(HistoryFlags),
+    /// Show the keys added, changed and deleted between two points in time.
+    #[command(arg = arguments("[prefix] --from <point>"))]
+    Diff(DiffFlags),
+    /// Search the audit log by user, time, operation and key prefix
+    ///
+    /// The members must run with --audit-log-path, and you need the root role. Changes are printed oldest
+    /// first. With --write-out json, the audit log entries are printed unmodified.
+    #[command(verbatim_doc_comment, arg = arguments("[prefix]"))]
+    Audit(AuditFlags),
+    /// Revert keys to an earlier state.
+    #[command(arg = arguments("<prefix> --to <point>"))]
+    Revert(RevertFlags),
+    /// Manage storage quotas for key prefixes.
+    #[command(subcommand)]
+    Quota(Quota),
+    /// Manage tenants (users confined to their own key prefix).
+    #[command(subcommand)]
+    Tenant(Tenant),
+    /// Enable or disable authentication.
+    #[command(subcommand, alias = "au")]
+    Auth(Auth),
+    /// Manage users.
+    #[command(subcommand)]
+    User(User),
+    /// Manage roles and their permissions.
+    #[command(subcommand, alias = "r")]
+    Role(Role),
+    /// Print a shell completion script for etcdctl.
+    #[command(arg = arguments("bash|zsh|fish|powershell"))]
+    Completion,
+    /// Print the version.
+    Version,
+    /// List the global flags.
+    Options,
+    /// Show help for a command.
+    #[command(alias = "h", arg = arguments("[command]"))]
+    Help,
+    /// `drystone ui`, which is the root of its own tree.
+    #[command(skip)]
+    Ui(UiFlags),
+}
 
-  1. Comparisons, one per line.
-  2. Operations to run if all comparisons are true.
-  3. Operations to run if any comparison is false.
+/// The subcommands of `alarm`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Alarm {
+    /// List all alarms.
+    List,
+    /// Clear all alarms.
+    Disarm,
+}
 
-A section may be empty, but still needs its empty line.
+/// The subcommands of `lease`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Lease {
+    /// Grant a lease.
+    #[command(arg = arguments("<ttl>"))]
+    Grant,
+    /// Revoke a lease and delete its keys.
+    #[command(arg = arguments("<leaseID>"))]
+    Revoke,
+    /// Show the remaining TTL of a lease.
+    #[command(arg = arguments("<leaseID>"))]
+    Timetolive {
+        /// Also list the keys attached to the lease.
+        #[arg(long)]
+        keys: bool,
+    },
+    /// List all leases.
+    List,
+    /// Keep a lease alive.
+    #[command(arg = arguments("<leaseID>"))]
+    KeepAlive {
+        /// Renew the lease once and exit.
+        #[arg(long)]
+        once: bool,
+    },
+}
 
-A comparison has the form TARGET(\"KEY\") OPERATOR \"VALUE\". The quotes and spaces are required.
+/// The subcommands of `member`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Member {
+    /// Add a member.
+    #[command(arg = arguments("<memberName>"))]
+    Add {
+        /// Comma-separated peer URLs of the member.
+        #[arg(long)]
+        peer_urls: Vec<Csv>,
+        /// Add the member as a learner, which does not vote until it is promoted.
+        #[arg(long)]
+        learner: bool,
+    },
+    /// Remove a member.
+    #[command(arg = arguments("<memberID|name>"))]
+    Remove,
+    /// Change a member's peer URLs or leader priority.
+    #[command(arg = arguments("<memberID|name>"))]
+    Update(MemberUpdateFlags),
+    /// Promote a learner to a voter.
+    #[command(arg = arguments("<memberID|name>"))]
+    Promote,
+    /// Replace a member with a fresh copy, at the same or a new address
+    ///
+    /// The command first checks that the other members keep a quorum without this member. If the member is
+    /// running, it then moves its old data aside and rejoins automatically. Otherwise, start the member
+    /// with the --join flag that the command prints.
+    ///
+    /// You can also use this command to add back a recently removed member, for example after
+    /// `drystone utl recover`.
+    #[command(verbatim_doc_comment, arg = arguments("<memberID|name>"))]
+    Replace(ReplaceFlags),
+    /// Check whether a member can be stopped without losing quorum
+    ///
+    /// The command succeeds only if the other members keep a quorum without this member. With --data-dir,
+    /// you can omit the name to check the local member.
+    #[command(verbatim_doc_comment, arg = arguments("<memberID|name>"))]
+    CanStop(CanStopFlags),
+    /// List all members.
+    List(Consistency),
+    /// Show leader priorities, and whether writes wait for an arbiter (a member with priority 0).
+    Priorities,
+}
 
-  TARGET    value, version, create (create revision), mod (modification revision),
-            or lease (lease ID in hexadecimal)
-  OPERATOR  =, !=, < or >
+/// The subcommands of `endpoint`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Endpoint {
+    /// Check whether each endpoint can commit proposals.
+    Health,
+    /// Show the status of each endpoint.
+    Status,
+    /// Show the hash of each endpoint's keys and values.
+    Hashkv {
+        /// Revision to hash up to (0 means the latest).
+        #[arg(long, value_parser = int)]
+        rev: i64,
+    },
+}
 
-An operation is a put, get or del command with its usual arguments and flags. Put double quotes
-around a key or value that contains spaces.
+/// The subcommands of `snapshot`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Snapshot {
+    /// Save a snapshot from one server to a file.
+    #[command(arg = arguments("<filename>"))]
+    Save,
+}
 
-The output is SUCCESS or FAILURE, followed by the results of the operations that ran.",
-        &[Flag::bool("interactive", "Prompt for each section of the transaction").short('i')],
-    ),
-    leaf(
-        "watch",
-        "[key] [range_end] [-- command ...]",
-        "Watch keys and print changes as they happen",
-        WATCH,
-    ),
-    leaf(
-        "compaction",
-        "<revision>",
-        "Discard the key history before a revision",
-        &[Flag::bool("physical", "Wait until the old revisions are physically removed")],
-    ),
-    group(
-        "alarm",
-        "Manage alarms",
-        &[],
-        &[leaf("list", "", "List all alarms", &[]), leaf("disarm", "", "Clear all alarms", &[])],
-    ),
-    leaf(
-        "lock",
-        "<name> [command ...]",
-        "Acquire a lock, and optionally run a command while holding it",
-        &[Flag::new(
-            "ttl",
-            Kind::Int,
-            "10",
-            "Lease TTL in seconds. A holder that cannot renew its lease for this long loses the lock, and its command is killed",
-        )],
-    ),
-    leaf(
-        "elect",
-        "<election> [proposal]",
-        "Campaign in a leader election, or observe the election",
-        &[Flag::bool("listen", "Print each elected leader instead of campaigning").short('l')],
-    ),
-    group("lease", "Manage leases", &[], LEASE),
-    group("cluster", "Check cluster health, or restore the cluster", &[], cluster::CLUSTER),
-    group("member", "Manage cluster members", &[], MEMBER),
-    leaf("move-leader", "<memberID|name>", "Transfer leadership to a member", &[]),
-    group("endpoint", "Check individual endpoints", &[CLUSTER], ENDPOINT),
-    leaf("defrag", "", "Defragment server storage (Drystone does this automatically)", &[CLUSTER]),
-    group(
-        "snapshot",
-        "Save snapshots",
-        &[],
-        &[leaf("save", "<filename>", "Save a snapshot from one server to a file", &[])],
-    ),
-    leaf("make-mirror", "<destination>", "Mirror keys to another cluster continuously", MIRROR),
-    group("check", "Test cluster performance under load", &[], CHECK),
-    group("downgrade", "Manage a downgrade to the previous minor version", &[], DOWNGRADE),
-    group("migrate", "Migrate a running cluster from etcd to Drystone, or back", &[], MIGRATE),
-    inspect::TOP,
-    inspect::DU,
-    inspect::HISTORY,
-    inspect::DIFF,
-    inspect::AUDIT,
-    inspect::REVERT,
-    group("quota", "Manage storage quotas for key prefixes", &[], tenancy::QUOTA),
-    group(
-        "tenant",
-        "Manage tenants (users confined to their own key prefix)",
-        &[],
-        tenancy::TENANT,
-    ),
-    group("auth", "Enable or disable authentication", &[], AUTH),
-    group("user", "Manage users", &[], USER),
-    group("role", "Manage roles and their permissions", &[], ROLE),
-    leaf(
-        "completion",
-        "bash|zsh|fish|powershell",
-        "Print a shell completion script for etcdctl",
-        &[],
-    ),
-    leaf("version", "", "Print the version", &[]),
-    leaf("options", "", "List the global flags", &[]),
-    leaf("help", "[command]", "Show help for a command", &[]),
-];
+/// The subcommands of `check`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Check {
+    /// Check write performance at a fixed rate for 60 seconds.
+    Perf(PerfFlags),
+    /// Write many keys and measure the memory usage of the first endpoint.
+    Datascale(DatascaleFlags),
+}
 
-const MIRROR: &[Flag] = &[
-    Flag::text("prefix", "", "Mirror only keys with this prefix"),
-    Flag::int(
-        "rev",
-        "Mirror changes from this revision onward, and skip the initial copy of all keys",
-    ),
-    Flag::text("dest-prefix", "", "Prefix that replaces --prefix at the destination"),
-    Flag::bool("no-dest-prefix", "Strip --prefix from the keys at the destination"),
-    Flag::new(
-        "max-txn-ops",
-        Kind::Int,
-        "128",
-        "Maximum number of operations per transaction at the destination",
-    ),
-    Flag::text("dest-cert", "", "TLS client certificate file for the destination"),
-    Flag::text("dest-key", "", "TLS client key file for the destination"),
-    Flag::text("dest-cacert", "", "CA bundle for verifying the destination's certificate"),
-    Flag::new(
-        "dest-insecure-transport",
-        Kind::Bool,
-        "true",
-        "Use plaintext if the destination does not start with https://",
-    ),
-    Flag::text("dest-user", "", "User at the destination, in the form name[:password]"),
-    Flag::text("dest-password", "", "Password for --dest-user"),
-];
+/// The subcommands of `downgrade`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Downgrade {
+    /// Check whether a downgrade is possible.
+    #[command(arg = arguments("<target version>"))]
+    Validate,
+    /// Start a downgrade.
+    #[command(arg = arguments("<target version>"))]
+    Enable,
+    /// Cancel a downgrade in progress.
+    Cancel,
+}
 
-const LOAD: Flag = Flag::text("load", "s", "Workload size: s, m, l or xl")
-    .values(&["s", "small", "m", "medium", "l", "large", "xl", "xLarge"]);
-const AUTO_COMPACT: Flag = Flag::bool("auto-compact", "Compact the history after the test");
-const AUTO_DEFRAG: Flag = Flag::bool("auto-defrag", "Defragment the servers after the test");
+/// The subcommands of `migrate`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Migrate {
+    /// Check whether the cluster is ready to migrate, without changing anything.
+    Check {
+        /// Compare hashes even if the database is over 64 MiB (each etcd member pauses while it
+        /// computes its hash).
+        #[arg(long)]
+        hash: bool,
+    },
+    /// Show each member's software, whether the members' data matches, and the next step.
+    Status,
+    /// Leave mixed mode, so that etcd members can no longer join.
+    Finish,
+    /// Return to mixed mode, so that etcd members can join again.
+    Reopen {
+        /// Minor version of etcd that may join, such as 3.6 (default: the cluster version, which is
+        /// 3.7 after `migrate finish`).
+        #[arg(long)]
+        to: String,
+        /// Discard any quotas and tenants instead of refusing to return to mixed mode.
+        #[arg(long)]
+        discard_tenants: bool,
+    },
+}
 
-const CHECK: &[Command] = &[
-    leaf(
-        "perf",
-        "",
-        "Check write performance at a fixed rate for 60 seconds",
-        &[
-            LOAD,
-            Flag::text(
-                "prefix",
-                "/etcdctl-check-perf/",
-                "Prefix for the test keys; no existing key may have this prefix",
-            ),
-            AUTO_COMPACT,
-            AUTO_DEFRAG,
-        ],
-    ),
-    leaf(
-        "datascale",
-        "",
-        "Write many keys and measure the memory usage of the first endpoint",
-        &[
-            LOAD,
-            Flag::text(
-                "prefix",
-                "/etcdctl-check-datascale/",
-                "Prefix for the test keys; no existing key may have this prefix",
-            ),
-            AUTO_COMPACT,
-            AUTO_DEFRAG,
-        ],
-    ),
-];
+/// The subcommands of `auth`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Auth {
+    /// Enable authentication.
+    Enable,
+    /// Disable authentication.
+    Disable,
+    /// Show whether authentication is enabled.
+    Status,
+}
 
-const DOWNGRADE: &[Command] = &[
-    leaf("validate", "<target version>", "Check whether a downgrade is possible", &[]),
-    leaf("enable", "<target version>", "Start a downgrade", &[]),
-    leaf("cancel", "", "Cancel a downgrade in progress", &[]),
-];
+/// The subcommands of `user`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum User {
+    /// Add a user.
+    #[command(arg = arguments("<user name or user:password>"))]
+    Add(UserAddFlags),
+    /// Delete a user.
+    #[command(arg = arguments("<user name>"))]
+    Delete,
+    /// Show a user's roles.
+    #[command(arg = arguments("<user name>"))]
+    Get {
+        /// Also show the permissions of each role.
+        #[arg(long)]
+        detail: bool,
+    },
+    /// List all users.
+    List,
+    /// Change a user's password.
+    #[command(arg = arguments("<user name>"))]
+    Passwd {
+        /// Prompt for the password; if false, read one line from standard input.
+        #[arg(long, default_value = "true")]
+        interactive: bool,
+    },
+    /// Grant a role to a user.
+    #[command(arg = arguments("<user name> <role name>"))]
+    GrantRole,
+    /// Revoke a role from a user.
+    #[command(arg = arguments("<user name> <role name>"))]
+    RevokeRole,
+}
 
-const MIGRATE: &[Command] = &[
-    leaf(
-        "check",
-        "",
-        "Check whether the cluster is ready to migrate, without changing anything",
-        &[Flag::bool(
-            "hash",
-            "Compare hashes even if the database is over 64 MiB (each etcd member pauses while \
-             it computes its hash)",
-        )],
-    ),
-    leaf(
-        "status",
-        "",
-        "Show each member's software, whether the members' data matches, and the next step",
-        &[],
-    ),
-    leaf("finish", "", "Leave mixed mode, so that etcd members can no longer join", &[]),
-    leaf(
-        "reopen",
-        "",
-        "Return to mixed mode, so that etcd members can join again",
-        &[
-            Flag::text(
-                "to",
-                "",
-                "Minor version of etcd that may join, such as 3.6 (default: the cluster version, \
-                 which is 3.7 after `migrate finish`)",
-            ),
-            Flag::bool(
-                "discard-tenants",
-                "Discard any quotas and tenants instead of refusing to return to mixed mode",
-            ),
-        ],
-    ),
-];
-
-const AUTH: &[Command] = &[
-    leaf("enable", "", "Enable authentication", &[]),
-    leaf("disable", "", "Disable authentication", &[]),
-    leaf("status", "", "Show whether authentication is enabled", &[]),
-];
-
-const INTERACTIVE: Flag = Flag::new(
-    "interactive",
-    Kind::Bool,
-    "true",
-    "Prompt for the password; if false, read one line from standard input",
-);
-
-const USER: &[Command] = &[
-    leaf(
-        "add",
-        "<user name or user:password>",
-        "Add a user",
-        &[
-            INTERACTIVE,
-            Flag::text("new-user-password", "", "Password for the new user"),
-            Flag::bool(
-                "no-password",
-                "Create a user that can authenticate only with a client certificate",
-            ),
-        ],
-    ),
-    leaf("delete", "<user name>", "Delete a user", &[]),
-    leaf(
-        "get",
-        "<user name>",
-        "Show a user's roles",
-        &[Flag::bool("detail", "Also show the permissions of each role")],
-    ),
-    leaf("list", "", "List all users", &[]),
-    leaf("passwd", "<user name>", "Change a user's password", &[INTERACTIVE]),
-    leaf("grant-role", "<user name> <role name>", "Grant a role to a user", &[]),
-    leaf("revoke-role", "<user name> <role name>", "Revoke a role from a user", &[]),
-];
-
-const ROLE: &[Command] = &[
-    leaf("add", "<role name>", "Add a role", &[]),
-    leaf("delete", "<role name>", "Delete a role", &[]),
-    leaf("get", "<role name>", "Show a role's permissions", &[]),
-    leaf("list", "", "List all roles", &[]),
-    leaf(
-        "grant-permission",
-        "<role name> <permission type> <key> [endkey]",
-        "Grant a permission to a role",
-        &[PREFIX, FROM_KEY],
-    ),
-    leaf(
-        "revoke-permission",
-        "<role name> <key> [endkey]",
-        "Revoke a permission from a role",
-        &[PREFIX, FROM_KEY],
-    ),
-    leaf(
-        "grant-privilege",
-        "<role name> snapshot|maintenance|monitor",
-        "Grant a role the snapshot, maintenance or monitor privilege
-
-A privilege allows specific operations without the root role:
-
-  snapshot     snapshot save
-  maintenance  compaction and defrag
-  monitor      cluster status, member can-stop, endpoint hashkv, and all metrics on a client port",
-        &[],
-    ),
-    leaf(
-        "revoke-privilege",
-        "<role name> snapshot|maintenance|monitor",
-        "Revoke a privilege from a role",
-        &[],
-    ),
-];
-
-const PEER_URLS: Flag =
-    Flag::new("peer-urls", Kind::List, "", "Comma-separated peer URLs of the member");
-
-const MEMBER: &[Command] = &[
-    leaf(
-        "add",
-        "<memberName>",
-        "Add a member",
-        &[
-            PEER_URLS,
-            Flag::bool(
-                "learner",
-                "Add the member as a learner, which does not vote until it is promoted",
-            ),
-        ],
-    ),
-    leaf("remove", "<memberID|name>", "Remove a member", &[]),
-    leaf(
-        "update",
-        "<memberID|name>",
-        "Change a member's peer URLs or leader priority",
-        &[
-            PEER_URLS,
-            Flag::text(
-                "leader-priority",
-                "",
-                "Leader priority from 0 to 100. The healthy member with the highest priority \
-                 becomes leader. Priority 0 makes the member an arbiter",
-            ),
-        ],
-    ),
-    leaf("promote", "<memberID|name>", "Promote a learner to a voter", &[]),
-    cluster::REPLACE,
-    cluster::CAN_STOP,
-    leaf("list", "", "List all members", &[CONSISTENCY]),
-    leaf(
-        "priorities",
-        "",
-        "Show leader priorities, and whether writes wait for an arbiter (a member with priority 0)",
-        &[],
-    ),
-];
-
-const LEASE: &[Command] = &[
-    leaf("grant", "<ttl>", "Grant a lease", &[]),
-    leaf("revoke", "<leaseID>", "Revoke a lease and delete its keys", &[]),
-    leaf(
-        "timetolive",
-        "<leaseID>",
-        "Show the remaining TTL of a lease",
-        &[Flag::bool("keys", "Also list the keys attached to the lease")],
-    ),
-    leaf("list", "", "List all leases", &[]),
-    leaf(
-        "keep-alive",
-        "<leaseID>",
-        "Keep a lease alive",
-        &[Flag::bool("once", "Renew the lease once and exit")],
-    ),
-];
-
-const ENDPOINT: &[Command] = &[
-    leaf("health", "", "Check whether each endpoint can commit proposals", &[]),
-    leaf("status", "", "Show the status of each endpoint", &[]),
-    leaf(
-        "hashkv",
-        "",
-        "Show the hash of each endpoint's keys and values",
-        &[Flag::int("rev", "Revision to hash up to (0 means the latest)")],
-    ),
-];
+/// The subcommands of `role`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Role {
+    /// Add a role.
+    #[command(arg = arguments("<role name>"))]
+    Add,
+    /// Delete a role.
+    #[command(arg = arguments("<role name>"))]
+    Delete,
+    /// Show a role's permissions.
+    #[command(arg = arguments("<role name>"))]
+    Get,
+    /// List all roles.
+    List,
+    /// Grant a permission to a role.
+    #[command(arg = arguments("<role name> <permission type> <key> [endkey]"))]
+    GrantPermission(RangeFlags),
+    /// Revoke a permission from a role.
+    #[command(arg = arguments("<role name> <key> [endkey]"))]
+    RevokePermission(RangeFlags),
+    /// Grant a role the snapshot, maintenance or monitor privilege
+    ///
+    /// A privilege allows specific operations without the root role:
+    ///
+    ///   snapshot     snapshot save
+    ///   maintenance  compaction and defrag
+    ///   monitor      cluster status, member can-stop, endpoint hashkv, and all metrics on a client port
+    #[command(verbatim_doc_comment, arg = arguments("<role name> snapshot|maintenance|monitor"))]
+    GrantPrivilege,
+    /// Revoke a privilege from a role.
+    #[command(arg = arguments("<role name> snapshot|maintenance|monitor"))]
+    RevokePrivilege,
+}

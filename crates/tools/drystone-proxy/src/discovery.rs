@@ -2,7 +2,17 @@
 
 use anyhow::ensure;
 use drystone_client::{Resolver, SrvError, SrvTarget, lookup_srv};
-use drystone_go::flags::Values;
+
+/// The flags that concern discovery.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Discovery<'a> {
+    /// Empty if discovery is off.
+    pub(crate) domain: &'a str,
+    pub(crate) suffix: &'a str,
+    pub(crate) accepts_plaintext: bool,
+    /// Whether `--endpoints` is given.
+    pub(crate) has_endpoints: bool,
+}
 
 /// The servers in a domain's SRV records.
 #[derive(Debug)]
@@ -14,15 +24,15 @@ pub(crate) struct Servers {
 
 /// `None` if `--endpoints` applies.
 pub(crate) async fn discover(
-    values: &Values,
+    discovery: Discovery<'_>,
     resolver: Resolver,
 ) -> anyhow::Result<Option<Servers>> {
-    let domain = values.text("discovery-srv");
+    let Discovery { domain, suffix, accepts_plaintext, has_endpoints } = discovery;
     if domain.is_empty() {
         return Ok(None);
     }
 
-    let named = |service: &str| match values.text("discovery-srv-name") {
+    let named = |service: &str| match suffix {
         "" => service.to_owned(),
         suffix => format!("{service}-{suffix}"),
     };
@@ -33,13 +43,13 @@ pub(crate) async fn discover(
         (Err(secure), Err(clear)) => {
             Err(SrvError::Neither { secure: secure.into(), clear: clear.into() }.into())
         }
-        (tls, Ok(plaintext)) if values.bool("insecure-discovery") => {
+        (tls, Ok(plaintext)) if accepts_plaintext => {
             Ok(Some(Servers { tls: tls.unwrap_or_default(), plaintext }))
         }
         (Ok(tls), _) => Ok(Some(Servers { tls, plaintext: Vec::new() })),
         (Err(error), Ok(_)) => {
             ensure!(
-                values.changed("endpoints"),
+                has_endpoints,
                 "no endpoints found: the SRV records of {domain} list only servers without TLS \
                  ({error}). To use those servers, pass --insecure-discovery"
             );
@@ -69,8 +79,8 @@ mod tests {
         let dns = NameServer::start(records.into()).await.unwrap();
 
         let args = Vec::from_iter(format!("start {flags}").split(' ').map(String::from));
-        let values = crate::gateway::PROGRAM.parse(&args).unwrap();
-        let found = discover(&values, Resolver::At(dns.address())).await;
+        let flags: crate::gateway::Flags = crate::gateway::PROGRAM.parse(&args).unwrap();
+        let found = discover(flags.discovery(), Resolver::At(dns.address())).await;
 
         let of = |targets: Vec<SrvTarget>| Vec::from_iter(targets.iter().map(|it| it.port));
         Ok(found

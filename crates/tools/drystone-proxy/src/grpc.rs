@@ -2,6 +2,7 @@
 
 mod batch;
 mod cache;
+mod flags;
 mod identity;
 mod kv;
 mod lease;
@@ -14,16 +15,15 @@ mod namespace;
 mod pages;
 mod router;
 mod settings;
-mod table;
 mod upstream;
 mod watch;
 
 use crate::usage::Program;
 use crate::{listen, process};
 use anyhow::bail;
-use drystone_go::flags::Values;
 use drystone_net::address::unescape_zone;
 use drystone_tls::Acceptor;
+use flags::Flags;
 use std::process::ExitCode;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -34,7 +34,6 @@ const PROGRAM: Program = Program {
     group_about: "Run a gRPC proxy that merges watches, caches reads and can prefix keys",
     about: "Start the gRPC proxy",
     examples: EXAMPLES,
-    flags: table::FLAGS,
 };
 
 const EXAMPLES: &str = "\
@@ -47,30 +46,30 @@ Examples:
 
 /// The command for shell completion and manual pages.
 pub fn describe() -> clap::Command {
-    PROGRAM.describe()
+    PROGRAM.describe::<Flags>()
 }
 
 /// Runs `drystone grpc-proxy`. `args` follow that name.
 pub fn run(args: Vec<String>) -> ExitCode {
-    match PROGRAM.parse(&args) {
-        Ok(values) => {
-            drystone_logging::start_on_stderr(values.bool("debug"));
-            process::run(async move |stop| serve(values, stop).await)
+    match PROGRAM.parse::<Flags>(&args) {
+        Ok(flags) => {
+            drystone_logging::start_on_stderr(flags.debug);
+            process::run(async move |stop| serve(flags, stop).await)
         }
         Err(code) => code,
     }
 }
 
-async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyhow::Result<()> {
-    let advertised = settings::advertised(&values)?;
-    let tls = settings::serving(&values)?.map(|tls| Acceptor::new(&tls)).transpose()?;
-    let config = settings::connecting(&values).await?;
+async fn serve(flags: Flags, stop: tokio::sync::watch::Receiver<bool>) -> anyhow::Result<()> {
+    let advertised = settings::advertised(&flags)?;
+    let tls = settings::serving(&flags)?.map(|tls| Acceptor::new(&tls)).transpose()?;
+    let config = settings::connecting(&flags).await?;
     let connector = settings::connector(&config)?;
     let upstream = Arc::new(upstream::Upstream::new(config, connector)?);
 
-    let namespace = namespace::Namespace::new(values.text("namespace"));
+    let namespace = namespace::Namespace::new(&flags.namespace);
     let cache: Arc<cache::Cache> = Arc::default();
-    let newest = values.bool("experimental-serializable-ordering").then(Arc::default);
+    let newest = flags.experimental_serializable_ordering.then(Arc::default);
     let leases = Arc::new(lease_owners::LeaseOwners::new(upstream.clone(), namespace.clone()));
     let kv = kv::KvService {
         upstream: upstream.clone(),
@@ -90,12 +89,12 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
     let router = router::Router::new(kv, watch.clone(), lease, locks, advertised.clone());
 
     let pages = pages::Pages { upstream: upstream.clone(), router: router.clone(), watch };
-    let http2 = settings::http2(&values);
+    let http2 = settings::http2(&flags);
     let room = Arc::new(Semaphore::new(process::connections_max(1)));
     let service = listener::Service { router: Some(router), pages, tls, http2, room };
 
     let mut serving = JoinSet::new();
-    let metrics = values.text("metrics-addr");
+    let metrics = &flags.metrics_addr;
     if !metrics.is_empty() {
         let service = metrics_service(metrics, &service)?;
         let (_, address) = metrics.split_once("://").unwrap_or(("", metrics));
@@ -103,13 +102,13 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
         serving.spawn(listener::serve(listen::bind(address)?, service, stop.clone()));
     }
 
-    let address = values.text("listen-addr");
+    let address = flags.listen_addr.as_str();
     serving.spawn(listener::serve(listen::bind(listen::resolve(address)?)?, service, stop));
     tracing::info!(address, "started gRPC proxy");
     drystone_go::process::notify_ready();
 
     let mut background = JoinSet::new();
-    let interval = values.duration("endpoints-auto-sync-interval");
+    let interval = flags.endpoints_auto_sync_interval;
     if !interval.is_zero() {
         let upstream = upstream.clone();
         background.spawn(async move { upstream.follow_members(interval).await });

@@ -1,8 +1,13 @@
 //! Help texts, manual pages and the common start of both commands.
 
-use drystone_go::flags::{self, Flag, ParseError, Values};
+use clap::{Args, Command};
+use drystone_go::flags::{self, Csv, ParseError};
 use std::io::Write as _;
 use std::process::ExitCode;
+
+pub(crate) const ENDPOINTS_HELP: &str =
+    "Comma-separated cluster endpoints [default: 127.0.0.1:2379]";
+const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 
 /// One of the two commands: a group that has only `start`.
 #[derive(Clone, Copy, Debug)]
@@ -12,56 +17,63 @@ pub(crate) struct Program {
     pub(crate) group_about: &'static str,
     pub(crate) about: &'static str,
     pub(crate) examples: &'static str,
-    pub(crate) flags: &'static [Flag],
 }
 
 impl Program {
     /// The flags of `start`, or the exit code when there is nothing to start.
-    pub(crate) fn parse(&self, args: &[String]) -> Result<Values, ExitCode> {
+    pub(crate) fn parse<Flags: Args>(&self, args: &[String]) -> Result<Flags, ExitCode> {
         let args: Vec<Vec<u8>> = args.iter().map(|arg| arg.clone().into_bytes()).collect();
-        let group = self.describe();
+        let group = self.describe::<Flags>();
         let found = flags::find(&group, &args);
         let is_start = !found.names().is_empty();
-        match Values::read(if is_start { self.flags } else { &[] }, &found.args) {
-            Ok(values) if is_start => Ok(values),
-            Err(ParseError::Help) if is_start => {
-                Err(print(&format!("{}\n\n{}\n{}\n", self.about, self.usage(), self.examples)))
-            }
-            Ok(_) if let Some(word) = found.unknown => Err(fail(&format!(
+        match found.read() {
+            Ok(line) if is_start => Ok(line.parse()),
+            Err(ParseError::Help) if is_start => Err(print(&format!(
+                "{}\n\n{}\n{}\n",
+                self.about,
+                self.usage(found.command()),
+                self.examples
+            ))),
+            Ok(_) if let Some(word) = &found.unknown => Err(fail(&format!(
                 "Error: unknown command {word:?} for \"drystone {}\": the only subcommand is start",
                 self.name
             ))),
-            Ok(_) | Err(ParseError::Help) => Err(print(&self.group_help())),
+            Ok(_) | Err(ParseError::Help) => Err(print(&self.group_help(&group))),
             Err(error) if is_start => {
-                Err(fail(&format!("Error: {error}\n{}\n{error}", self.usage())))
+                Err(fail(&format!("Error: {error}\n{}\n{error}", self.usage(found.command()))))
             }
             Err(error) => Err(fail(&error.to_string())),
         }
     }
 
     /// The command for `clap`.
-    pub(crate) fn describe(&self) -> clap::Command {
-        let args = self.flags.iter().map(Flag::arg);
+    pub(crate) fn describe<Flags: Args>(&self) -> Command {
         let start =
-            clap::Command::new("start").about(self.about).after_help(self.examples).args(args);
-        clap::Command::new(self.name).about(self.group_about).subcommand(start)
+            flags::command_of::<Flags>().name("start").about(self.about).after_help(self.examples);
+        Command::new(self.name).about(self.group_about).subcommand(start)
     }
 
-    fn group_help(&self) -> String {
-        let Self { name, group_about, about, examples, .. } = *self;
-        let commands = flags::help(&[("start", about)], &[]);
+    fn group_help(&self, group: &Command) -> String {
+        let Self { name, group_about, examples, .. } = *self;
+        let commands = flags::help(group.get_subcommands(), []);
         format!("{group_about}\n\nUsage: drystone {name} <COMMAND>\n\n{commands}\n{examples}\n")
     }
 
-    fn usage(&self) -> String {
-        format!("Usage: drystone {} start [OPTIONS]\n\n{}", self.name, flags::help(&[], self.flags))
+    fn usage(&self, start: &Command) -> String {
+        let listed = flags::help([], start.get_arguments());
+        format!("Usage: drystone {} start [OPTIONS]\n\n{listed}", self.name)
     }
 }
 
 /// The items of a list without the spaces and the empty ones that templates leave.
-pub(crate) fn items(values: &Values, name: &str) -> Vec<String> {
-    let items = values.list(name).iter().map(|item| item.trim());
-    items.filter(|item| !item.is_empty()).map(str::to_owned).collect()
+pub(crate) fn items(flag: &[Csv]) -> Vec<String> {
+    let all = flags::items(flag);
+    all.iter().map(|item| item.trim()).filter(|item| !item.is_empty()).map(str::to_owned).collect()
+}
+
+/// The items of `--endpoints`, or its default.
+pub(crate) fn endpoints(flag: &[Csv]) -> Vec<String> {
+    if flag.is_empty() { vec![DEFAULT_ENDPOINT.to_owned()] } else { items(flag) }
 }
 
 fn print(text: &str) -> ExitCode {

@@ -2,10 +2,11 @@
 //! `names --flag=value -- arguments`.
 
 use super::command::{Found, find};
+use super::declare::{has_type, long_name};
+use super::line::run_parser;
 use super::split::{ParseError, invalid, is_switch, lossy, split};
 use clap::error::ErrorKind;
-use clap::{Arg, ArgAction, ArgMatches, Command};
-use std::any::TypeId;
+use clap::{Arg, ArgMatches, Command};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
@@ -53,9 +54,7 @@ fn rewrite(found: &Found<'_>) -> Result<Vec<Vec<u8>>, ParseError> {
     let mut line = Vec::new();
     for (at, &(flag, value)) in split.flags.iter().enumerate() {
         let spelled = spelled(flag, value)?;
-        let collects = matches!(flag.get_action(), ArgAction::Append | ArgAction::Count);
-        let mut later = split.flags[at + 1..].iter();
-        if collects || later.all(|(other, _)| other.get_id() != flag.get_id()) {
+        if !split.is_replaced(at) {
             line.extend(spelled);
         }
     }
@@ -68,7 +67,7 @@ fn rewrite(found: &Found<'_>) -> Result<Vec<Vec<u8>>, ParseError> {
 
 /// The flag as one argument; `None` if it is as good as not given.
 fn spelled(flag: &Arg, value: &[u8]) -> Result<Option<Vec<u8>>, ParseError> {
-    let name = format!("--{}", flag.get_long().unwrap_or_default());
+    let name = format!("--{}", long_name(flag));
     let with = |value: &[u8]| Some([name.as_bytes(), b"=", value].concat());
     let text = lossy(value);
     if is_switch(flag) {
@@ -79,22 +78,16 @@ fn spelled(flag: &Arg, value: &[u8]) -> Result<Option<Vec<u8>>, ParseError> {
         });
     }
     // Only for paths: an empty revision or time must not turn into the newest one.
-    if value.is_empty() && flag.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
+    if value.is_empty() && has_type::<PathBuf>(flag) {
         return Ok(None);
     }
     let decimal = crate::parse_i64_any_base(&text).ok().map(|number| number.to_string());
     Ok(match decimal {
-        Some(decimal) if !accepts(flag, &text) && accepts(flag, &decimal) => {
+        Some(decimal) if run_parser(flag, &text).is_err() && run_parser(flag, &decimal).is_ok() => {
             with(decimal.as_bytes())
         }
         _ => with(value),
     })
-}
-
-/// Whether the flag's parser takes this value. `clap` runs a parser only as part of a command.
-fn accepts(flag: &Arg, value: &str) -> bool {
-    let alone = Arg::new("value").value_parser(flag.get_value_parser().clone());
-    Command::new("flag").arg(alone).try_get_matches_from(["flag", "--", value]).is_ok()
 }
 
 #[cfg(test)]

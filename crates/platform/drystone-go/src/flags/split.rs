@@ -1,6 +1,6 @@
 //! pflag's rules: which arguments are flags, which are their values, and which are neither.
 
-use clap::Arg;
+use clap::{Arg, ArgAction};
 
 /// Why the flags of a command line cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,6 +39,15 @@ pub(super) struct Split<'a> {
     pub(super) args: Vec<Vec<u8>>,
     /// How many of `args` are before `--`, if it was given.
     pub(super) dash: Option<usize>,
+}
+
+impl Split<'_> {
+    /// Whether a later value of the same flag replaces the one at this position.
+    pub(super) fn is_replaced(&self, at: usize) -> bool {
+        let (flag, _) = self.flags[at];
+        let collects = matches!(flag.get_action(), ArgAction::Append | ArgAction::Count);
+        !collects && self.flags[at + 1..].iter().any(|(later, _)| later.get_id() == flag.get_id())
+    }
 }
 
 /// Whether a flag is complete without a value.

@@ -239,15 +239,17 @@ const OF_UI: &[Example] = &[
 #[cfg(test)]
 mod tests {
     use super::{OF_CTL, of};
-    use crate::cli::{self, Command, Values};
+    use crate::cli::{self, help::names};
     use crate::go::split_args;
-    use crate::tree::{ROOT, UI};
+    use crate::tree::{self, Global, UiFlags};
+    use clap::Command;
+    use drystone_go::flags::find;
 
     /// The paths to `path`'s last command and to all commands below it.
-    fn paths(path: Vec<&'static Command>) -> Vec<Vec<&'static Command>> {
-        let command: &'static Command = path[path.len() - 1];
+    fn paths(path: Vec<&Command>) -> Vec<Vec<&Command>> {
+        let command = path[path.len() - 1];
         let mut all = vec![path.clone()];
-        for child in command.children {
+        for child in command.get_subcommands() {
             let mut longer = path.clone();
             longer.push(child);
             all.extend(paths(longer));
@@ -255,37 +257,22 @@ mod tests {
         all
     }
 
-    fn all_paths() -> Vec<Vec<&'static Command>> {
-        [paths(vec![&ROOT]), paths(vec![&UI])].concat()
-    }
-
-    #[test]
-    fn every_command_has_a_handler() {
-        for path in all_paths().iter().filter(|path| path[path.len() - 1].children.is_empty()) {
-            let names = cli::names(path);
-            let needs_tree = matches!(names[..], ["help" | "completion"]);
-            assert_eq!(crate::commands::handler(&names).is_some(), !needs_tree, "{names:?}");
-        }
+    fn is_leaf(path: &[&Command]) -> bool {
+        !path[path.len() - 1].has_subcommands()
     }
 
     #[test]
     fn every_example_belongs_to_one_command() {
-        let commands =
-            paths(vec![&ROOT]).into_iter().filter(|it| it[it.len() - 1].children.is_empty());
-        assert_eq!(
-            commands.map(|path| of(&cli::names(&path)).count()).sum::<usize>(),
-            OF_CTL.len()
-        );
+        let root = tree::ctl();
+        let commands = paths(vec![&root]).into_iter().filter(|path| is_leaf(path));
+        assert_eq!(commands.map(|path| of(&names(&path)).count()).sum::<usize>(), OF_CTL.len());
     }
 
     #[test]
     fn every_command_has_examples_that_parse() {
-        for path in all_paths() {
-            let command = path[path.len() - 1];
-            if !command.children.is_empty() {
-                continue;
-            }
-            let names = cli::names(&path);
+        let roots = [tree::ctl(), tree::ui()];
+        for path in roots.iter().flat_map(|root| paths(vec![root])).filter(|path| is_leaf(path)) {
+            let names = names(&path);
             assert!((1..=3).contains(&of(&names).count()), "{names:?}");
 
             let help = cli::help("some program", &path);
@@ -293,27 +280,35 @@ mod tests {
             assert_eq!(section.matches("  some program").count(), of(&names).count(), "{help}");
 
             for (_, input) in of(&names) {
-                let line = input.split(['<', '>', '&']).next().unwrap();
-                let resolved = cli::resolve(path[0], &split_args(line.as_bytes()).unwrap());
-                assert_eq!(cli::names(&resolved.path), names, "{input}");
+                let words = input.split(['<', '>', '&']).next().unwrap();
+                let found = find(path[0], &split_args(words.as_bytes()).unwrap());
+                assert_eq!(found.names(), names, "{input}");
 
-                let values = Values::read(&resolved.flags(), &resolved.args);
-                let values = values.unwrap_or_else(|error| panic!("{input}: {error}"));
-                assert!(values.args.is_empty() || !command.arguments.is_empty(), "{input}");
+                let line = found.read().unwrap_or_else(|error| panic!("{input}: {error}"));
+                let takes_arguments = found.command().get_positionals().next().is_some();
+                assert!(line.args.is_empty() || takes_arguments, "{input}");
+
+                // These panic if a field has another type than its flag's parser.
+                let _: Global = line.parse();
+                if names.is_empty() {
+                    let _: UiFlags = line.parse();
+                } else {
+                    let _: tree::Command = line.parse();
+                }
             }
         }
     }
 
     #[test]
     fn every_help_screen_fits_and_has_capitalized_fragments() {
-        for path in all_paths() {
+        let roots = [tree::ctl(), tree::ui()];
+        for path in roots.iter().flat_map(|root| paths(vec![root])) {
             let help = cli::help("drystone ctl", &path);
             assert!(help.lines().all(|line| line.len() <= 100), "{help}");
 
-            let command = path[path.len() - 1];
-            assert_eq!(help.contains("Examples:"), command.children.is_empty(), "{help}");
-            for flag in command.flags.iter().chain(command.shared) {
-                let about = flag.about;
+            assert_eq!(help.contains("Examples:"), is_leaf(&path), "{help}");
+            for flag in path[path.len() - 1].get_arguments().filter(|arg| !arg.is_positional()) {
+                let about = flag.get_help().unwrap().to_string();
                 assert!(about.starts_with(char::is_uppercase) && !about.ends_with('.'), "{about}");
             }
         }

@@ -15,10 +15,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::range::bounds;
-use crate::cli::Values;
 use crate::context::{Context, Limit, Settings};
 use crate::exit::{Exit, Failure};
 use crate::print::ANY;
+use crate::tree::{Cleanup, DatascaleFlags, PerfFlags};
 use load::{PutSchedule, PutWorkload};
 
 /// A size of the load, with etcdctl's numbers.
@@ -49,9 +49,9 @@ const DATASCALE_VALUE_BYTES: usize = 512;
 /// Timeout of deletion, compaction and defragmentation after the load.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) async fn perf(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let size = size(&context.flags)?;
-    let check = Check::start(context, size).await?;
+pub(crate) async fn perf(context: &mut Context<'_>, flags: &PerfFlags) -> Result<Exit, Failure> {
+    let size = size(&flags.load)?;
+    let check = Check::start(context, size, &flags.prefix).await?;
     let load = PutWorkload {
         prefix: check.prefix.clone(),
         key_bytes: PERF_KEY_BYTES,
@@ -62,15 +62,18 @@ pub(crate) async fn perf(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let results = load::run(&check.clients, load, &bar).await;
     bar.finish_and_clear();
     let deleted = limited(check.clients[0].delete_range(check.all())).await?;
-    check.clean_up(context, deleted.header).await?;
+    check.clean_up(context, flags.cleanup, deleted.header).await?;
     let (lines, passed) = verdict::perf(&results, size.rate);
     context.out(lines)?;
     Ok(if passed { Exit::SUCCESS } else { Exit::ERROR })
 }
 
-pub(crate) async fn datascale(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let size = size(&context.flags)?;
-    let check = Check::start(context, size).await?;
+pub(crate) async fn datascale(
+    context: &mut Context<'_>,
+    flags: &DatascaleFlags,
+) -> Result<Exit, Failure> {
+    let size = size(&flags.load)?;
+    let check = Check::start(context, size, &flags.prefix).await?;
     let first = check.settings.client(&check.endpoints[..1]).await?;
     let Some(before) = resident_bytes(context, &first, "before").await? else {
         return Ok(Exit::ERROR);
@@ -94,7 +97,7 @@ pub(crate) async fn datascale(context: &mut Context<'_>) -> Result<Exit, Failure
     let after = resident_bytes(context, &first, "after").await?;
     // Deleting millions of keys takes as long as it takes.
     let deleted = check.clients[0].delete_range(check.all()).await?;
-    check.clean_up(context, deleted.header).await?;
+    check.clean_up(context, flags.cleanup, deleted.header).await?;
     let Some(after) = after else { return Ok(Exit::ERROR) };
     let (lines, passed) = verdict::datascale(&results, after - before);
     context.out(lines)?;
@@ -102,8 +105,7 @@ pub(crate) async fn datascale(context: &mut Context<'_>) -> Result<Exit, Failure
 }
 
 /// The size that `--load` names.
-fn size(flags: &Values) -> Result<Size, Failure> {
-    let name = flags.text("load");
+fn size(name: &str) -> Result<Size, Failure> {
     let named = SIZES.into_iter().find(|size| size.names.contains(&name));
     named.ok_or_else(|| Failure::feature(format!("unknown load option {name}")))
 }
@@ -147,8 +149,7 @@ struct Check {
 
 impl Check {
     /// Connects; fails if there are keys that the clean-up would delete.
-    async fn start(context: &mut Context<'_>, size: Size) -> Result<Check, Failure> {
-        let prefix = context.flags.text("prefix").to_owned();
+    async fn start(context: &mut Context<'_>, size: Size, prefix: &str) -> Result<Check, Failure> {
         let settings = context.settings(ANY, Limit::None, false)?;
         let endpoints = context.endpoints(&settings).await?;
         allow_open_files();
@@ -156,7 +157,7 @@ impl Check {
         for _ in 0..size.clients {
             clients.push(settings.client(&endpoints).await?);
         }
-        let check = Check { settings, endpoints, clients, prefix: prefix.clone().into() };
+        let check = Check { settings, endpoints, clients, prefix: prefix.to_owned().into() };
         let pb::DeleteRangeRequest { key, range_end, .. } = check.all();
         let any = pb::RangeRequest { key, range_end, limit: 1, ..Default::default() };
         let found = limited(check.clients[0].range(any)).await?;
@@ -165,7 +166,7 @@ impl Check {
         }
         Err(Failure::input(format!(
             "prefix {prefix:?} has keys. Delete with 'etcdctl del --prefix {}' first",
-            shell_word(&prefix)
+            shell_word(prefix)
         )))
     }
 
@@ -179,16 +180,17 @@ impl Check {
     async fn clean_up(
         &self,
         context: &mut Context<'_>,
+        flags: Cleanup,
         deleted: Option<pb::ResponseHeader>,
     ) -> Result<(), Failure> {
-        if context.flags.bool("auto-compact") {
+        if flags.auto_compact {
             let revision = deleted.unwrap_or_default().revision;
             context.out(format!("Compacting with revision {revision}\n"))?;
             let request = pb::CompactionRequest { revision, physical: true };
             limited(self.clients[0].compact(request)).await?;
             context.out(format!("Compacted with revision {revision}\n"))?;
         }
-        if context.flags.bool("auto-defrag") {
+        if flags.auto_defrag {
             for endpoint in &self.endpoints {
                 context.out(format!("Defragmenting {endpoint:?}\n"))?;
                 let client = self.settings.client(std::slice::from_ref(endpoint)).await?;

@@ -19,6 +19,7 @@ use super::inspect::Waiter;
 use crate::context::{Context, Limit, Settings};
 use crate::exit::{Exit, Failure};
 use crate::print::Format;
+use crate::tree::{Approval, SwitchFlags};
 use admin::Admin;
 use drystone_inspect::Progress;
 use serde_json::{Value, json};
@@ -32,17 +33,18 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// One run of a command.
 struct Task<'a, 'b> {
     context: &'a mut Context<'b>,
+    approval: Approval,
     settings: Settings,
     progress: Progress,
     waiter: Waiter,
 }
 
 impl<'a, 'b> Task<'a, 'b> {
-    fn new(context: &'a mut Context<'b>) -> Result<Self, Failure> {
+    fn new(context: &'a mut Context<'b>, approval: Approval) -> Result<Self, Failure> {
         let settings = context.settings(FORMATS, Limit::Command, false)?;
         let progress = Progress::default();
         let waiter = Waiter::new(progress.clone(), context.shows_progress)?;
-        Ok(Self { context, settings, progress, waiter })
+        Ok(Self { context, approval, settings, progress, waiter })
     }
 
     async fn connect(&mut self) -> Result<Admin, Failure> {
@@ -86,26 +88,15 @@ impl<'a, 'b> Task<'a, 'b> {
         self.settings.printer.format == Format::Json
     }
 
-    /// Whether the operator wants the current accounts to stay. `None` if neither flag is set.
-    fn keeps_users(&self) -> Result<Option<bool>, Failure> {
-        let flags = &self.context.flags;
-        match (flags.bool("keep-users"), flags.bool("restore-users")) {
-            (true, true) => {
-                Err(Failure::arguments("specify only one of --keep-users and --restore-users"))
-            }
-            (false, false) => Ok(None),
-            (keeps, _) => Ok(Some(keeps)),
-        }
-    }
-
     /// Fails with the objection, unless `--force` turns it into a warning in the plan.
     fn require_force(
         &mut self,
         plan: &mut Vec<String>,
         objection: Option<String>,
+        is_forced: bool,
     ) -> Result<(), Failure> {
         let Some(objection) = objection else { return Ok(()) };
-        if !self.context.flags.bool("force") {
+        if !is_forced {
             self.context.err(plan.join("\n"));
             return Err(format!("{objection}, or pass --force to proceed anyway").into());
         }
@@ -115,17 +106,31 @@ impl<'a, 'b> Task<'a, 'b> {
 
     /// Shows the plan, and asks for confirmation. Returns false after a dry run.
     async fn approve(&mut self, plan: &[String]) -> Result<bool, Failure> {
-        if self.context.flags.bool("dry-run") {
+        if self.approval.dry_run {
             let text = format!("{}\nDry run: nothing was changed.", plan.join("\n"));
             return self.finish(&text, &json!({"dry_run": true, "plan": plan})).map(|_| false);
         }
 
         self.context.err(plan.join("\n"));
-        self.waiter.wait(self.context.confirm("Continue?")).await.map(|()| true)
+        self.waiter
+            .wait(self.context.confirm(self.approval.confirmation, "Continue?"))
+            .await
+            .map(|()| true)
     }
 
     fn finish(&mut self, text: &str, json: &Value) -> Result<Exit, Failure> {
         let output = if self.is_json() { format!("{json}\n") } else { format!("{text}\n") };
         self.context.out(output).map(|()| Exit::SUCCESS)
+    }
+}
+
+/// Whether the operator wants the current accounts to stay. `None` if neither flag is set.
+fn keeps_users(flags: SwitchFlags) -> Result<Option<bool>, Failure> {
+    match (flags.keep_users, flags.restore_users) {
+        (true, true) => {
+            Err(Failure::arguments("specify only one of --keep-users and --restore-users"))
+        }
+        (false, false) => Ok(None),
+        (keeps, _) => Ok(Some(keeps)),
     }
 }

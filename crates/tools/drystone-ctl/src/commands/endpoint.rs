@@ -13,27 +13,34 @@ use crate::exit::{Exit, Failure, call_message};
 use crate::go::format_duration;
 use crate::print::{ANY, Answer, ENDPOINTS, Format, Health, alarm_name, health_line};
 
-pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn status(context: &mut Context<'_>, all_members: bool) -> Result<Exit, Failure> {
     let call = |client: Client| async move { client.status(pb::StatusRequest {}).await };
-    let failure = print_each(context, "status", call, |it| Answer::EndpointStatus(it)).await?;
+    let failure =
+        print_each(context, all_members, "status", call, |all| Answer::EndpointStatus(all)).await?;
     Ok(if failure.is_some() { Exit::ERROR } else { Exit::SUCCESS })
 }
 
-pub(crate) async fn hash_kv(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let request = pb::HashKvRequest { revision: context.flags.int("rev") };
+pub(crate) async fn hash_kv(
+    context: &mut Context<'_>,
+    all_members: bool,
+    revision: i64,
+) -> Result<Exit, Failure> {
+    let request = pb::HashKvRequest { revision };
     let call = |client: Client| async move { client.hash_kv(request).await };
-    let failure = print_each(context, "hash", call, |it| Answer::EndpointHashKv(it)).await?;
+    let failure =
+        print_each(context, all_members, "hash", call, |all| Answer::EndpointHashKv(all)).await?;
     failure.map_or(Ok(Exit::SUCCESS), |reason| Err(Failure::new(Exit::ERROR, reason)))
 }
 
 /// Asks each endpoint and prints the responses. Returns the reason for the last failure.
 async fn print_each<T, F: Future<Output = Result<T, Error>>>(
     context: &mut Context<'_>,
+    all_members: bool,
     what: &str,
     call: impl Fn(Client) -> F,
     answer: fn(&[(String, T)]) -> Answer<'_>,
 ) -> Result<Option<String>, Failure> {
-    let (settings, endpoints) = endpoints(context, ENDPOINTS).await?;
+    let (settings, endpoints) = endpoints(context, all_members, ENDPOINTS).await?;
     let mut answers = Vec::new();
     let mut failure = None;
     for endpoint in endpoints {
@@ -49,8 +56,8 @@ async fn print_each<T, F: Future<Output = Result<T, Error>>>(
     Ok(failure)
 }
 
-pub(crate) async fn health(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let (settings, endpoints) = endpoints(context, ENDPOINTS).await?;
+pub(crate) async fn health(context: &mut Context<'_>, all_members: bool) -> Result<Exit, Failure> {
+    let (settings, endpoints) = endpoints(context, all_members, ENDPOINTS).await?;
     // All concurrently, so that one without a response does not delay the others.
     let checks = endpoints.into_iter().map(|endpoint| check(&settings, endpoint));
     let (all, clients): (Vec<Health>, Vec<_>) = join_all(checks).await.into_iter().unzip();
@@ -79,8 +86,8 @@ pub(crate) async fn health(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 /// One server after the other, because an etcd blocks while it defragments.
-pub(crate) async fn defrag(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let (settings, endpoints) = endpoints(context, ANY).await?;
+pub(crate) async fn defrag(context: &mut Context<'_>, all_members: bool) -> Result<Exit, Failure> {
+    let (settings, endpoints) = endpoints(context, all_members, ANY).await?;
     let mut exit = Exit::SUCCESS;
     for endpoint in endpoints {
         let begun = Instant::now();
@@ -163,11 +170,12 @@ async fn alarms(client: &Client) -> Result<String, Error> {
 /// The endpoints to use: the given or discovered ones, or with `--cluster` those of all members.
 async fn endpoints(
     context: &mut Context<'_>,
+    all_members: bool,
     formats: &[Format],
 ) -> Result<(Settings, Vec<String>), Failure> {
     let settings = context.settings(formats, Limit::Command, false)?;
     let endpoints = context.endpoints(&settings).await?;
-    if !context.flags.bool("cluster") {
+    if !all_members {
         return Ok((settings, endpoints));
     }
     let client = settings.client(&endpoints).await?;

@@ -21,37 +21,64 @@ pub(crate) use top::top;
 pub(crate) use ui::ui;
 pub(super) use waiter::Waiter;
 
+use std::ffi::OsString;
 use std::time::Duration;
 
 use bytes::Bytes;
+use drystone_go::flags::items;
 use drystone_go::read;
 use drystone_inspect::{Backup, Inspector, KeySelection, Point, Progress, View};
 
 use crate::context::{Context, Limit, Settings};
 use crate::exit::Failure;
 use crate::print::Format;
+use crate::tree::{BackupFlags, Selection, SnapshotFlag};
 
 const FORMATS: &[Format] = &[Format::Simple, Format::Json, Format::Fields, Format::Table];
 
-/// Opens `--snapshot`, or else the cluster.
+/// What a command reads besides the cluster, or in its place.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Sources<'a> {
+    pub(super) snapshot: Option<&'a SnapshotFlag>,
+    pub(super) backup: Option<&'a BackupFlags>,
+    /// The states in `--from` and `--to`.
+    pub(super) points: &'a [&'a Point],
+}
+
+impl<'a> Sources<'a> {
+    pub(super) fn new(snapshot: &'a SnapshotFlag, backup: &'a BackupFlags) -> Self {
+        Self { snapshot: Some(snapshot), backup: Some(backup), points: &[] }
+    }
+}
+
+/// Opens the cluster.
 pub(super) async fn open(
     context: &mut Context<'_>,
 ) -> Result<(Inspector, Waiter, Records), Failure> {
-    open_with_settings(context, Limit::Command).await.map(|(opened, _)| opened)
+    open_sources(context, Sources::default()).await
 }
 
-/// [`open`] for a command that needs another timeout, or connects to a second cluster.
+/// Opens `--snapshot`, or else the cluster.
+async fn open_sources(
+    context: &mut Context<'_>,
+    sources: Sources<'_>,
+) -> Result<(Inspector, Waiter, Records), Failure> {
+    open_with_settings(context, sources, Limit::Command).await.map(|(opened, _)| opened)
+}
+
+/// [`open_sources`] for a command that needs another timeout, or connects to a second cluster.
 pub(super) async fn open_with_settings(
     context: &mut Context<'_>,
+    sources: Sources<'_>,
     limit: Limit,
 ) -> Result<((Inspector, Waiter, Records), Settings), Failure> {
-    let snapshot = point(context, "snapshot")?;
-    let backup = backup(context)?;
+    let snapshot = point("snapshot", sources.snapshot.and_then(|flag| flag.snapshot.as_deref()))?;
+    let backup = sources.backup.map_or(Ok(None), backup)?;
     let names_history =
-        backup.as_ref().is_some_and(|it| it.cluster.is_some() || it.timeline.is_some());
-    let is_of_backup = |flag| matches!(point(context, flag), Ok(Some(Point::Backup(_))));
-    let has_points = snapshot.is_none() && !context.flags.text("to").is_empty();
-    if names_history && has_points && !is_of_backup("from") && !is_of_backup("to") {
+        backup.as_ref().is_some_and(|backup| backup.cluster.is_some() || backup.timeline.is_some());
+    let has_points = snapshot.is_none() && !sources.points.is_empty();
+    let has_backup_point = sources.points.iter().any(|point| matches!(point, Point::Backup(_)));
+    if names_history && has_points && !has_backup_point {
         return Err(Failure::arguments(
             "--backup-cluster and --backup-timeline apply only when --from or --to is a backup \
              point, such as backup:1042 or backup:10m",
@@ -69,18 +96,19 @@ pub(super) async fn open_with_settings(
         ),
     };
     // Without a quorum, one member's state is better than none. A revert asks for a quorum itself.
-    let wait = Some(context.flags.duration("command-timeout")).filter(|wait| !wait.is_zero());
+    let wait = Some(context.global.command_timeout).filter(|wait| !wait.is_zero());
     let inspector = inspector.with_quorum_wait(wait.unwrap_or(Duration::MAX));
     let records = Records::new(settings.printer, waiter.line.clone());
     Ok(((inspector, waiter, records), settings))
 }
 
-fn backup(context: &Context<'_>) -> Result<Option<Backup>, Failure> {
-    let text = |name| Some(context.flags.text(name).to_owned()).filter(|text| !text.is_empty());
+fn backup(flags: &BackupFlags) -> Result<Option<Backup>, Failure> {
+    let text = |text: &String| (!text.is_empty()).then(|| text.clone());
     let mut backup = Backup::default();
-    backup.key_files = context.flags.list("backup-key-file").to_vec();
-    (backup.cluster, backup.timeline) = (text("backup-cluster"), text("backup-timeline"));
-    backup.url = match text("backup") {
+    backup.key_files = items(&flags.backup_key_file);
+    backup.cluster = text(&flags.backup_cluster);
+    backup.timeline = text(&flags.backup_timeline);
+    backup.url = match text(&flags.backup) {
         Some(url) => url,
         None if backup.key_files.is_empty() && backup.cluster.or(backup.timeline).is_none() => {
             return Ok(None);
@@ -94,10 +122,8 @@ fn backup(context: &Context<'_>) -> Result<Option<Backup>, Failure> {
     Ok(Some(backup))
 }
 
-/// `None` if the flag is not given, and has no default.
-fn point(context: &Context<'_>, flag: &str) -> Result<Option<Point>, Failure> {
-    let text = Some(context.flags.text(flag))
-        .filter(|text| !text.is_empty() || context.flags.changed(flag));
+/// The state that a flag names, if it is given.
+fn point(flag: &str, text: Option<&str>) -> Result<Option<Point>, Failure> {
     let point = text.map(Point::parse_or_file).transpose();
     point.map_err(|error| Failure::arguments(format!("--{flag}: {error}")))
 }
@@ -113,14 +139,14 @@ pub(super) fn time(flag: &str, text: &str) -> Result<u64, Failure> {
     })
 }
 
-pub(super) fn required_point(context: &Context<'_>, flag: &str) -> Result<Point, Failure> {
+pub(super) fn required_point(flag: &str, text: Option<&str>) -> Result<Point, Failure> {
     let message =
         format!("--{flag} is required: specify a revision, a time such as 10m, or a snapshot file");
-    point(context, flag)?.ok_or_else(|| Failure::arguments(message))
+    point(flag, text)?.ok_or_else(|| Failure::arguments(message))
 }
 
-/// The prefix in the arguments, and the flags that narrow it.
-fn selection(context: &Context<'_>) -> Result<KeySelection, Failure> {
+/// The prefix in the arguments, narrowed by `--match`.
+fn matching(context: &Context<'_>, patterns: &[OsString]) -> Result<KeySelection, Failure> {
     let prefix = match context.args() {
         [] => Vec::new(),
         [prefix] => prefix.clone(),
@@ -131,13 +157,16 @@ fn selection(context: &Context<'_>) -> Result<KeySelection, Failure> {
             ));
         }
     };
-    let selection = KeySelection::new(prefix, repeated(context, "match")?)
-        .with_keys(repeated(context, "only")?)
-        .without_keys(repeated(context, "except")?);
-    if !context.flags.changed("namespace") {
-        return Ok(selection);
-    }
-    match context.flags.text("namespace") {
+    Ok(KeySelection::new(prefix, repeated("match", patterns)?))
+}
+
+/// The prefix in the arguments, and the flags that narrow it.
+fn selection(context: &Context<'_>, flags: &Selection) -> Result<KeySelection, Failure> {
+    let selection = matching(context, &flags.patterns)?
+        .with_keys(repeated("only", &flags.only)?)
+        .without_keys(repeated("except", &flags.except)?);
+    let Some(namespace) = flags.namespace.as_deref() else { return Ok(selection) };
+    match namespace {
         name if name.is_empty() || name.contains(['/', '*', ',', ' ']) => {
             Err(Failure::arguments("--namespace must be the name of a single namespace"))
         }
@@ -145,13 +174,12 @@ fn selection(context: &Context<'_>) -> Result<KeySelection, Failure> {
     }
 }
 
-fn repeated(context: &Context<'_>, flag: &str) -> Result<Vec<Bytes>, Failure> {
-    let values = context.flags.repeated(flag);
+fn repeated(flag: &str, values: &[OsString]) -> Result<Vec<Bytes>, Failure> {
     // An empty variable in a script must not select everything.
-    if values.iter().any(Vec::is_empty) {
+    if values.iter().any(|value| value.is_empty()) {
         return Err(Failure::arguments(format!("--{flag} is empty")));
     }
-    Ok(values.iter().cloned().map(Bytes::from).collect())
+    Ok(values.iter().map(|value| Bytes::copy_from_slice(value.as_encoded_bytes())).collect())
 }
 
 /// Says why a view may not be the state that was meant.
@@ -166,6 +194,6 @@ pub(super) fn keys(count: u64) -> String {
 }
 
 /// A flag for which 0 means no limit.
-fn limit(context: &Context<'_>, flag: &str) -> usize {
-    usize::try_from(context.flags.int(flag)).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
+fn limit(flag: u64) -> usize {
+    usize::try_from(flag).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
 }

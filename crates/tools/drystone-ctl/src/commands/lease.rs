@@ -33,9 +33,8 @@ pub(crate) async fn revoke(context: &mut Context<'_>) -> Result<Exit, Failure> {
     context.finish(&session, Answer::LeaseRevoke(&response, id))
 }
 
-pub(crate) async fn time_to_live(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn time_to_live(context: &mut Context<'_>, keys: bool) -> Result<Exit, Failure> {
     let id = lease_id(context, "lease timetolive command needs lease ID as argument")?;
-    let keys = context.flags.bool("keys");
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::LeaseTimeToLiveRequest { id, keys };
     let response = session.client.lease_time_to_live(request).await.map_err(bad_connection)?;
@@ -49,10 +48,10 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
     context.finish(&session, Answer::LeaseList(&response))
 }
 
-pub(crate) async fn keep_alive(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn keep_alive(context: &mut Context<'_>, once: bool) -> Result<Exit, Failure> {
     let id = lease_id(context, "lease keep-alive command needs lease ID as argument")?;
     let session = context.session(RPC, Limit::None).await?;
-    if context.flags.bool("once") {
+    if once {
         let response = session.client.keep_alive_once(id).await.map_err(bad_connection)?;
         if response.ttl <= 0 {
             let message = "etcdserver: requested lease not found";

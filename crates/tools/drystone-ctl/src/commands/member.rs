@@ -1,6 +1,7 @@
 //! `member …` and `move-leader`
 
 use drystone_api::etcdserverpb as pb;
+use drystone_go::flags::{Csv, items};
 
 use super::exact_args;
 use super::priority;
@@ -9,16 +10,21 @@ use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::go;
 use crate::print::{Answer, CHANGES, MEMBERS, MemberChange};
+use crate::tree::{Consistency, MemberUpdateFlags};
 
-pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let linearizable = !serializable(&context.flags)?;
+pub(crate) async fn list(context: &mut Context<'_>, flag: &Consistency) -> Result<Exit, Failure> {
+    let linearizable = !serializable(flag)?;
     let session = context.session(MEMBERS, Limit::Command).await?;
     let request = pb::MemberListRequest { linearizable };
     let response = session.client.member_list(request).await?;
     context.finish(&session, Answer::MemberList(&response))
 }
 
-pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn add(
+    context: &mut Context<'_>,
+    urls: &[Csv],
+    is_learner: bool,
+) -> Result<Exit, Failure> {
     let name = match context.args() {
         [] => return Err(Failure::arguments("member name not provided")),
         [name] => String::from_utf8_lossy(name).into_owned(),
@@ -32,8 +38,7 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
             return Err(Failure::arguments(message));
         }
     };
-    let peer_ur_ls = peer_urls(context)?;
-    let is_learner = context.flags.bool("learner");
+    let peer_ur_ls = peer_urls(urls)?;
     let session = context.session(CHANGES, Limit::Command).await?;
     let request = pb::MemberAddRequest { peer_ur_ls, is_learner };
     let response = session.client.member_add(request).await?;
@@ -60,11 +65,14 @@ pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
     context.finish(&session, Answer::MemberChange(change))
 }
 
-pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn update(
+    context: &mut Context<'_>,
+    flags: &MemberUpdateFlags,
+) -> Result<Exit, Failure> {
     let [member] = exact_args(context, "member ID is not provided")?;
-    let priority = priority::given(context)?;
-    let keeps_urls = priority.is_some() && !context.flags.changed("peer-urls");
-    let peer_ur_ls = if keeps_urls { Vec::new() } else { peer_urls(context)? };
+    let priority = flags.leader_priority.as_deref().map(priority::parse).transpose()?;
+    let keeps_urls = priority.is_some() && flags.peer_urls.is_empty();
+    let peer_ur_ls = if keeps_urls { Vec::new() } else { peer_urls(&flags.peer_urls)? };
     let session = context.session(CHANGES, Limit::Command).await?;
     let id = member_id(&session.client, &member).await?;
     // First, because a cluster that refuses it must stay unchanged.
@@ -143,8 +151,8 @@ async fn member_id(client: &drystone_client::Client, text: &str) -> Result<u64, 
     }
 }
 
-fn peer_urls(context: &Context<'_>) -> Result<Vec<String>, Failure> {
-    let urls = context.flags.list("peer-urls").to_vec();
+fn peer_urls(flag: &[Csv]) -> Result<Vec<String>, Failure> {
+    let urls = items(flag);
     if urls.is_empty() {
         return Err(Failure::arguments("member peer urls not provided"));
     }

@@ -20,12 +20,12 @@ const TITLES: [&str; 7] = ["ID", "NAME", "KIND", "VERSION", "ROLE", "LAG", "LAST
 /// Pause before a member is asked again whether it has applied a change.
 const POLL: Duration = Duration::from_millis(50);
 
-pub(crate) async fn check(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn check(context: &mut Context<'_>, always_hashes: bool) -> Result<Exit, Failure> {
     let survey = Survey::take(context).await?;
     let mut obstacles = advice::obstacles(&survey);
     obstacles.extend(survey.v2_apis().await);
     let mut notes = advice::notes(&survey);
-    if survey.is_large() && !context.flags.bool("hash") {
+    if survey.is_large() && !always_hashes {
         notes.push(
             "hashes were not compared, because etcd blocks writes while it hashes a database of \
              this size. To compare them anyway, pass --hash and a long --command-timeout"
@@ -105,11 +105,15 @@ pub(crate) async fn finish(context: &mut Context<'_>) -> Result<Exit, Failure> {
     switch(context, &survey, None).await
 }
 
-pub(crate) async fn reopen(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let version = context.flags.text("to").to_owned();
+pub(crate) async fn reopen(
+    context: &mut Context<'_>,
+    version: &str,
+    discards_tenants: bool,
+) -> Result<Exit, Failure> {
     let survey = Survey::take(context).await?;
     let is_guess = version.is_empty() && !survey.is_open();
-    let exit = switch(context, &survey, Some(ReopenRequest { version })).await?;
+    let request = ReopenRequest { version: version.to_owned() };
+    let exit = switch(context, &survey, Some(Reopen { request, discards_tenants })).await?;
     if is_guess {
         context.err(
             "Warning: after `migrate finish`, the cluster does not remember which etcd version it \
@@ -120,11 +124,16 @@ pub(crate) async fn reopen(context: &mut Context<'_>) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
+struct Reopen {
+    request: ReopenRequest,
+    discards_tenants: bool,
+}
+
 /// Opens or closes the cluster, and waits until the members know: one may be stopped next.
 async fn switch(
     context: &mut Context<'_>,
     survey: &Survey,
-    reopen: Option<ReopenRequest>,
+    reopen: Option<Reopen>,
 ) -> Result<Exit, Failure> {
     let drystones = || survey.reached().filter(|(_, reached)| reached.migration.is_some());
     // In a trial the only Drystone is a learner.
@@ -140,10 +149,9 @@ async fn switch(
             format!("no {kind} running Drystone responded: check `drystone ctl migrate status`");
         return Err(Failure::new(Exit::ERROR, text));
     };
-    let status = if let Some(request) = reopen {
-        let discards = context.flags.bool("discard-tenants");
+    let status = if let Some(Reopen { request, discards_tenants }) = reopen {
         let attempt = |to, request| async move {
-            match discards {
+            match discards_tenants {
                 true => TenancyClient::new(to).discard_and_reopen(request).await,
                 false => MigrationClient::new(to).reopen(request).await,
             }

@@ -14,11 +14,11 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, interval_at};
 
 use super::exact_args;
-use crate::cli::Values;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure, call_message};
 use crate::go::format_duration;
 use crate::print::ANY;
+use crate::tree::MirrorFlags;
 use copier::{Copier, Start};
 
 /// Time between two lines with the number of copied changes.
@@ -35,17 +35,20 @@ const SOURCE_REPLACED: &str = "the source no longer has the history that was mir
                                the source cluster was restored or replaced. Delete the mirrored \
                                keys at the destination, then start again without --rev";
 
-pub(crate) async fn make_mirror(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn make_mirror(
+    context: &mut Context<'_>,
+    flags: &MirrorFlags,
+) -> Result<Exit, Failure> {
     let [destination] = exact_args(context, "make-mirror takes one destination argument")?;
-    let names = Names::from_flags(&context.flags)?;
-    let ops_max = usize::try_from(context.flags.int("max-txn-ops")).unwrap_or(0).max(1);
-    let start = match context.flags.int("rev") {
+    let names = Names::from_flags(flags)?;
+    let ops_max = usize::try_from(flags.max_txn_ops).unwrap_or(0).max(1);
+    let start = match flags.rev {
         ..=1 => Start::Copy,
         revision => Start::After(revision - 1),
     };
     // Interruptions are handled here, where they can be reported.
     let settings = context.settings(ANY, Limit::None, false)?.without_retries();
-    let target = context.destination(&settings, destination)?;
+    let target = context.destination(&settings, destination, flags)?;
     let destination = context.open(&target).await?.client;
     let source = context.open(&settings).await?.client;
 
@@ -123,11 +126,10 @@ struct Names {
 }
 
 impl Names {
-    fn from_flags(flags: &Values) -> Result<Names, Failure> {
-        let text = |name| Bytes::copy_from_slice(flags.text(name).as_bytes());
-        let prefix = text("prefix");
-        let replacement = text("dest-prefix");
-        match (replacement.is_empty(), flags.bool("no-dest-prefix")) {
+    fn from_flags(flags: &MirrorFlags) -> Result<Names, Failure> {
+        let prefix = Bytes::from(flags.prefix.clone());
+        let replacement = Bytes::from(flags.dest_prefix.clone());
+        match (replacement.is_empty(), flags.no_dest_prefix) {
             (false, true) => Err(Failure::arguments(
                 "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
             )),

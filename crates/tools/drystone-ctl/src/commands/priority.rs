@@ -26,12 +26,9 @@ fn explained(error: drystone_client::Error) -> Failure {
     }
 }
 
-/// The value of `--leader-priority`, if it is given.
-pub(super) fn given(context: &Context<'_>) -> Result<Option<LeaderPriority>, Failure> {
-    let text =
-        context.flags.changed("leader-priority").then(|| context.flags.text("leader-priority"));
-    let invalid = |error| Failure::arguments(format!("invalid --leader-priority: {error}"));
-    text.map(|text| text.parse().map_err(invalid)).transpose()
+/// Reads the value of `--leader-priority`.
+pub(super) fn parse(text: &str) -> Result<LeaderPriority, Failure> {
+    text.parse().map_err(|error| Failure::arguments(format!("invalid --leader-priority: {error}")))
 }
 
 pub(super) async fn set(

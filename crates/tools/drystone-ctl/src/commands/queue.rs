@@ -25,14 +25,13 @@ const LOCK_EXPIRED: &str = "mutex: session is expired";
 /// How long a failing command tries to leave the queue. The cluster may be unreachable.
 const GIVE_UP_MAX: Duration = Duration::from_secs(5);
 
-pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn lock(context: &mut Context<'_>, ttl: i64) -> Result<Exit, Failure> {
     let Some((name, command)) = context.args().split_first() else {
         return Err(Failure::arguments(
             "lock takes a lock name argument and an optional command to execute",
         ));
     };
     let (name, command) = (name.clone(), command.to_vec());
-    let ttl = context.flags.int("ttl");
     // With a command, nothing is printed.
     let formats = if command.is_empty() { RPC } else { ANY };
     let session = context.session(formats, Limit::None).await?;
@@ -46,8 +45,7 @@ pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
     place.hold(&mut signals, "session expired").await
 }
 
-pub(crate) async fn elect(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let listen = context.flags.bool("listen");
+pub(crate) async fn elect(context: &mut Context<'_>, listen: bool) -> Result<Exit, Failure> {
     let (name, proposal) = match context.args() {
         [name] => (name, None),
         [name, proposal] => (name, Some(proposal.clone())),

@@ -9,7 +9,7 @@ use crate::exit::{Exit, Failure};
 use crate::print::units;
 use drystone_go::format_bytes;
 
-pub(crate) async fn set(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn set(context: &mut Context<'_>, per_folder: bool) -> Result<Exit, Failure> {
     let [prefix, bytes] = context.args() else {
         return Err(Failure::arguments(
             "expected two arguments: a prefix and a size such as 200MiB",
@@ -17,7 +17,6 @@ pub(crate) async fn set(context: &mut Context<'_>) -> Result<Exit, Failure> {
     };
     let typed = String::from_utf8_lossy(bytes).into_owned();
     let bytes = size(&typed)?;
-    let per_folder = context.flags.bool("per-folder");
     let quota = Quota { prefix: prefix.clone().into(), bytes, per_folder };
     if per_folder && !prefix.ends_with(b"/") {
         return Err(Failure::arguments("with --per-folder, the prefix must end with a slash"));

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::cli::Values;
 use crate::exit::Failure;
+use crate::tree::{Consistency, RangeFlags};
 
 /// The range end that means "up to the last key".
 const OPEN_END: &[u8] = b"\0";
@@ -11,12 +11,10 @@ const OPEN_END: &[u8] = b"\0";
 /// Key and range end from the arguments `key [range_end]` and the flags `--prefix`, `--from-key`.
 /// An empty range end selects the key alone.
 pub(crate) fn range(
-    flags: &Values,
+    RangeFlags { prefix, from_key }: RangeFlags,
     key: &[u8],
     end: Option<&[u8]>,
 ) -> Result<(Bytes, Bytes), Failure> {
-    let prefix = flags.bool("prefix");
-    let from_key = flags.bool("from-key");
     if prefix && from_key {
         return Err(Failure::arguments(
             "`--prefix` and `--from-key` cannot be set at the same time, choose one",
@@ -54,8 +52,8 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Bytes {
 }
 
 /// `--consistency`: whether a single member may answer a read.
-pub(crate) fn serializable(flags: &Values) -> Result<bool, Failure> {
-    match flags.text("consistency") {
+pub(crate) fn serializable(flag: &Consistency) -> Result<bool, Failure> {
+    match flag.consistency.as_str() {
         "l" => Ok(false),
         "s" => Ok(true),
         other => Err(Failure::feature(format!("unknown consistency flag {other:?}"))),

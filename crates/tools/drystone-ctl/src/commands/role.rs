@@ -10,6 +10,7 @@ use super::{exact_args, name_arg};
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::print::{Answer, RPC};
+use crate::tree::RangeFlags;
 
 pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let name = name_arg(context, "role", "add")?;
@@ -44,7 +45,10 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
     context.finish(&session, Answer::RoleList(&response))
 }
 
-pub(crate) async fn grant_permission(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn grant_permission(
+    context: &mut Context<'_>,
+    flags: RangeFlags,
+) -> Result<Exit, Failure> {
     let [role, kind, key, rest @ ..] = context.args() else {
         return Err(Failure::arguments(
             "role grant command requires role name, permission type, and key [endkey] as its \
@@ -53,7 +57,7 @@ pub(crate) async fn grant_permission(context: &mut Context<'_>) -> Result<Exit, 
     };
     let role = text(role);
     let kind = kind_named(&text(kind))?;
-    let (key, range_end) = keys(context, key, rest)?;
+    let (key, range_end) = keys(flags, key, rest)?;
     grant(context, role, Permission { perm_type: kind.into(), key, range_end }).await
 }
 
@@ -93,7 +97,10 @@ async fn grant(context: &mut Context<'_>, role: String, perm: Permission) -> Res
     context.finish(&session, Answer::Changed(&response.header, &message))
 }
 
-pub(crate) async fn revoke_permission(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn revoke_permission(
+    context: &mut Context<'_>,
+    flags: RangeFlags,
+) -> Result<Exit, Failure> {
     let [role, key, rest @ ..] = context.args() else {
         return Err(Failure::arguments(
             "role revoke-permission command requires role name and key [endkey] as its argument",
@@ -101,7 +108,7 @@ pub(crate) async fn revoke_permission(context: &mut Context<'_>) -> Result<Exit,
     };
     let role = text(role);
     let given = text(key);
-    let (key, range_end) = keys(context, key, rest)?;
+    let (key, range_end) = keys(flags, key, rest)?;
     let session = context.session(RPC, Limit::None).await?;
     let message = match range_end.as_ref() {
         b"" => format!("Permission of key {given} is revoked from role {role}"),
@@ -123,9 +130,8 @@ fn kind_named(arg: &str) -> Result<permission::Type, Failure> {
 }
 
 /// The range of a permission. An empty key means the first possible one.
-fn keys(context: &Context<'_>, key: &[u8], rest: &[Vec<u8>]) -> Result<(Bytes, Bytes), Failure> {
-    let prefix = context.flags.bool("prefix");
-    let from_key = context.flags.bool("from-key");
+fn keys(flags: RangeFlags, key: &[u8], rest: &[Vec<u8>]) -> Result<(Bytes, Bytes), Failure> {
+    let RangeFlags { prefix, from_key } = flags;
     if prefix && from_key {
         return Err(Failure::arguments("--from-key and --prefix flags are mutually exclusive"));
     }

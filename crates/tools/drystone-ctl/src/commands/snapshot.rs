@@ -72,7 +72,7 @@ async fn receive(
 ) -> Result<String, Failure> {
     let mut part = PartFile::create(path)?;
     let mut stream = client.with_timeout(client.config().timeouts.connect).snapshot().await?;
-    let shown = context.shows_progress || context.flags.bool("debug");
+    let shown = context.shows_progress || context.global.debug;
     let mut progress = Progress { due: Instant::now() + PROGRESS_INTERVAL };
     let mut version = String::new();
     while let Some(piece) = stream.message().await? {

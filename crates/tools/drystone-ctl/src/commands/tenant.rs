@@ -19,6 +19,7 @@ use super::quota::{size, use_fields, warn_if_overcommitted};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::print::units;
+use crate::tree::{Confirmation, Limits, QuotaFlag, TenantAddFlags};
 
 const RAISED: &str = "Note: the cluster's revision was raised. Take new snapshots and exports of \
                       this cluster, because restoring or importing an older one now requires a \
@@ -29,8 +30,9 @@ const USUAL_BUMP: i64 = 1_000_000_000;
 /// The upper half of the ID of an export or a move whose copy stays behind the clock. Others may have got a whole bump.
 const BEHIND_CLOCK: u64 = 0x5d1a_86c0;
 
-fn given_bump(context: &Context<'_>) -> Option<i64> {
-    context.flags.changed("bump-revision").then(|| context.flags.int("bump-revision"))
+/// The value of `--bump-revision`, unless that is only its default.
+fn given_bump(context: &Context<'_>, value: u64) -> Option<i64> {
+    context.line.has("bump-revision").then(|| i64::try_from(value).unwrap_or(i64::MAX))
 }
 
 fn name(context: &Context<'_>) -> Result<String, Failure> {
@@ -38,9 +40,8 @@ fn name(context: &Context<'_>) -> Result<String, Failure> {
 }
 
 /// The limits in the flags. Those that are not given are 0.
-fn settings(context: &Context<'_>, tenant: Tenant) -> Result<TenantSettings, Failure> {
-    let given = |flag| context.flags.changed(flag).then(|| context.flags.text(flag));
-    let limit = |flag| match given(flag).map(str::parse) {
+fn settings(quota: &QuotaFlag, limits: &Limits, tenant: Tenant) -> Result<TenantSettings, Failure> {
+    let limit = |flag: &str, given: &Option<String>| match given.as_deref().map(str::parse) {
         None => Ok(0),
         Some(Ok(limit @ 1..)) => Ok(limit),
         Some(_) => Err(Failure::arguments(format!("--{flag} must be from 1 to {}", u32::MAX))),
@@ -51,29 +52,39 @@ fn settings(context: &Context<'_>, tenant: Tenant) -> Result<TenantSettings, Fai
             .ok_or_else(|| Failure::arguments("--max-read-rate must be a size from 1MB to 4GB"))
     };
     let tenant = Tenant {
-        max_leases: limit("max-leases")?,
-        max_watches: limit("max-watches")?,
-        max_write_rate: limit("max-write-rate")?,
-        max_read_rate: given("max-read-rate").map_or(Ok(0), read_rate)?,
+        max_leases: limit("max-leases", &limits.max_leases)?,
+        max_watches: limit("max-watches", &limits.max_watches)?,
+        max_write_rate: limit("max-write-rate", &limits.max_write_rate)?,
+        max_read_rate: limits.max_read_rate.as_deref().map_or(Ok(0), read_rate)?,
         ..tenant
     };
-    Ok(TenantSettings { tenant: Some(tenant), quota_bytes: given("quota").map_or(Ok(0), size)? })
+    Ok(TenantSettings {
+        tenant: Some(tenant),
+        quota_bytes: quota.quota.as_deref().map_or(Ok(0), size)?,
+    })
 }
 
 /// The limits that `settings` changes, with sizes in the units of the command line.
-fn changed_limits(context: &Context<'_>, settings: &TenantSettings) -> String {
+fn changed_limits(quota: &QuotaFlag, limits: &Limits, settings: &TenantSettings) -> String {
     let tenant = settings.tenant.clone().unwrap_or_default();
-    let typed = |flag: &str, bytes: u64| units::as_typed(context.flags.text(flag), bytes);
-    let read_rate = typed("max-read-rate", u64::from(tenant.max_read_rate));
-    let limits = [
-        ("quota", format!("quota {}", typed("quota", settings.quota_bytes))),
-        ("max-leases", format!("lease limit {}", tenant.max_leases)),
-        ("max-watches", format!("watcher limit {}", tenant.max_watches)),
-        ("max-write-rate", format!("write rate limit {}/s", tenant.max_write_rate)),
-        ("max-read-rate", format!("read rate limit {read_rate}/s")),
+    let read_rate = |typed| units::as_typed(typed, u64::from(tenant.max_read_rate));
+    let changes = [
+        quota
+            .quota
+            .as_deref()
+            .map(|typed| format!("quota {}", units::as_typed(typed, settings.quota_bytes))),
+        limits.max_leases.as_ref().map(|_| format!("lease limit {}", tenant.max_leases)),
+        limits.max_watches.as_ref().map(|_| format!("watcher limit {}", tenant.max_watches)),
+        limits
+            .max_write_rate
+            .as_ref()
+            .map(|_| format!("write rate limit {}/s", tenant.max_write_rate)),
+        limits
+            .max_read_rate
+            .as_deref()
+            .map(|typed| format!("read rate limit {}/s", read_rate(typed))),
     ];
-    let changed = limits.into_iter().filter(|(flag, _)| context.flags.changed(flag));
-    Vec::from_iter(changed.map(|(_, text)| text)).join(", ")
+    Vec::from_iter(changes.into_iter().flatten()).join(", ")
 }
 
 /// Prints what a command has done to a tenant.
@@ -88,18 +99,18 @@ fn report(
     records.summary(context, kind, fields, &format!("{text}\n")).map(|()| Exit::SUCCESS)
 }
 
-pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn add(
+    context: &mut Context<'_>,
+    flags: &TenantAddFlags,
+) -> Result<Exit, Failure> {
     let name = name(context)?;
-    let prefix = match context.flags.changed("prefix") {
-        true => context.flags.text("prefix").to_owned(),
-        false => format!("/tenants/{name}/"),
-    };
+    let prefix = flags.prefix.clone().unwrap_or_else(|| format!("/tenants/{name}/"));
     let tenant = Tenant { name: name.clone(), prefix: prefix.clone(), ..Tenant::default() };
-    let settings = settings(context, tenant)?;
-    if settings.quota_bytes == 0 {
+    let settings = settings(&flags.quota, &flags.limits, tenant)?;
+    let Some(typed) = &flags.quota.quota else {
         return Err(Failure::arguments("--quota is required: specify a size such as 200MiB"));
-    }
-    let quota = units::as_typed(context.flags.text("quota"), settings.quota_bytes);
+    };
+    let quota = units::as_typed(typed, settings.quota_bytes);
     let (inspector, mut waiter, mut records) = open(context).await?;
     waiter.wait(inspector.cluster()?.change_tenancy(Change::AddTenant(settings))).await?;
     let text = format!(
@@ -113,17 +124,22 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn update(
+    context: &mut Context<'_>,
+    quota: &QuotaFlag,
+    limits: &Limits,
+) -> Result<Exit, Failure> {
     let name = name(context)?;
-    let limits = ["quota", "max-leases", "max-watches", "max-write-rate", "max-read-rate"];
-    if !limits.iter().any(|flag| context.flags.changed(flag)) {
-        return Err(Failure::arguments(format!(
-            "nothing to update: specify at least one of --{}",
-            limits.join(", --")
-        )));
+    let settings = settings(quota, limits, Tenant { name: name.clone(), ..Tenant::default() })?;
+    let changes = changed_limits(quota, limits, &settings);
+    if changes.is_empty() {
+        return Err(Failure::arguments(
+            "nothing to update: specify at least one of --quota, --max-leases, --max-watches, \
+             --max-write-rate, --max-read-rate",
+        ));
     }
-    let settings = settings(context, Tenant { name: name.clone(), ..Tenant::default() })?;
-    let text = format!("Updated tenant {name}: {}.", changed_limits(context, &settings));
+
+    let text = format!("Updated tenant {name}: {changes}.");
     let (inspector, mut waiter, mut records) = open(context).await?;
     waiter.wait(inspector.cluster()?.change_tenancy(Change::UpdateTenant(settings))).await?;
     let exit = report(context, &mut records, "updated", &name, &text)?;
@@ -166,14 +182,14 @@ pub(crate) async fn freeze(context: &mut Context<'_>) -> Result<Exit, Failure> {
     report(context, &mut records, "frozen", &name, &text)
 }
 
-pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn remove(context: &mut Context<'_>, flag: Confirmation) -> Result<Exit, Failure> {
     let name = name(context)?;
     let (inspector, mut waiter, mut records) = open(context).await?;
     let cluster = inspector.cluster()?;
     let tenancy = waiter.wait(cluster.tenancy()).await?;
     let live = format_bytes(tenancy.use_of(tenancy.tenant(&name)?.prefix.as_bytes()).live_bytes);
     let question = format!("Block all requests from tenant {name}, which has {live} of live data?");
-    waiter.wait(context.confirm(&question)).await?;
+    waiter.wait(context.confirm(flag, &question)).await?;
     waiter
         .wait(cluster.change_tenancy(Change::RemoveTenant(TenantName { name: name.clone() })))
         .await?;
@@ -185,7 +201,11 @@ pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
     report(context, &mut records, "removed", &name, &text)
 }
 
-pub(crate) async fn purge(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn purge(
+    context: &mut Context<'_>,
+    is_forced: bool,
+    flag: Confirmation,
+) -> Result<Exit, Failure> {
     let name = name(context)?;
     let (inspector, mut waiter, mut records) = open(context).await?;
     let cluster = inspector.cluster()?;
@@ -200,7 +220,7 @@ pub(crate) async fn purge(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
 
     let phase = waiter.wait(cluster.describe_tenant(&name, false)).await?.phase();
-    if phase == Phase::Ready && !context.flags.bool("force") {
+    if phase == Phase::Ready && !is_forced {
         let text = format!(
             "this may be the only up-to-date copy of tenant {name}: a move to this cluster has not \
              finished, and the source cluster may already have stopped serving the tenant. Resume \
@@ -215,7 +235,7 @@ pub(crate) async fn purge(context: &mut Context<'_>) -> Result<Exit, Failure> {
         "This DELETES tenant {name} and its {live} of live data. Type the tenant's name to \
          continue:"
     );
-    waiter.wait(context.confirm_by_typing(&question, &name)).await?;
+    waiter.wait(context.confirm_by_typing(flag, &question, &name)).await?;
     waiter.wait(cluster.purge_tenant(&name, inspector.progress())).await?;
     report(context, &mut records, "purged", &name, &format!("Deleted tenant {name}."))
 }

@@ -3,40 +3,41 @@
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::request_op::Request;
+use drystone_go::flags::{self, ParseError};
 
 use super::exact_args;
-use super::kv::{del_request, get_request, needs_input, put_request};
-use crate::cli::{self, Command, Values};
+use super::kv::{PUT_ARGUMENTS, del_request, get_request, needs_input, put_request};
+use crate::cli;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::go;
 use crate::io::read_line;
 use crate::print::{Answer, RPC};
-use crate::tree::ROOT;
+use crate::tree::{self, DelFlags, GetFlags, PutFlags};
 
 #[cfg(test)]
 mod tests;
 
-pub(crate) async fn txn(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn txn(context: &mut Context<'_>, interactive: bool) -> Result<Exit, Failure> {
     let [] = exact_args(context, "txn command does not accept argument")?;
     let session = context.session(RPC, Limit::None).await?;
-    let request = read_txn(context)?;
+    let request = read_txn(context, interactive)?;
     let response = session.client.txn(request).await?;
     context.finish(&session, Answer::Txn(&response))
 }
 
-fn read_txn(context: &mut Context<'_>) -> Result<pb::TxnRequest, Failure> {
-    prompt(context, "compares:")?;
+fn read_txn(context: &mut Context<'_>, interactive: bool) -> Result<pb::TxnRequest, Failure> {
+    prompt(context, interactive, "compares:")?;
     let compare = section(context, compare)?;
-    prompt(context, "success requests (get, put, del):")?;
+    prompt(context, interactive, "success requests (get, put, del):")?;
     let success = section(context, operation)?;
-    prompt(context, "failure requests (get, put, del):")?;
+    prompt(context, interactive, "failure requests (get, put, del):")?;
     let failure = section(context, operation)?;
     Ok(pb::TxnRequest { compare, success, failure })
 }
 
-fn prompt(context: &mut Context<'_>, text: &str) -> Result<(), Failure> {
-    match context.flags.bool("interactive") {
+fn prompt(context: &mut Context<'_>, interactive: bool, text: &str) -> Result<(), Failure> {
+    match interactive {
         true => context.out(format!("{text}\n")),
         false => Ok(()),
     }
@@ -150,25 +151,34 @@ fn operation(line: &[u8]) -> Result<pb::RequestOp, Failure> {
     };
     let invalid = || Failure::input(format!("invalid txn request: {shown}"));
     let name = String::from_utf8_lossy(name);
-    let commands = ROOT.children.iter().filter(|command| OPERATIONS.contains(&command.name));
-    let mut found = commands.filter(|command| !name.is_empty() && command.name.starts_with(&*name));
-    let command = found.next().ok_or_else(invalid)?;
-    let flags = parse(command, args).map_err(|usage| Failure { after: usage, ..invalid() })?;
-    let request = match command.name {
-        "put" if needs_input(&flags) => {
-            let message = "put command needs 1 argument and input from stdin or 2 arguments";
-            return Err(Failure::arguments(message));
+    let mut operations = ["put", "get", "del"].into_iter();
+    let name =
+        operations.find(|full| !name.is_empty() && full.starts_with(&*name)).ok_or_else(invalid)?;
+    let bad_flags = |_: ParseError| Failure { after: usage(name), ..invalid() };
+
+    let request = match name {
+        "put" => {
+            let line = flags::read::<PutFlags>(args).map_err(bad_flags)?;
+            let flags = line.parse();
+            if needs_input(&flags, &line.args) {
+                return Err(Failure::arguments(PUT_ARGUMENTS));
+            }
+            Request::RequestPut(put_request(&flags, &line.args)?)
         }
-        "put" => Request::RequestPut(put_request(&flags)?),
-        "get" => Request::RequestRange(get_request(&flags)?),
-        _ => Request::RequestDeleteRange(del_request(&flags)?),
+        "get" => {
+            let line = flags::read::<GetFlags>(args).map_err(bad_flags)?;
+            Request::RequestRange(get_request(&line.parse(), &line.args)?)
+        }
+        _ => {
+            let line = flags::read::<DelFlags>(args).map_err(bad_flags)?;
+            Request::RequestDeleteRange(del_request(&line.parse(), &line.args)?)
+        }
     };
     Ok(pb::RequestOp { request: Some(request) })
 }
 
-const OPERATIONS: [&str; 3] = ["put", "get", "del"];
-
-/// Parses an operation's flags; the error is the usage text.
-fn parse(command: &'static Command, args: &[Vec<u8>]) -> Result<Values, String> {
-    Values::read(command.flags, args).map_err(|_| cli::usage("etcdctl", &[&ROOT, command]))
+fn usage(operation: &str) -> String {
+    let root = tree::ctl();
+    let command = root.find_subcommand(operation).expect("every operation is also a command");
+    cli::usage("etcdctl", &[&root, command])
 }

@@ -9,20 +9,20 @@ use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::io::read_password;
 use crate::print::{Answer, NAMES, RPC};
+use crate::tree::UserAddFlags;
 
 /// Adds a user. The password comes from a flag, from the name, or from standard input.
-pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn add(context: &mut Context<'_>, flags: &UserAddFlags) -> Result<Exit, Failure> {
     let arg = name_arg(context, "user", "add")?;
-    let no_password = context.flags.bool("no-password");
-    let given = context.flags.text("new-user-password").to_owned();
-    let interactive = context.flags.bool("interactive");
+    let no_password = flags.no_password;
+    let given = flags.new_user_password.clone();
     let session = context.session(RPC, Limit::None).await?;
     let (name, password) = match arg.split_once(':') {
         _ if no_password => (arg, String::new()),
         _ if !given.is_empty() => (arg, given),
         Some((name, password)) => (name.to_owned(), password.to_owned()),
         None => {
-            let password = new_password(context, &arg, interactive)?;
+            let password = new_password(context, &arg, flags.interactive)?;
             (arg, password)
         }
     };
@@ -50,9 +50,8 @@ pub(crate) async fn delete(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 /// Prints the user's roles; with `--detail` also their permissions.
-pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn get(context: &mut Context<'_>, detail: bool) -> Result<Exit, Failure> {
     let name = name_arg(context, "user", "get")?;
-    let detail = context.flags.bool("detail");
     let session = context.session(if detail { RPC } else { NAMES }, Limit::None).await?;
     let request = pb::AuthUserGetRequest { name: name.clone() };
     let response = session.client.user_get(request).await?;
@@ -77,9 +76,8 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 /// Changes a user's password, which is always read from standard input.
-pub(crate) async fn passwd(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn passwd(context: &mut Context<'_>, interactive: bool) -> Result<Exit, Failure> {
     let name = name_arg(context, "user", "passwd")?;
-    let interactive = context.flags.bool("interactive");
     let session = context.session(RPC, Limit::None).await?;
     let password = new_password(context, &name, interactive)?;
     let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };

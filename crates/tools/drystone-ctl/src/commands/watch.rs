@@ -7,16 +7,16 @@ use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::raw::Watch;
 use drystone_client::{Error, WatchOptions};
+use drystone_go::flags::{self, Line};
 use tokio::sync::mpsc;
 
 use super::range::bounds;
-use crate::cli::Values;
 use crate::context::{Context, ENV_WATCH_KEY, ENV_WATCH_RANGE_END, Limit, Session};
 use crate::exit::{Exit, Failure, call_message};
 use crate::go;
 use crate::io::read_line;
 use crate::print::{Answer, RPC};
-use crate::tree::WATCH;
+use crate::tree::WatchFlags;
 
 #[cfg(test)]
 mod tests;
@@ -32,13 +32,16 @@ struct WatchCommand {
 const PREFIX_WITH_END: &str = "`range_end` and `--prefix` are mutually exclusive";
 const BAD_COUNT: &str = "bad number of arguments";
 
-pub(crate) async fn watch(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let interactive = context.flags.bool("interactive");
+pub(crate) async fn watch(
+    context: &mut Context<'_>,
+    interactive: bool,
+    flags: &WatchFlags,
+) -> Result<Exit, Failure> {
     let env = WatchEnv::read(context);
     let order = match interactive {
         true => None,
         false => {
-            let order = order(&context.flags, &env).map_err(Failure::arguments)?;
+            let order = order(flags, &context.line, &env).map_err(Failure::arguments)?;
             Some(order.ok_or_else(|| Failure::arguments(PREFIX_WITH_END))?)
         }
     };
@@ -47,7 +50,7 @@ pub(crate) async fn watch(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let mut running = Running::new();
     match order {
         Some(order) => {
-            running.start(&session, &context.flags, order);
+            running.start(&session, flags, order);
             follow(context, &session, &mut running).await
         }
         None => run_interactive(context, &session, &env, &mut running).await,
@@ -70,13 +73,13 @@ impl WatchEnv {
 
 /// Combines arguments and environment. Returns `None` for the mistake in [`PREFIX_WITH_END`], after which an interactive
 /// session goes on.
-fn order(flags: &Values, env: &WatchEnv) -> Result<Option<WatchCommand>, String> {
-    let split = flags.dash.unwrap_or(flags.args.len());
-    let (keys, command) = flags.args.split_at(split);
-    if flags.dash.is_some() && command.is_empty() {
+fn order(flags: &WatchFlags, line: &Line, env: &WatchEnv) -> Result<Option<WatchCommand>, String> {
+    let split = line.dash.unwrap_or(line.args.len());
+    let (keys, command) = line.args.split_at(split);
+    if line.dash.is_some() && command.is_empty() {
         return Err(format!("{BAD_COUNT} (found separator --, but no commands)"));
     }
-    let prefix = flags.bool("prefix");
+    let prefix = flags.prefix;
     let (key, end) = match (keys, &env.key) {
         ([], None) => match &env.range_end {
             Some(end) => {
@@ -121,13 +124,13 @@ impl Running {
         Running { out, happened, progress: Vec::new() }
     }
 
-    fn start(&mut self, session: &Session, flags: &Values, order: WatchCommand) {
+    fn start(&mut self, session: &Session, flags: &WatchFlags, order: WatchCommand) {
         let request = pb::WatchCreateRequest {
             key: order.key,
             range_end: order.range_end,
-            start_revision: flags.int("rev").max(0),
-            progress_notify: flags.bool("progress-notify"),
-            prev_kv: flags.bool("prev-kv"),
+            start_revision: flags.rev.max(0),
+            progress_notify: flags.progress_notify,
+            prev_kv: flags.prev_kv,
             ..Default::default()
         };
         let options = WatchOptions { require_leader: true, created_notify: false };
@@ -243,11 +246,10 @@ fn execute_line(
             context.err(format!("Invalid command {shown} (command type or key is not provided)"));
         }
         Some(b"watch") => {
-            let known: Vec<_> =
-                WATCH.iter().filter(|flag| flag.name != "interactive").copied().collect();
-            let flags = Values::read(&known, &args[1..])
+            let line = flags::read::<WatchFlags>(&args[1..])
                 .map_err(|error| Failure::arguments(error.to_string()))?;
-            match order(&flags, env).map_err(Failure::arguments)? {
+            let flags = line.parse();
+            match order(&flags, &line, env).map_err(Failure::arguments)? {
                 Some(order) => running.start(session, &flags, order),
                 None => context.err(format!("Invalid command {shown} ({PREFIX_WITH_END})")),
             }

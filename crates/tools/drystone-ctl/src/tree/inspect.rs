@@ -1,301 +1,276 @@
-//! The commands of `docs/operate/inspect.md`, and the console.
+//! The flags of the commands of `docs/operate/inspect.md`, and of the console.
 
-use super::{GLOBAL, leaf};
-use crate::cli::{Command, Flag, Kind};
+use std::ffi::OsString;
+use std::time::Duration;
 
-const MATCH: Flag = Flag::new(
-    "match",
-    Kind::Repeated,
-    "",
-    "Select only keys that match this pattern, where * matches any text (repeatable)",
-);
-const ONLY: Flag = Flag::new(
-    "only",
-    Kind::Repeated,
-    "",
-    "Select only this exact key, without wildcards (repeatable)",
-);
-const EXCEPT: Flag = Flag::new("except", Kind::Repeated, "", "Exclude this key (repeatable)");
-const NAMESPACE: Flag =
-    Flag::text("namespace", "", "Select only this Kubernetes namespace and its objects").short('n');
+use clap::Args;
+use drystone_go::flags::{Csv, Suggested, duration, uint};
+
+use super::Confirmation;
+
 /// The flags that select keys below the prefix.
-pub(crate) const SELECTION: [Flag; 4] = [MATCH, ONLY, EXCEPT, NAMESPACE];
-/// `get` and `del` need it, so people type it here too.
-const PREFIX: Flag =
-    Flag::bool("prefix", "Ignored, because the argument is always treated as a prefix");
-const RECORD_DIR: Flag = Flag::text(
-    "record-dir",
-    "",
-    "Directory for revert records (default: ~/.local/state/drystone/reverts)",
-);
-const SECRETS: Flag = Flag::bool(
-    "show-secrets",
-    "Show passwords, private keys and Kubernetes Secrets instead of hiding them",
-);
-pub(super) const SNAPSHOT: Flag = Flag::text(
-    "snapshot",
-    "",
-    "Read from this snapshot file instead of a running cluster; use backup:POINT, such as \
-     backup:10m, to read from the continuous backup",
-);
-
-pub(super) const BACKUP_KEY_FILE: Flag = Flag::new(
-    "backup-key-file",
-    Kind::List,
-    "",
-    "Backup encryption key files: the servers' --backup-key-file and any earlier keys",
-);
-pub(crate) const BACKUP: [Flag; 4] = [
-    Flag::text(
-        "backup",
-        "",
-        "URL of the continuous backup (the servers' --backup-url), for reading compacted history",
-    ),
-    BACKUP_KEY_FILE,
-    Flag::text(
-        "backup-cluster",
-        "",
-        "ID of the cluster to read from the backup, if it is not the connected cluster",
-    ),
-    Flag::text("backup-timeline", "", "Use only this backup timeline"),
-];
-
-pub(super) const fn with_backup(command: Command) -> Command {
-    Command { shared: &BACKUP, ..command }
+#[derive(Debug, Args)]
+pub(crate) struct Selection {
+    /// Select only keys that match this pattern, where * matches any text (repeatable).
+    #[arg(long = "match")]
+    pub(crate) patterns: Vec<OsString>,
+    /// Select only this exact key, without wildcards (repeatable).
+    #[arg(long)]
+    pub(crate) only: Vec<OsString>,
+    /// Exclude this key (repeatable).
+    #[arg(long)]
+    pub(crate) except: Vec<OsString>,
+    /// Select only this Kubernetes namespace and its objects.
+    #[arg(long, short = 'n')]
+    pub(crate) namespace: Option<String>,
 }
 
-pub(super) const TOP: Command = leaf(
-    "top",
-    "",
-    "Show lagging watchers and the load by client, method and key",
-    &[
-        Flag::bool("once", "Measure for one window, print the result and exit"),
-        Flag::duration(
-            "window",
-            "1s",
-            "Time window for averaging the load, up to 5m (full-screen mode defaults to 30s)",
-        ),
-        Flag::text(
-            "sort-by",
-            "share",
-            "Sort by calls, bytes, time or share (a row's percentage of all calls or of all bytes, \
-             whichever is larger)",
-        )
-        .values(&["share", "calls", "bytes", "time"]),
-        Flag::new("limit", Kind::Uint, "5", "Maximum rows per table (0 means no limit)"),
-        Flag::new(
-            "depth",
-            Kind::Uint,
-            "2",
-            "Group keys by this many leading path segments (0 means all segments)",
-        ),
-    ],
-);
+/// The continuous backup from which compacted history is read.
+#[derive(Debug, Args)]
+pub(crate) struct BackupFlags {
+    /// URL of the continuous backup (the servers' --backup-url), for reading compacted history.
+    #[arg(long)]
+    pub(crate) backup: String,
+    /// Backup encryption key files: the servers' --backup-key-file and any earlier keys.
+    #[arg(long)]
+    pub(crate) backup_key_file: Vec<Csv>,
+    /// ID of the cluster to read from the backup, if it is not the connected cluster.
+    #[arg(long)]
+    pub(crate) backup_cluster: String,
+    /// Use only this backup timeline.
+    #[arg(long)]
+    pub(crate) backup_timeline: String,
+}
 
-pub(super) const DU: Command = with_backup(leaf(
-    "du",
-    "[prefix]",
-    "Show the space used by keys and their history, per prefix",
-    &[
-        MATCH,
-        PREFIX,
-        Flag::new(
-            "limit",
-            Kind::Uint,
-            "15",
-            "Maximum rows per table (0 means up to 1000 prefixes and 100 keys)",
-        ),
-        Flag::new(
-            "depth",
-            Kind::Uint,
-            "0",
-            "Number of path segments to show below the prefix (0 means all)",
-        ),
-        SNAPSHOT,
-    ],
-));
+/// The flag that replaces the cluster with a file or a backup.
+#[derive(Debug, Args)]
+pub(crate) struct SnapshotFlag {
+    /// Read from this snapshot file instead of a running cluster; use backup:POINT, such as
+    /// backup:10m, to read from the continuous backup.
+    #[arg(long)]
+    pub(crate) snapshot: Option<String>,
+}
 
-pub(super) const HISTORY: Command = with_backup(leaf(
-    "history",
-    "<key>",
-    "Show a key's history: what changed, who changed it and when",
-    &[
-        Flag::bool("prefix", "Not supported; use the diff command to see changes under a prefix"),
-        Flag::new(
-            "limit",
-            Kind::Uint,
-            "0",
-            "Maximum number of versions to show, keeping the most recent (0 means no limit)",
-        ),
-        Flag::text(
-            "to",
-            "now",
-            "Show history up to this revision, time, snapshot file, or point in the continuous \
-             backup (backup:POINT)",
-        ),
-        SECRETS,
-        SNAPSHOT,
-    ],
-));
+/// `get` and `del` need this flag, so people type it here too.
+#[derive(Debug, Args)]
+pub(crate) struct IgnoredPrefix {
+    /// Ignored, because the argument is always treated as a prefix.
+    #[arg(long)]
+    pub(crate) prefix: bool,
+}
 
-pub(super) const AUDIT: Command = leaf(
-    "audit",
-    "[prefix]",
-    "Search the audit log by user, time, operation and key prefix
+/// The flags of `top`.
+#[derive(Debug, Args)]
+pub(crate) struct TopFlags {
+    /// Measure for one window, print the result and exit.
+    #[arg(long)]
+    pub(crate) once: bool,
+    /// Time window for averaging the load, up to 5m (full-screen mode defaults to 30s).
+    #[arg(long, default_value = "1s", value_parser = duration)]
+    pub(crate) window: Duration,
+    /// Sort by calls, bytes, time or share (a row's percentage of all calls or of all bytes,
+    /// whichever is larger).
+    #[arg(
+        long,
+        default_value = "share",
+        value_parser = Suggested(&["share", "calls", "bytes", "time"])
+    )]
+    pub(crate) sort_by: String,
+    /// Maximum rows per table (0 means no limit).
+    #[arg(long, default_value = "5", value_parser = uint)]
+    pub(crate) limit: u64,
+    /// Group keys by this many leading path segments (0 means all segments).
+    #[arg(long, default_value = "2", value_parser = uint)]
+    pub(crate) depth: u64,
+}
 
-The members must run with --audit-log-path, and you need the root role. Changes are printed oldest
-first. With --write-out json, the audit log entries are printed unmodified.",
-    &[
-        Flag::text("by", "", "Show only changes made by this user or certificate common name"),
-        Flag::text("from", "", "Start time, such as 1d (one day ago), 14:30 or 2026-01-31"),
-        Flag::text("to", "", "End time (default: now)"),
-        Flag::new(
-            "operation",
-            Kind::List,
-            "",
-            "Show only these operations, such as delete or user_add",
-        ),
-        Flag::new(
-            "limit",
-            Kind::Uint,
-            "0",
-            "Maximum number of entries to show, keeping the most recent (up to 10000; 0 means no \
-             limit)",
-        ),
-        Flag::text("member", "", "Member whose audit log to search (default: the leader)"),
-        PREFIX,
-    ],
-);
+/// The flags of `du`.
+#[derive(Debug, Args)]
+pub(crate) struct DuFlags {
+    /// Select only keys that match this pattern, where * matches any text (repeatable).
+    #[arg(long = "match")]
+    pub(crate) patterns: Vec<OsString>,
+    #[command(flatten)]
+    _prefix: IgnoredPrefix,
+    /// Maximum rows per table (0 means up to 1000 prefixes and 100 keys).
+    #[arg(long, default_value = "15", value_parser = uint)]
+    pub(crate) limit: u64,
+    /// Number of path segments to show below the prefix (0 means all).
+    #[arg(long, value_parser = uint)]
+    pub(crate) depth: u64,
+    #[command(flatten)]
+    pub(crate) snapshot: SnapshotFlag,
+    #[command(flatten)]
+    pub(crate) backup: BackupFlags,
+}
 
-pub(super) const DIFF: Command = with_backup(leaf(
-    "diff",
-    "[prefix] --from <point>",
-    "Show the keys added, changed and deleted between two points in time",
-    &[
-        Flag::text(
-            "from",
-            "",
-            "Earlier state: a revision, a time such as 10m (10 minutes ago), a snapshot file, or a \
-             point in the continuous backup (backup:POINT)",
-        ),
-        Flag::text("to", "now", "Later state, in the same format as --from"),
-        MATCH,
-        ONLY,
-        EXCEPT,
-        NAMESPACE,
-        PREFIX,
-        Flag::bool("keys-only", "List the changed keys without showing how their values differ"),
-        SECRETS,
-        SNAPSHOT,
-    ],
-));
+/// The flags of `history`.
+#[derive(Debug, Args)]
+pub(crate) struct HistoryFlags {
+    /// Not supported; use the diff command to see changes under a prefix.
+    #[arg(long)]
+    pub(crate) prefix: bool,
+    /// Maximum number of versions to show, keeping the most recent (0 means no limit).
+    #[arg(long, value_parser = uint)]
+    pub(crate) limit: u64,
+    /// Show history up to this revision, time, snapshot file, or point in the continuous backup
+    /// (backup:POINT).
+    #[arg(long, default_value = "now")]
+    pub(crate) to: String,
+    /// Show passwords, private keys and Kubernetes Secrets instead of hiding them.
+    #[arg(long)]
+    pub(crate) show_secrets: bool,
+    #[command(flatten)]
+    pub(crate) snapshot: SnapshotFlag,
+    #[command(flatten)]
+    pub(crate) backup: BackupFlags,
+}
 
-pub(super) const REVERT: Command = with_backup(leaf(
-    "revert",
-    "<prefix> --to <point>",
-    "Revert keys to an earlier state",
-    &[
-        Flag::text(
-            "to",
-            "",
-            "State to revert to: a revision, a time such as 10m (10 minutes ago), a snapshot file, \
-             or a point in the continuous backup (backup:POINT)",
-        ),
-        MATCH,
-        ONLY,
-        EXCEPT,
-        NAMESPACE,
-        PREFIX,
-        Flag::bool("only-deleted", "Only restore keys that have been deleted"),
-        Flag::text("unchanged-since", "", "Skip keys that changed after this revision or time"),
-        Flag::bool(
-            "detach-leases",
-            "If a key's lease has expired or been revoked, restore the key without a lease instead \
-             of skipping it",
-        ),
-        Flag::bool("include-owned", "Also revert keys that a running program owns, such as locks"),
-        Flag::bool(
-            "include-unreadable",
-            "Also restore values that Kubernetes may no longer be able to read",
-        ),
-        Flag::bool(
-            "undo",
-            "Undo an earlier revert; identify it with --record, or repeat that revert's --to and \
-             --unchanged-since values",
-        ),
-        Flag::text(
-            "record",
-            "",
-            "Record ID of the revert to undo, as printed by that revert (requires --undo)",
-        ),
-        Flag::bool("list", "List the recorded reverts for this cluster"),
-        RECORD_DIR,
-        Flag::text("cluster-id", "", "Fail unless the cluster has this ID"),
-        Flag::bool("dry-run", "Show the plan without changing anything"),
-        Flag::bool("yes", "Skip the confirmation prompt").short('y'),
-    ],
-));
+/// The flags of `diff`.
+#[derive(Debug, Args)]
+pub(crate) struct DiffFlags {
+    /// Earlier state: a revision, a time such as 10m (10 minutes ago), a snapshot file, or a point
+    /// in the continuous backup (backup:POINT).
+    #[arg(long)]
+    pub(crate) from: Option<String>,
+    /// Later state, in the same format as --from.
+    #[arg(long, default_value = "now")]
+    pub(crate) to: String,
+    #[command(flatten)]
+    pub(crate) selection: Selection,
+    #[command(flatten)]
+    _prefix: IgnoredPrefix,
+    /// List the changed keys without showing how their values differ.
+    #[arg(long)]
+    pub(crate) keys_only: bool,
+    /// Show passwords, private keys and Kubernetes Secrets instead of hiding them.
+    #[arg(long)]
+    pub(crate) show_secrets: bool,
+    #[command(flatten)]
+    pub(crate) snapshot: SnapshotFlag,
+    #[command(flatten)]
+    pub(crate) backup: BackupFlags,
+}
 
-/// `drystone ui`, a tree of one command.
-pub(crate) static UI: Command = Command {
-    shared: GLOBAL,
-    ..leaf(
-        "ui",
-        "",
-        "Serve the web console and print its URL",
-        &[
-            Flag::text(
-                "listen",
-                "127.0.0.1:0",
-                "Address to listen on; a non-loopback address requires TLS or --public-url",
-            ),
-            Flag::bool("write", "Allow editing keys in the console"),
-            Flag::text(
-                "listen-cert",
-                "",
-                "TLS certificate file for serving the console; users must then log in",
-            ),
-            Flag::text("listen-key", "", "TLS key file for --listen-cert"),
-            Flag::text(
-                "host",
-                "",
-                "Host name that browsers use, when serving TLS (default: the host in --listen)",
-            ),
-            Flag::text(
-                "listen-client-ca",
-                "",
-                "Let users skip the login if they have a client certificate signed by this CA \
-                 (requires TLS)",
-            ),
-            Flag::text("listen-client-crl", "", "Revocation list for client certificates"),
-            Flag::text(
-                "public-url",
-                "",
-                "URL that browsers use to reach the console, such as a reverse proxy's URL",
-            ),
-            Flag::text(
-                "secret-file",
-                "",
-                "File containing the access secret, so that the secret stays the same across \
-                 restarts",
-            ),
-            Flag::text(
-                "user-header",
-                "",
-                "Take the user name from this HTTP header, set by a reverse proxy, instead of \
-                 asking users to log in",
-            ),
-            Flag::text(
-                "cluster-name",
-                "",
-                "Cluster name shown at the top of each page (default: the cluster ID)",
-            ),
-            RECORD_DIR,
-            SNAPSHOT,
-            BACKUP[0],
-            BACKUP[1],
-            BACKUP[2],
-            BACKUP[3],
-        ],
-    )
-};
+/// The flags of `audit`.
+#[derive(Debug, Args)]
+pub(crate) struct AuditFlags {
+    /// Show only changes made by this user or certificate common name.
+    #[arg(long)]
+    pub(crate) by: Option<String>,
+    /// Start time, such as 1d (one day ago), 14:30 or 2026-01-31.
+    #[arg(long)]
+    pub(crate) from: Option<String>,
+    /// End time (default: now).
+    #[arg(long)]
+    pub(crate) to: Option<String>,
+    /// Show only these operations, such as delete or user_add.
+    #[arg(long)]
+    pub(crate) operation: Vec<Csv>,
+    /// Maximum number of entries to show, keeping the most recent (up to 10000; 0 means no limit).
+    #[arg(long, value_parser = uint)]
+    pub(crate) limit: u64,
+    /// Member whose audit log to search (default: the leader).
+    #[arg(long)]
+    pub(crate) member: Option<String>,
+    #[command(flatten)]
+    _prefix: IgnoredPrefix,
+}
+
+/// The flags of `revert`.
+#[derive(Debug, Args)]
+pub(crate) struct RevertFlags {
+    /// State to revert to: a revision, a time such as 10m (10 minutes ago), a snapshot file, or a
+    /// point in the continuous backup (backup:POINT).
+    #[arg(long)]
+    pub(crate) to: Option<String>,
+    #[command(flatten)]
+    pub(crate) selection: Selection,
+    #[command(flatten)]
+    _prefix: IgnoredPrefix,
+    /// Only restore keys that have been deleted.
+    #[arg(long)]
+    pub(crate) only_deleted: bool,
+    /// Skip keys that changed after this revision or time.
+    #[arg(long)]
+    pub(crate) unchanged_since: Option<String>,
+    /// If a key's lease has expired or been revoked, restore the key without a lease instead of
+    /// skipping it.
+    #[arg(long)]
+    pub(crate) detach_leases: bool,
+    /// Also revert keys that a running program owns, such as locks.
+    #[arg(long)]
+    pub(crate) include_owned: bool,
+    /// Also restore values that Kubernetes may no longer be able to read.
+    #[arg(long)]
+    pub(crate) include_unreadable: bool,
+    /// Undo an earlier revert; identify it with --record, or repeat that revert's --to and
+    /// --unchanged-since values.
+    #[arg(long)]
+    pub(crate) undo: bool,
+    /// Record ID of the revert to undo, as printed by that revert (requires --undo).
+    #[arg(long)]
+    pub(crate) record: Option<String>,
+    /// List the recorded reverts for this cluster.
+    #[arg(long)]
+    pub(crate) list: bool,
+    /// Directory for revert records (default: ~/.local/state/drystone/reverts).
+    #[arg(long)]
+    pub(crate) record_dir: Option<String>,
+    /// Fail unless the cluster has this ID.
+    #[arg(long)]
+    pub(crate) cluster_id: Option<String>,
+    /// Show the plan without changing anything.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) confirmation: Confirmation,
+    #[command(flatten)]
+    pub(crate) backup: BackupFlags,
+}
+
+/// The flags of `drystone ui`.
+#[derive(Debug, Args)]
+pub(crate) struct UiFlags {
+    /// Address to listen on; a non-loopback address requires TLS or --public-url.
+    #[arg(long, default_value = "127.0.0.1:0")]
+    pub(crate) listen: String,
+    /// Allow editing keys in the console.
+    #[arg(long)]
+    pub(crate) write: bool,
+    /// TLS certificate file for serving the console; users must then log in.
+    #[arg(long)]
+    pub(crate) listen_cert: String,
+    /// TLS key file for --listen-cert.
+    #[arg(long)]
+    pub(crate) listen_key: String,
+    /// Host name that browsers use, when serving TLS (default: the host in --listen).
+    #[arg(long)]
+    pub(crate) host: String,
+    /// Let users skip the login if they have a client certificate signed by this CA (requires TLS).
+    #[arg(long)]
+    pub(crate) listen_client_ca: String,
+    /// Revocation list for client certificates.
+    #[arg(long)]
+    pub(crate) listen_client_crl: String,
+    /// URL that browsers use to reach the console, such as a reverse proxy's URL.
+    #[arg(long)]
+    pub(crate) public_url: String,
+    /// File containing the access secret, so that the secret stays the same across restarts.
+    #[arg(long)]
+    pub(crate) secret_file: String,
+    /// Take the user name from this HTTP header, set by a reverse proxy, instead of asking users to
+    /// log in.
+    #[arg(long)]
+    pub(crate) user_header: String,
+    /// Cluster name shown at the top of each page (default: the cluster ID).
+    #[arg(long)]
+    pub(crate) cluster_name: String,
+    /// Directory for revert records (default: ~/.local/state/drystone/reverts).
+    #[arg(long)]
+    pub(crate) record_dir: Option<String>,
+    #[command(flatten)]
+    pub(crate) snapshot: SnapshotFlag,
+    #[command(flatten)]
+    pub(crate) backup: BackupFlags,
+}

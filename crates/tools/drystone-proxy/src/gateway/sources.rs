@@ -1,10 +1,10 @@
 //! The endpoints of the gateway: from its flag or from DNS.
 
+use super::Flags;
 use crate::discovery::{Servers, discover};
-use crate::usage::items;
+use crate::usage::endpoints;
 use anyhow::bail;
 use drystone_client::{Endpoint, Resolver, SrvTarget, Target};
-use drystone_go::flags::Values;
 use drystone_net::address::Address;
 use drystone_net::{connect_any, timeout};
 use drystone_tls::{Connector, Settings};
@@ -25,10 +25,10 @@ pub(crate) struct Source {
 }
 
 /// The endpoints that the flags name.
-pub(crate) async fn find(values: &Values) -> anyhow::Result<Vec<Source>> {
-    let found = match discover(values, Resolver::System).await? {
-        Some(servers) => verified(servers, values).await?,
-        None => given(&items(values, "endpoints"))?,
+pub(crate) async fn find(flags: &Flags) -> anyhow::Result<Vec<Source>> {
+    let found = match discover(flags.discovery(), Resolver::System).await? {
+        Some(servers) => verified(servers, flags).await?,
+        None => given(&endpoints(&flags.endpoints))?,
     };
     if found.is_empty() {
         bail!("no endpoints found");
@@ -52,21 +52,21 @@ fn given(endpoints: &[String]) -> anyhow::Result<Vec<Source>> {
 }
 
 /// The gateway only copies bytes, so this is its one chance to check a server's certificate.
-async fn verified(servers: Servers, values: &Values) -> anyhow::Result<Vec<Source>> {
+async fn verified(servers: Servers, flags: &Flags) -> anyhow::Result<Vec<Source>> {
     let source =
         |target: SrvTarget| Source { priority: target.priority, address: target.authority() };
     let sources = Vec::from_iter(servers.tls.into_iter().chain(servers.plaintext).map(source));
 
     // Most clusters have a private CA, so the system's CAs would reject them. Clients still verify each connection.
-    let ca = values.text("trusted-ca-file");
-    if values.bool("insecure-discovery") || ca.is_empty() {
+    let ca = &flags.trusted_ca_file;
+    if flags.insecure_discovery || ca.is_empty() {
         return Ok(sources);
     }
 
-    let domain = values.text("discovery-srv");
+    let domain = &flags.discovery_srv;
     let settings = Settings {
         trusted_ca: Some(ca.into()),
-        server_name: Some(domain.to_owned()),
+        server_name: Some(domain.clone()),
         ..Settings::default()
     };
     let connector = Connector::new(&settings, &["h2"])?;

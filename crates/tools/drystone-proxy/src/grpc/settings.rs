@@ -1,25 +1,25 @@
 //! Settings from the flags, with etcd's texts for invalid ones.
 
+use super::Flags;
 use super::listener::Http2;
 use super::members::Advertised;
 use crate::discovery::{Servers, discover};
-use crate::usage::items;
+use crate::usage::{endpoints, items};
 use anyhow::{bail, ensure};
 use drystone_client::{Config, Resolver, SrvTarget};
-use drystone_go::flags::Values;
 use drystone_net::address::Address;
 use drystone_tls::{Connector, Pair, Settings, Version, self_signed};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// What gRPC's Go library takes for a keep-alive timeout of zero.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Checks flags that depend on each other, and returns how the proxy presents itself.
-pub(crate) fn advertised(values: &Values) -> anyhow::Result<Advertised> {
-    let prefix = values.text("resolver-prefix");
-    let ttl = values.int("resolver-ttl");
-    let url = values.text("advertise-client-url").to_owned();
+pub(crate) fn advertised(flags: &Flags) -> anyhow::Result<Advertised> {
+    let prefix = &flags.resolver_prefix;
+    let ttl = flags.resolver_ttl;
+    let url = flags.advertise_client_url.clone();
     if !prefix.is_empty() && ttl < 1 {
         bail!("invalid resolver-ttl {ttl}");
     }
@@ -34,33 +34,31 @@ pub(crate) fn advertised(values: &Values) -> anyhow::Result<Advertised> {
 }
 
 /// TLS for clients, if a certificate is set or to be generated.
-pub(crate) fn serving(values: &Values) -> anyhow::Result<Option<Settings>> {
-    let years = u64::try_from(values.int("self-signed-cert-validity")).unwrap_or_default();
-    let auto = values.bool("auto-tls");
+pub(crate) fn serving(flags: &Flags) -> anyhow::Result<Option<Settings>> {
+    let years = flags.self_signed_cert_validity;
+    let auto = flags.auto_tls;
     if auto && years == 0 {
         bail!("selfSignedCertValidity is invalid,it should be greater than 0");
     }
-    let version = |name: &str| -> anyhow::Result<Option<Version>> {
-        let text = values.text(name);
+    let version = |name: &str, text: &str| -> anyhow::Result<Option<Version>> {
         let parsed = (!text.is_empty()).then(|| text.parse()).transpose();
         parsed.map_err(|error| anyhow::anyhow!("{name} is invalid: {error}"))
     };
-    let min = version("tls-min-version")?;
-    let max = version("tls-max-version")?;
-    let file = |name: &str| Some(values.text(name)).filter(|file| !file.is_empty()).map(Into::into);
-    let mut pair = Pair::of(values.text("cert-file"), values.text("key-file"))?;
+    let min = version("tls-min-version", &flags.tls_min_version)?;
+    let max = version("tls-max-version", &flags.tls_max_version)?;
+    let mut pair = Pair::of(&flags.cert_file, &flags.key_file)?;
     if pair.is_none() && auto {
-        let dir = Path::new(values.text("data-dir")).join("fixtures").join("proxy");
-        let host = Address::parse(values.text("listen-addr"))?.or_loopback().without_zone().host();
+        let dir = Path::new(&flags.data_dir).join("fixtures").join("proxy");
+        let host = Address::parse(&flags.listen_addr)?.or_loopback().without_zone().host();
         pair = Some(self_signed(&dir, &[host.to_owned()], years)?.pair);
     }
     let settings = Settings {
         pair,
-        trusted_ca: file("trusted-ca-file"),
-        crl: file("client-crl-file"),
+        trusted_ca: file(&flags.trusted_ca_file),
+        crl: file(&flags.client_crl_file),
         version_min: min.unwrap_or(Version::Tls12),
         version_max: max,
-        suites: items(values, "listen-cipher-suites"),
+        suites: items(&flags.listen_cipher_suites),
         ..Settings::default()
     };
     settings.check()?;
@@ -90,39 +88,44 @@ pub(crate) fn serving(values: &Values) -> anyhow::Result<Option<Settings>> {
 }
 
 /// HTTP/2 for clients. Zero is no limit for the streams.
-pub(crate) fn http2(values: &Values) -> Http2 {
-    let streams = u32::try_from(values.int("max-concurrent-streams")).ok();
+pub(crate) fn http2(flags: &Flags) -> Http2 {
     Http2 {
-        streams_max: streams.filter(|&streams| streams > 0).unwrap_or(u32::MAX),
-        keepalive_interval: values.duration("grpc-keepalive-interval"),
-        keepalive_timeout: keepalive_timeout(values, "grpc-keepalive-timeout"),
+        streams_max: Some(flags.max_concurrent_streams)
+            .filter(|&streams| streams > 0)
+            .unwrap_or(u32::MAX),
+        keepalive_interval: flags.grpc_keepalive_interval,
+        keepalive_timeout: keepalive_timeout(flags.grpc_keepalive_timeout),
     }
 }
 
-fn keepalive_timeout(values: &Values, name: &str) -> Duration {
-    Some(values.duration(name)).filter(|time| !time.is_zero()).unwrap_or(KEEPALIVE_TIMEOUT)
+fn file(flag: &str) -> Option<PathBuf> {
+    (!flag.is_empty()).then(|| flag.into())
+}
+
+fn keepalive_timeout(flag: Duration) -> Duration {
+    Some(flag).filter(|time| !time.is_zero()).unwrap_or(KEEPALIVE_TIMEOUT)
 }
 
 /// The connections to the servers. A limit of zero is the client's default.
-pub(crate) async fn connecting(values: &Values) -> anyhow::Result<Config> {
+pub(crate) async fn connecting(flags: &Flags) -> anyhow::Result<Config> {
     let urls = |scheme: &str, targets: &[SrvTarget]| {
         Vec::from_iter(targets.iter().map(|target| format!("{scheme}://{}", target.authority())))
     };
-    let endpoints = match discover(values, Resolver::System).await? {
+    let endpoints = match discover(flags.discovery(), Resolver::System).await? {
         Some(Servers { tls, plaintext }) => {
             [urls("https", &tls), urls("http", &plaintext)].concat()
         }
-        None => items(values, "endpoints"),
+        None => endpoints(&flags.endpoints),
     };
     let mut config = Config::parse(endpoints)?;
-    let bytes = |name: &str| usize::try_from(values.int(name)).ok().filter(|&bytes| bytes > 0);
-    config.request_bytes_max = bytes("max-send-bytes").unwrap_or(config.request_bytes_max);
-    config.response_bytes_max = bytes("max-recv-bytes").unwrap_or(config.response_bytes_max);
-    config.timeouts.keepalive_interval = values.duration("dial-keepalive-time");
-    config.timeouts.keepalive_answer = keepalive_timeout(values, "dial-keepalive-timeout");
-    let client_pair = Pair::for_dialling(values.text("cert"), values.text("key"))?;
-    let trusted_ca = Some(values.text("cacert")).filter(|file| !file.is_empty()).map(Into::into);
-    let skip_verify = values.bool("insecure-skip-tls-verify");
+    let bytes = |flag: i64| usize::try_from(flag).ok().filter(|&bytes| bytes > 0);
+    config.request_bytes_max = bytes(flags.max_send_bytes).unwrap_or(config.request_bytes_max);
+    config.response_bytes_max = bytes(flags.max_recv_bytes).unwrap_or(config.response_bytes_max);
+    config.timeouts.keepalive_interval = flags.dial_keepalive_time;
+    config.timeouts.keepalive_answer = keepalive_timeout(flags.dial_keepalive_timeout);
+    let client_pair = Pair::for_dialling(&flags.cert, &flags.key)?;
+    let trusted_ca = file(&flags.cacert);
+    let skip_verify = flags.insecure_skip_tls_verify;
     if client_pair.is_some() || trusted_ca.is_some() || skip_verify {
         let settings = Settings { client_pair, trusted_ca, skip_verify, ..Settings::default() };
         config.tls = Some(settings);
@@ -160,22 +163,22 @@ mod tests {
     use super::*;
     use crate::grpc::PROGRAM;
 
-    fn values(line: &str) -> Values {
+    fn parse(line: &str) -> Flags {
         PROGRAM.parse(&line.split(' ').map(String::from).collect::<Vec<_>>()).unwrap()
     }
 
     #[test]
     fn flags_may_stand_before_start() {
-        let values = values("--endpoints a:1, --debug --namespace start start --endpoints=b:1");
-        assert_eq!(items(&values, "endpoints"), ["a:1", "b:1"]);
-        assert_eq!((values.bool("debug"), values.text("namespace")), (true, "start"));
+        let flags = parse("--endpoints a:1, --debug --namespace start start --endpoints=b:1");
+        assert_eq!(endpoints(&flags.endpoints), ["a:1", "b:1"]);
+        assert_eq!((flags.debug, flags.namespace.as_str()), (true, "start"));
     }
 
     #[test]
     fn a_tls_setting_that_would_have_no_effect_is_refused() {
         let certificate = "--cert-file=a.crt --key-file=a.key";
         let serves_tls =
-            |flags: &str| serving(&values(&format!("start {flags}"))).map(|it| it.is_some());
+            |flags: &str| serving(&parse(&format!("start {flags}"))).map(|it| it.is_some());
 
         for flag in [
             "--tls-min-version=TLS1.3",
@@ -197,12 +200,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_limit_of_zero_is_the_default() {
-        let values = values(
+        let flags = parse(
             "start --max-send-bytes=0 --max-recv-bytes=0 --max-concurrent-streams=0 \
              --dial-keepalive-timeout=0 --grpc-keepalive-timeout=0",
         );
-        let config = connecting(&values).await.unwrap();
-        let http2 = http2(&values);
+        let config = connecting(&flags).await.unwrap();
+        let http2 = http2(&flags);
         assert_eq!((config.request_bytes_max, config.response_bytes_max), (2 << 20, (1 << 31) - 1));
         assert_eq!(config.timeouts.keepalive_answer, Duration::from_secs(20));
         assert_eq!((http2.streams_max, http2.keepalive_timeout.as_secs()), (u32::MAX, 20));

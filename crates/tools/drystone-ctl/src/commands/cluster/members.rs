@@ -6,11 +6,13 @@ use super::status::{Endpoints, Response, healthiest};
 use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use crate::tree::{Approval, CanStopFlags, ReplaceFlags};
 use drystone_admin::replace::{Step, join_flags, next_step, resolve, will_vote};
 use drystone_admin::survey::{argument, find, has_urls, label, not_found, problem};
 use drystone_admin::{local, quorum};
 use drystone_api::adminpb::{ClusterSurvey, Member, ReplaceRequest};
 use drystone_common::text::shell_word;
+use drystone_go::flags::items;
 use futures::TryFutureExt as _;
 use serde_json::json;
 use std::path::Path;
@@ -28,11 +30,10 @@ type Attempt<T> = Result<Result<T, String>, Failure>;
 async fn repeat<T, F: Future<Output = Attempt<T>>>(
     task: &mut Task<'_, '_>,
     waits: bool,
+    timeout: Duration,
     attempt: impl Fn() -> F,
 ) -> Result<T, Failure> {
-    let limit = Some(task.context.flags.duration("wait-timeout"))
-        .filter(|limit| !limit.is_zero())
-        .unwrap_or(Duration::MAX);
+    let limit = Some(timeout).filter(|limit| !limit.is_zero()).unwrap_or(Duration::MAX);
     let began = Instant::now();
     let mut printed = String::new();
 
@@ -50,15 +51,17 @@ async fn repeat<T, F: Future<Output = Attempt<T>>>(
     }
 }
 
-pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let data_dir = context.flags.text("data-dir").to_owned();
-    let waits = context.flags.bool("wait");
+pub(crate) async fn can_stop(
+    context: &mut Context<'_>,
+    flags: &CanStopFlags,
+) -> Result<Exit, Failure> {
+    let data_dir = &flags.data_dir;
     let is_local_member = !data_dir.is_empty() && context.args().is_empty();
     let name = (!is_local_member)
         .then(|| exact_args::<1>(context, "expected one argument: a member name or ID"))
         .transpose()?;
 
-    let mut task = Task::new(context)?;
+    let mut task = Task::new(context, Approval::default())?;
     let admin = if data_dir.is_empty() { Some(task.connect().await?) } else { None };
     let settings = task.settings.clone();
     let endpoints = if admin.is_some() { task.context.endpoints(&settings).await? } else { vec![] };
@@ -96,11 +99,11 @@ pub(crate) async fn can_stop(context: &mut Context<'_>) -> Result<Exit, Failure>
     let check = || async {
         match &admin {
             Some(admin) => check_at_endpoints(admin, &endpoints, &decide).await,
-            None => check_locally(Path::new(&data_dir), &decide).await,
+            None => check_locally(Path::new(data_dir), &decide).await,
         }
     };
 
-    let name = label(&repeat(&mut task, waits, check).await?);
+    let name = label(&repeat(&mut task, flags.wait, flags.wait_timeout, check).await?);
     task.finish(
         &format!("{name} can stop: the cluster keeps its quorum without this member."),
         &json!({"member": name, "can_stop": true}),
@@ -173,18 +176,21 @@ fn is_named(member: &Member, name_or_id: &str) -> bool {
     find(std::slice::from_ref(member), name_or_id).is_ok_and(|found| found.is_some())
 }
 
-pub(crate) async fn replace(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn replace(
+    context: &mut Context<'_>,
+    flags: &ReplaceFlags,
+) -> Result<Exit, Failure> {
     let [name] = exact_args(context, "expected one argument: a member name or ID")?;
-    let peer_urls = match context.flags.changed("peer-urls") {
-        true => drystone_config::check_urls(context.flags.list("peer-urls")).map_err(|reason| {
+    let peer_urls = match flags.peer_urls.is_empty() {
+        false => drystone_config::check_urls(&items(&flags.peer_urls)).map_err(|reason| {
             Failure::arguments(format!(
                 "invalid --peer-urls: {reason}. Use a URL such as https://10.0.0.9:2380"
             ))
         })?,
-        false => Vec::new(),
+        true => Vec::new(),
     };
 
-    let mut task = Task::new(context)?;
+    let mut task = Task::new(context, flags.approval)?;
     let mut admin = task.connect_for_change().await?;
     let survey = task.wait(try_survey(&admin.client).map_err(explain)).await?;
     let old = resolve(&survey, &name)?;
@@ -214,9 +220,9 @@ pub(crate) async fn replace(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let is_running = |member: &Member| [old.id, id].contains(&member.id) && member.report.is_some();
     let starts_by_itself = survey.members.iter().any(is_running)
         && (peer_urls.is_empty() || has_urls(old, &peer_urls));
-    let is_complete = starts_by_itself || task.context.flags.bool("wait");
+    let is_complete = starts_by_itself || flags.wait;
     let text = if is_complete {
-        repeat(&mut task, true, || has_arrived(&admin, id)).await?;
+        repeat(&mut task, true, flags.wait_timeout, || has_arrived(&admin, id)).await?;
         format!("Replaced {name}. Its new ID is {id:x}.")
     } else {
         how_to_start(&survey, old, &peer_urls)

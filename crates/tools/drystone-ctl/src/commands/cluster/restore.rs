@@ -8,24 +8,16 @@ use super::tenants::SnapshotOfSource;
 use crate::commands::{exact_args, inspect};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use crate::tree::RestoreFlags;
 use drystone_admin::restore::{Restore, Target as _, is_unused, plan, switch};
 use drystone_admin::revisions::{revision_after_loss, staging_revision};
 use drystone_admin::source::Source;
 use drystone_api::adminpb::{ClusterSurvey, RestoresDescription, Switch};
 use drystone_common::text::shell_word;
+use drystone_go::flags::items;
 use drystone_inspect::{Backup, Point, Progress, format_time, now_ms, snapshot_records};
 use std::path::PathBuf;
 use std::sync::Arc;
-
-const BACKUP_FLAGS: [&str; 7] = [
-    "to",
-    "to-time",
-    "to-revision",
-    "to-index",
-    "backup-key-file",
-    "backup-cluster",
-    "backup-timeline",
-];
 
 enum Location {
     Snapshot(PathBuf),
@@ -78,10 +70,13 @@ impl Location {
     }
 }
 
-pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let mut location = locate(context)?;
-    let mut task = Task::new(context)?;
-    let keeps_users = task.keeps_users()?;
+pub(crate) async fn restore(
+    context: &mut Context<'_>,
+    flags: &RestoreFlags,
+) -> Result<Exit, Failure> {
+    let mut location = locate(context, flags)?;
+    let mut task = Task::new(context, flags.approval)?;
+    let keeps_users = super::keeps_users(flags.switch)?;
     let admin = task.connect_for_change().await?;
 
     // Reading a backup can take minutes, so the cluster is described again afterwards.
@@ -94,11 +89,12 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let unreported = restore.already_switched();
     if let Some(done) = unreported.filter(|done| cluster.revision == done.revision) {
         let verb = "Already restored by an interrupted run";
-        return conclude(&mut task, &admin, verb, done, Some(restore.state), &[]).await;
+        return conclude(&mut task, flags.switch, &admin, verb, done, Some(restore.state), &[])
+            .await;
     }
 
     // Only the operator knows whether this run is a retry, or is meant to undo the later writes.
-    if let Some(done) = unreported.filter(|_| task.context.flags.bool("yes")) {
+    if let Some(done) = unreported.filter(|_| flags.approval.confirmation.yes) {
         return Err(format!(
             "nothing was changed: an interrupted run already restored this source at revision {}, \
              and keys have been written since. If you only wanted to finish that run, you are \
@@ -117,7 +113,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         survey: &survey,
         effects: &effects,
         snapshot: location.as_snapshot(&source),
-        includes_owned: task.context.flags.bool("include-owned"),
+        includes_owned: flags.switch.include_owned,
         released_keys: task.wait(admin.count_released_keys(&source)).await?,
     };
     let mut lines = plan.lines();
@@ -125,7 +121,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let lockout = caller.lockout(&effects, "the source");
     let is_acknowledged = lockout.is_some();
     for objection in [location.objection(&source), exposure(&effects, "the source"), lockout] {
-        task.require_force(&mut lines, objection)?;
+        task.require_force(&mut lines, objection, flags.force)?;
     }
     if !task.approve(&lines).await? {
         return Ok(Exit::SUCCESS);
@@ -183,7 +179,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         after: format!("The cluster may already have switched to the restored data. {advice}.\n"),
         ..failure
     })?;
-    conclude(&mut task, &admin, "Restored", &done, None, &effects.tenants).await
+    conclude(&mut task, flags.switch, &admin, "Restored", &done, None, &effects.tenants).await
 }
 
 /// Returns what the switch would do, and the size of the chunks.
@@ -202,17 +198,25 @@ fn check(
     Ok((effects, chunk_bytes))
 }
 
-fn locate(context: &Context<'_>) -> Result<Location, Failure> {
+fn locate(context: &Context<'_>, flags: &RestoreFlags) -> Result<Location, Failure> {
     let [source] = exact_args(
         context,
         "expected one argument: a snapshot file or a backup URL (the servers' --backup-url)",
     )?;
-    let flags = &context.flags;
     let path = PathBuf::from(source.strip_prefix("file://").unwrap_or(&source));
 
     if path.is_file() || !source.contains("://") && !path.is_dir() {
-        return match BACKUP_FLAGS.into_iter().find(|flag| flags.changed(flag)) {
-            Some(flag) => Err(Failure::arguments(format!(
+        let of_backup = [
+            ("to", flags.to.is_some()),
+            ("to-time", flags.to_time.is_some()),
+            ("to-revision", flags.to_revision.is_some()),
+            ("to-index", flags.to_index.is_some()),
+            ("backup-key-file", !flags.backup_key_file.is_empty()),
+            ("backup-cluster", flags.backup_cluster.is_some()),
+            ("backup-timeline", flags.backup_timeline.is_some()),
+        ];
+        return match of_backup.into_iter().find(|(_, is_given)| *is_given) {
+            Some((flag, _)) => Err(Failure::arguments(format!(
                 "--{flag} requires a continuous backup as the source, such as file:///dir or \
                  s3://bucket/prefix"
             ))),
@@ -227,8 +231,7 @@ fn locate(context: &Context<'_>) -> Result<Location, Failure> {
     }
 
     // An empty variable in a script must not stand for the newest state.
-    let given = |flag| flags.changed(flag).then(|| flags.text(flag).to_owned());
-    let point = match ["to", "to-time", "to-revision", "to-index"].map(given) {
+    let point = match [&flags.to, &flags.to_time, &flags.to_revision, &flags.to_index] {
         [None, None, None, None] => None,
         [Some(point), None, None, None] => match point.parse() {
             Ok(Point::Now) => None,
@@ -238,7 +241,7 @@ fn locate(context: &Context<'_>) -> Result<Location, Failure> {
             Err(error) => return Err(Failure::arguments(format!("--to: {error}"))),
         },
         [None, Some(time), None, None] => {
-            Some(format!("--to-time={}", format_time(inspect::time("to-time", &time)?)))
+            Some(format!("--to-time={}", format_time(inspect::time("to-time", time)?)))
         }
         [None, None, Some(revision), None] => Some(format!("--to-revision={revision}")),
         [None, None, None, Some(index)] => Some(format!("--to-index={index}")),
@@ -255,8 +258,9 @@ fn locate(context: &Context<'_>) -> Result<Location, Failure> {
     } else {
         format!("file://{}", path.canonicalize()?.display())
     };
-    backup.key_files = flags.list("backup-key-file").to_vec();
-    (backup.cluster, backup.timeline) = (given("backup-cluster"), given("backup-timeline"));
+    backup.key_files = items(&flags.backup_key_file);
+    backup.cluster.clone_from(&flags.backup_cluster);
+    backup.timeline.clone_from(&flags.backup_timeline);
     Ok(Location::Backup(backup, point))
 }
 

@@ -8,6 +8,7 @@ use crate::commands::exact_args;
 use crate::commands::inspect::keys;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use crate::tree::{Approval, RollbackFlags, SwitchFlags};
 use drystone_admin::restore::plan::{Earlier, Plan, plan};
 use drystone_admin::restore::tenants::Fate;
 use drystone_admin::restore::{
@@ -132,6 +133,7 @@ fn was_dropped(state: &Restores, name: &str) -> bool {
 /// For the result of an earlier run, `since` shows whether its previous state has been dropped, and `fates` is empty.
 pub(super) async fn conclude(
     task: &mut Task<'_, '_>,
+    flags: SwitchFlags,
     admin: &Admin,
     verb: &str,
     done: &Switched,
@@ -152,7 +154,7 @@ pub(super) async fn conclude(
     }
     if !since.is_some_and(|state| was_dropped(state, &kept.to_string())) {
         // Without the flag, only the accounts of an empty cluster are replaced, and nobody needs those back.
-        let flag = match (done.restored_users, task.context.flags.bool("restore-users")) {
+        let flag = match (done.restored_users, flags.restore_users) {
             (true, true) => " --restore-users",
             (true, false) => " --keep-users",
             (false, _) => "",
@@ -173,18 +175,21 @@ pub(super) async fn conclude(
     let exit = task.finish(&text, &json!({"revision": revision, "keys": done.keys, "leased_keys": leased_keys, "omitted_keys": done.omitted_keys, "previous_state": kept, "restored_users": done.restored_users}))?;
 
     // If this fails, the next run finds out whether keys have been written since.
-    if !task.context.flags.bool("dry-run") && !done.is_acknowledged {
+    if !task.approval.dry_run && !done.is_acknowledged {
         let _ = task.wait(step(admin, done.id, Action::Acknowledge(Empty {}))).await;
     }
     Ok(exit)
 }
 
-pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn rollback(
+    context: &mut Context<'_>,
+    flags: &RollbackFlags,
+) -> Result<Exit, Failure> {
     let usage = "expected at most one argument: a state number from `cluster status`";
     let given = (!context.args().is_empty()).then(|| exact_args(context, usage)).transpose()?;
-    let mut task = Task::new(context)?;
-    let keeps_users = task.keeps_users()?;
-    let includes_owned = task.context.flags.bool("include-owned");
+    let mut task = Task::new(context, flags.approval)?;
+    let keeps_users = super::keeps_users(flags.switch)?;
+    let includes_owned = flags.switch.include_owned;
     let admin = task.connect_for_change().await?;
     let cluster = task.wait(admin.describe()).await?;
     let state = cluster.restores.clone().unwrap_or_default();
@@ -221,7 +226,16 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
                 earlier.revision
             ));
         }
-        return conclude(&mut task, &admin, "Already rolled back", &last, Some(&state), &[]).await;
+        return conclude(
+            &mut task,
+            flags.switch,
+            &admin,
+            "Already rolled back",
+            &last,
+            Some(&state),
+            &[],
+        )
+        .await;
     }
 
     let [name] = given.unwrap_or_else(|| [last.kept_revision.to_string()]);
@@ -236,7 +250,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
     let lockout = caller.lockout(&approved, "the previous state");
     let is_acknowledged = lockout.is_some();
     for objection in [exposure(&approved, "the previous state"), lockout] {
-        task.require_force(&mut plan, objection)?;
+        task.require_force(&mut plan, objection, flags.force)?;
     }
     if !task.approve(&plan).await? {
         return Ok(Exit::SUCCESS);
@@ -268,7 +282,7 @@ pub(crate) async fn rollback(context: &mut Context<'_>) -> Result<Exit, Failure>
         is_acknowledged,
     };
     let done = task.wait(switch(&admin, id, request)).await?;
-    conclude(&mut task, &admin, "Rolled back", &done, None, &approved.tenants).await
+    conclude(&mut task, flags.switch, &admin, "Rolled back", &done, None, &approved.tenants).await
 }
 
 fn describe_rollback(
@@ -314,13 +328,16 @@ fn check(
         .map_err(|reason| format!("cannot roll back: {reason}"))
 }
 
-pub(crate) async fn drop_state(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn drop_state(
+    context: &mut Context<'_>,
+    approval: Approval,
+) -> Result<Exit, Failure> {
     let [name] = exact_args(
         context,
         "expected one argument: the number of a previous state (see `cluster status`), `staged` \
          (for an unfinished restore), or `all`",
     )?;
-    let mut task = Task::new(context)?;
+    let mut task = Task::new(context, approval)?;
     let admin = task.connect_for_change().await?;
     let state = task.wait(admin.describe()).await?.restores.unwrap_or_default();
 

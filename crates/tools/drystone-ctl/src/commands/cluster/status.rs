@@ -8,6 +8,7 @@ use crate::commands::inspect::columns;
 use crate::connections::Connections;
 use crate::context::{Context, Settings};
 use crate::exit::{Exit, Failure};
+use crate::tree::Approval;
 use drystone_admin::findings::{
     self, Check, Finding, Severity, backup_age_seconds, busiest_client,
 };
@@ -51,10 +52,9 @@ impl From<String> for NoSurvey {
     }
 }
 
-pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn status(context: &mut Context<'_>, data_dir: &str) -> Result<Exit, Failure> {
     let [] = exact_args(context, "cluster status takes no arguments")?;
-    let data_dir = context.flags.text("data-dir").to_owned();
-    let mut task = Task::new(context)?;
+    let mut task = Task::new(context, Approval::default())?;
 
     let responses = if data_dir.is_empty() {
         let endpoints = task.context.endpoints(&task.settings).await?;
@@ -62,8 +62,8 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
         task.wait(async { Ok::<_, Failure>(endpoints.ask_each().await) }).await?
     } else {
         vec![(
-            data_dir.clone(),
-            local::ask(Path::new(&data_dir), local::Request::Survey).await.map_err(NoSurvey::from),
+            data_dir.to_owned(),
+            local::ask(Path::new(data_dir), local::Request::Survey).await.map_err(NoSurvey::from),
         )]
     };
 

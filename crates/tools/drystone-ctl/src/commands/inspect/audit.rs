@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use drystone_api::activitypb::AuditRequest;
+use drystone_go::flags::items;
 use drystone_inspect::{AuditLine, Inspector, Progress, format_time};
 use std::fmt::Write as _;
 
@@ -10,12 +11,13 @@ use super::waiter::Waiter;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::print::Format;
+use crate::tree::AuditFlags;
 
 const LIMIT_MAX: u32 = 10_000;
 
-pub(crate) async fn audit(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let request = request(context)?;
-    let member = given(context, "member")?.map(str::to_owned);
+pub(crate) async fn audit(context: &mut Context<'_>, flags: &AuditFlags) -> Result<Exit, Failure> {
+    let request = request(context, flags)?;
+    let member = given("member", flags.member.as_deref())?;
     let settings = context.settings(&[Format::Simple, Format::Json], Limit::Command, false)?;
     let render = |lines: &[Bytes]| match settings.printer.format {
         Format::Json => lines.concat(),
@@ -29,8 +31,7 @@ pub(crate) async fn audit(context: &mut Context<'_>) -> Result<Exit, Failure> {
         None,
         progress.clone(),
     );
-    let mut search =
-        waiter.wait(inspector.cluster()?.search_audit(&request, member.as_deref())).await?;
+    let mut search = waiter.wait(inspector.cluster()?.search_audit(&request, member)).await?;
 
     let mut newest = Vec::new();
     let mut read_bytes = 0;
@@ -68,14 +69,14 @@ pub(crate) async fn audit(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 /// An empty variable in a script must not select everything.
-fn given<'a>(context: &'a Context<'_>, flag: &str) -> Result<Option<&'a str>, Failure> {
-    match context.flags.text(flag) {
-        "" if context.flags.changed(flag) => Err(Failure::arguments(format!("--{flag} is empty"))),
-        text => Ok(Some(text).filter(|text| !text.is_empty())),
+fn given<'a>(flag: &str, text: Option<&'a str>) -> Result<Option<&'a str>, Failure> {
+    match text {
+        Some("") => Err(Failure::arguments(format!("--{flag} is empty"))),
+        text => Ok(text),
     }
 }
 
-fn request(context: &Context<'_>) -> Result<AuditRequest, Failure> {
+fn request(context: &Context<'_>, flags: &AuditFlags) -> Result<AuditRequest, Failure> {
     let prefix = match context.args() {
         [] => Vec::new(),
         [prefix] => prefix.clone(),
@@ -85,16 +86,17 @@ fn request(context: &Context<'_>) -> Result<AuditRequest, Failure> {
             ));
         }
     };
-    let newest = u32::try_from(context.flags.int("limit")).ok().filter(|limit| *limit <= LIMIT_MAX);
+    let newest = u32::try_from(flags.limit).ok().filter(|limit| *limit <= LIMIT_MAX);
     let newest = newest.ok_or_else(|| {
         Failure::arguments(format!(
             "--limit must be at most {LIMIT_MAX}; use 0 to print all entries"
         ))
     })?;
 
-    let time_ms = |flag| given(context, flag)?.map_or(Ok(0), |text| time(flag, text));
-    let from_ms = time_ms("from")?;
-    let to_ms = time_ms("to")?;
+    let time_ms =
+        |flag: &str, text: Option<&str>| given(flag, text)?.map_or(Ok(0), |text| time(flag, text));
+    let from_ms = time_ms("from", flags.from.as_deref())?;
+    let to_ms = time_ms("to", flags.to.as_deref())?;
     if (1..from_ms).contains(&to_ms) {
         return Err(Failure::arguments("--from is later than --to"));
     }
@@ -102,9 +104,9 @@ fn request(context: &Context<'_>) -> Result<AuditRequest, Failure> {
     Ok(AuditRequest {
         from_ms,
         to_ms,
-        user: given(context, "by")?.unwrap_or_default().to_owned().into(),
+        user: given("by", flags.by.as_deref())?.unwrap_or_default().to_owned().into(),
         operations: Vec::from_iter(
-            context.flags.list("operation").iter().map(|it| it.trim().to_lowercase()),
+            items(&flags.operation).iter().map(|name| name.trim().to_lowercase()),
         ),
         prefix: prefix.into(),
         newest,

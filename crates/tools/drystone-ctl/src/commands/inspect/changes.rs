@@ -14,11 +14,15 @@ use serde_json::Value;
 
 use super::records::Field;
 use super::waiter::Waiter;
-use super::{limit, open, required_point, selection, warn_of};
+use super::{Sources, limit, open_sources, required_point, selection, warn_of};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use crate::tree::{DiffFlags, HistoryFlags};
 
-pub(crate) async fn history(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn history(
+    context: &mut Context<'_>,
+    flags: &HistoryFlags,
+) -> Result<Exit, Failure> {
     let key = match context.args() {
         [key] if !key.is_empty() => Bytes::from(key.clone()),
         _ => return Err(Failure::arguments("history requires one key as its argument")),
@@ -27,18 +31,21 @@ pub(crate) async fn history(context: &mut Context<'_>) -> Result<Exit, Failure> 
         "To see the changes under a prefix, run `drystone ctl diff {} --from 1h`",
         shell_word(&key)
     );
-    if context.flags.bool("prefix") {
+    if flags.prefix {
         return Err(Failure::arguments(format!(
             "history takes one key, not a prefix. {of_prefix}"
         )));
     }
-    let to = required_point(context, "to")?;
-    let (inspector, mut waiter, mut records) = open(context).await?;
+    let to = required_point("to", Some(&flags.to))?;
+    let sources = Sources { points: &[&to], ..Sources::new(&flags.snapshot, &flags.backup) };
+    let (inspector, mut waiter, mut records) = open_sources(context, sources).await?;
     let view =
         waiter.wait(inspector.view(&to, &KeySelection::new(key.clone(), Vec::new()))).await?;
     warn_of(context, &view);
-    let history = read_history(context, &mut waiter, &inspector, view, key.clone()).await?;
-    let mut values = Values::new(context);
+    let history =
+        read_history(context, &mut waiter, &inspector, view, key.clone(), limit(flags.limit))
+            .await?;
+    let mut values = Values::new(flags.show_secrets);
     for &revision in &history.revisions {
         let (kind, change) = waiter.wait(history.change(revision)).await?;
         let author = history.author(revision);
@@ -88,8 +95,8 @@ async fn read_history(
     inspector: &Inspector,
     view: View,
     key: Bytes,
+    limit: usize,
 ) -> Result<History, Failure> {
-    let limit = limit(context, "limit");
     let read = async {
         let mut history = History::of(view, key, limit).await?;
         history.add_authors(inspector).await;
@@ -124,18 +131,19 @@ fn add_remark(text: &mut String, remark: &str) {
     text.insert_str(after_title, &format!("  # {remark}\n"));
 }
 
-pub(crate) async fn diff(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let selection = selection(context)?;
-    let from = required_point(context, "from")?;
-    let to = required_point(context, "to")?;
-    let (inspector, mut waiter, mut records) = open(context).await?;
+pub(crate) async fn diff(context: &mut Context<'_>, flags: &DiffFlags) -> Result<Exit, Failure> {
+    let selection = selection(context, &flags.selection)?;
+    let from = required_point("from", flags.from.as_deref())?;
+    let to = required_point("to", Some(&flags.to))?;
+    let sources = Sources { points: &[&from, &to], ..Sources::new(&flags.snapshot, &flags.backup) };
+    let (inspector, mut waiter, mut records) = open_sources(context, sources).await?;
     let from = waiter.wait(inspector.view(&from, &selection)).await?;
     let to = waiter.wait(inspector.view(&to, &selection)).await?;
     if from.warning() != to.warning() {
         warn_of(context, &from);
     }
     warn_of(context, &to);
-    let has_keys_only = context.flags.bool("keys-only");
+    let has_keys_only = flags.keys_only;
     let mut authors = if has_keys_only {
         DiffAuthors::default()
     } else {
@@ -143,7 +151,7 @@ pub(crate) async fn diff(context: &mut Context<'_>) -> Result<Exit, Failure> {
     };
     let mut may_read_backup = inspector.backup().is_some();
     let mut diff = Diff::new(from.clone(), to.clone(), selection.clone());
-    let mut values = Values::new(context);
+    let mut values = Values::new(flags.show_secrets);
     let mut counts = BTreeMap::from(["added", "changed", "deleted"].map(|kind| (kind, 0u64)));
     while let Some(changes) = waiter.wait(diff.next_page()).await? {
         let mut found = waiter.wait(authors.of(&changes)).await?;
@@ -211,9 +219,8 @@ struct Values {
 }
 
 impl Values {
-    fn new(context: &Context<'_>) -> Self {
-        let secrets =
-            if context.flags.bool("show-secrets") { Secrets::Shown } else { Secrets::Hidden };
+    fn new(shows_secrets: bool) -> Self {
+        let secrets = if shows_secrets { Secrets::Shown } else { Secrets::Hidden };
         Self { secrets, has_hidden: false }
     }
 

@@ -5,19 +5,21 @@ use drystone_inspect::revert::Plan;
 use drystone_inspect::{Space, Usage};
 
 use super::records::Field;
-use super::{keys, limit, open, selection, warn_of};
+use super::{Sources, keys, limit, matching, open_sources, warn_of};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use crate::tree::DuFlags;
 
-pub(crate) async fn du(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let selection = selection(context)?;
+pub(crate) async fn du(context: &mut Context<'_>, flags: &DuFlags) -> Result<Exit, Failure> {
+    let selection = matching(context, &flags.patterns)?;
     // In the `du` of Unix, that is the depth.
-    if context.flags.text("discovery-srv").parse::<u32>().is_ok() {
+    if context.global.discovery_srv.parse::<u32>().is_ok() {
         return Err(Failure::arguments(
             "-d is short for --discovery-srv; to limit the depth, use --depth",
         ));
     }
-    let (inspector, mut waiter, mut records) = open(context).await?;
+    let (inspector, mut waiter, mut records) =
+        open_sources(context, Sources::new(&flags.snapshot, &flags.backup)).await?;
     let view = waiter.wait(inspector.now(selection.prefix())).await?;
     let usage = waiter.wait(view.usage(selection.clone())).await?;
     warn_of(context, &view);
@@ -37,11 +39,11 @@ pub(crate) async fn du(context: &mut Context<'_>) -> Result<Exit, Failure> {
         &text,
     )?;
     for (kind, list) in [
-        ("prefix", prefixes(&usage, limit(context, "depth"))),
+        ("prefix", prefixes(&usage, limit(flags.depth))),
         ("largest_key", usage.largest_keys),
         ("most_rewritten_key", usage.most_rewritten_keys),
     ] {
-        for space in list.iter().take(limit(context, "limit")) {
+        for space in list.iter().take(limit(flags.limit)) {
             records.row(
                 context,
                 kind,

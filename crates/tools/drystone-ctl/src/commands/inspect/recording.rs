@@ -12,8 +12,8 @@ fn variable<'a>(context: &'a Context<'_>, name: &str) -> Option<&'a str> {
 }
 
 /// `--record-dir`, or else the user's state directory. In a container only the temporary one may be writable.
-pub(super) fn records(context: &Context<'_>) -> Records {
-    if let Some(dir) = Some(context.flags.text("record-dir")).filter(|dir| !dir.is_empty()) {
+pub(super) fn records(context: &Context<'_>, record_dir: Option<&str>) -> Records {
+    if let Some(dir) = record_dir.filter(|dir| !dir.is_empty()) {
         return Records::new(vec![dir.into()]);
     }
     let in_home = variable(context, "HOME").map(|home| PathBuf::from(home).join(".local/state"));
@@ -34,7 +34,7 @@ pub(super) fn user(context: &Context<'_>) -> String {
         ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|name| variable(context, name));
     let account = account
         .map_or_else(|| format!("uid {}", rustix::process::geteuid().as_raw()), str::to_owned);
-    match context.flags.text("user").split(':').next() {
+    match context.global.user.split(':').next() {
         None | Some("") => account,
         Some(user) => format!("{account} as {user}"),
     }

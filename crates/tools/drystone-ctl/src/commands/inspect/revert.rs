@@ -1,6 +1,7 @@
 //! `revert`.
 
 use drystone_common::text::shell_word;
+use drystone_go::flags::{command_of, long_name};
 use drystone_inspect::revert::{
     Action, Options, Outcome, Plan, RecordWriter, Recorded, Report, Step,
 };
@@ -9,15 +10,10 @@ use drystone_inspect::{Inspector, KeySelection, Point, format_age, format_time};
 
 use super::records::{Field, Records};
 use super::waiter::Waiter;
-use super::{keys, open, point, recording, required_point, selection, warn_of};
-use crate::cli::{Flag, Kind};
+use super::{Sources, keys, open_sources, point, recording, required_point, selection, warn_of};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
-use crate::tree::{BACKUP, GLOBAL, SELECTION};
-
-/// The switches that a command must repeat to continue a revert.
-const SWITCHES: [&str; 5] =
-    ["detach-leases", "include-owned", "include-unreadable", "only-deleted", "undo"];
+use crate::tree::{BackupFlags, Confirmation, Global, RevertFlags, Selection};
 
 /// What the command line asks for.
 enum Wanted {
@@ -26,13 +22,21 @@ enum Wanted {
     Undo(String, KeySelection),
 }
 
-pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    if context.flags.bool("list") {
-        return list(context).await;
+pub(crate) async fn revert(
+    context: &mut Context<'_>,
+    flags: &RevertFlags,
+) -> Result<Exit, Failure> {
+    if flags.list {
+        return list(context, flags).await;
     }
-    let wanted = wanted(context)?;
-    let options = options(context)?;
-    let (inspector, mut waiter, mut records) = open(context).await?;
+    let wanted = wanted(context, flags)?;
+    let options = options(context, flags)?;
+    let to = match &wanted {
+        Wanted::State(_, to) => Some(to),
+        Wanted::Undo(..) => None,
+    };
+    let sources = Sources { snapshot: None, backup: Some(&flags.backup), points: to.as_slice() };
+    let (inspector, mut waiter, mut records) = open_sources(context, sources).await?;
     let plan = match wanted {
         Wanted::State(selection, to) => {
             waiter.wait(Plan::new(&inspector, selection, &to, &options)).await?
@@ -44,12 +48,12 @@ pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
     inspector.progress().clear();
     warn_of(context, &plan.target);
     show(context, &mut waiter, &mut records, &inspector, &plan).await?;
-    if context.flags.bool("dry-run") || plan.writes() == 0 {
+    if flags.dry_run || plan.writes() == 0 {
         return Ok(Exit::SUCCESS);
     }
     let record = options.records.begin(&plan.header, &recording::user(context))?;
-    waiter.wait(confirm(context, &plan)).await?;
-    let (resume, undo) = commands(context, &plan);
+    waiter.wait(confirm(context, flags.confirmation, &plan)).await?;
+    let (resume, undo) = commands(context, flags, &plan);
     let or_undo = if options.undo { "" } else { " (add --undo to undo the revert instead)" };
     // A process that is killed cannot say it later.
     context.err(format!(
@@ -58,53 +62,55 @@ pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
     apply(context, &mut waiter, &mut records, &plan, record, undo).await
 }
 
-fn wanted(context: &Context<'_>) -> Result<Wanted, Failure> {
-    if context.flags.changed("record") {
-        let selects = ["to", "unchanged-since", "match", "only", "namespace", "only-deleted"]
-            .iter()
-            .any(|flag| context.flags.changed(flag));
-        if !context.flags.bool("undo") || selects || !context.args().is_empty() {
+fn wanted(context: &Context<'_>, flags: &RevertFlags) -> Result<Wanted, Failure> {
+    let Selection { patterns, only, namespace, .. } = &flags.selection;
+    if let Some(record) = &flags.record {
+        let has_filter =
+            !patterns.is_empty() || !only.is_empty() || namespace.is_some() || flags.only_deleted;
+        let selects = has_filter || flags.to.is_some() || flags.unchanged_since.is_some();
+        if !flags.undo || selects || !context.args().is_empty() {
             return Err(Failure::arguments(
                 "--record requires --undo. Do not combine --record with a prefix, --to, \
                  --unchanged-since or a key filter (only --except is allowed)",
             ));
         }
-        return Ok(Wanted::Undo(
-            context.flags.text("record").trim().to_owned(),
-            selection(context)?,
-        ));
+        return Ok(Wanted::Undo(record.trim().to_owned(), selection(context, &flags.selection)?));
     }
-    if context.flags.bool("undo") && !context.flags.changed("to") {
+    if flags.undo && flags.to.is_none() {
         return Err(Failure::arguments(
             "--undo requires --record with a record ID; run `revert --list` to see the IDs",
         ));
     }
-    if context.args().is_empty() && !context.flags.changed("namespace") {
+    if context.args().is_empty() && namespace.is_none() {
         return Err(Failure::arguments("revert requires a prefix; use '' to select all keys"));
     }
-    Ok(Wanted::State(selection(context)?, required_point(context, "to")?))
+    Ok(Wanted::State(
+        selection(context, &flags.selection)?,
+        required_point("to", flags.to.as_deref())?,
+    ))
 }
 
-fn options(context: &Context<'_>) -> Result<Options, Failure> {
+fn options(context: &Context<'_>, flags: &RevertFlags) -> Result<Options, Failure> {
     let mut options = Options::default();
-    options.unchanged_since = point(context, "unchanged-since")?;
-    options.detach_leases = context.flags.bool("detach-leases");
-    options.include_owned = context.flags.bool("include-owned");
-    options.include_unreadable = context.flags.bool("include-unreadable");
-    options.only_deleted = context.flags.bool("only-deleted");
-    options.undo = context.flags.bool("undo");
-    options.records = recording::records(context);
-    if context.flags.changed("cluster-id") {
-        options.cluster = Some(context.flags.text("cluster-id").parse()?);
+    options.unchanged_since = point("unchanged-since", flags.unchanged_since.as_deref())?;
+    options.detach_leases = flags.detach_leases;
+    options.include_owned = flags.include_owned;
+    options.include_unreadable = flags.include_unreadable;
+    options.only_deleted = flags.only_deleted;
+    options.undo = flags.undo;
+    options.records = recording::records(context, flags.record_dir.as_deref());
+    if let Some(id) = &flags.cluster_id {
+        options.cluster = Some(id.parse()?);
     }
     Ok(options)
 }
 
-async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let prefix = selection(context)?.prefix().clone();
-    let (inspector, mut waiter, mut records) = open(context).await?;
+async fn list(context: &mut Context<'_>, flags: &RevertFlags) -> Result<Exit, Failure> {
+    let prefix = selection(context, &flags.selection)?.prefix().clone();
+    let sources = Sources { backup: Some(&flags.backup), ..Sources::default() };
+    let (inspector, mut waiter, mut records) = open_sources(context, sources).await?;
     let cluster = waiter.wait(inspector.cluster()?.identity(&prefix)).await?;
-    let mut reverts = recording::records(context).list(cluster);
+    let mut reverts = recording::records(context, flags.record_dir.as_deref()).list(cluster);
     reverts.retain(|revert| revert.header.prefix.starts_with(&prefix));
     if reverts.is_empty() {
         context.err(format!("No reverts of cluster {cluster} are recorded on this machine."));
@@ -198,16 +204,20 @@ fn print_key(
 }
 
 /// Fails unless the answer is yes, or the number of a large deletion.
-async fn confirm(context: &mut Context<'_>, plan: &Plan) -> Result<(), Failure> {
+async fn confirm(
+    context: &mut Context<'_>,
+    flag: Confirmation,
+    plan: &Plan,
+) -> Result<(), Failure> {
     let question =
         format!("Revert {} in cluster {:x}?", keys(plan.writes()), plan.header.cluster().id);
     match plan.many_deletions() {
         Some(count) => {
             let question =
                 format!("{question} This DELETES {count} keys. Type that number to continue:");
-            context.confirm_by_typing(&question, &count.to_string()).await
+            context.confirm_by_typing(flag, &question, &count.to_string()).await
         }
-        None => context.confirm(&question).await,
+        None => context.confirm(flag, &question).await,
     }
 }
 
@@ -261,30 +271,35 @@ async fn apply(
 }
 
 /// The commands that resume and undo a revert. Both name their cluster, since the endpoints may come from a variable.
-fn commands(context: &Context<'_>, plan: &Plan) -> (String, String) {
+fn commands(context: &Context<'_>, flags: &RevertFlags, plan: &Plan) -> (String, String) {
     let mut common = format!(" --cluster-id={}", plan.header.cluster());
-    if context.flags.changed("record-dir") {
-        common +=
-            &format!(" --record-dir={}", shell_word(context.flags.text("record-dir").as_bytes()));
-    }
-    common += &given(context, GLOBAL);
-    let switches = SWITCHES.iter().filter(|name| context.flags.bool(name));
-    let flags =
-        String::from_iter(switches.map(|name| format!(" --{name}"))) + &given(context, &SELECTION);
-    let resume = if context.flags.changed("record") {
-        format!("drystone ctl revert --record {}{flags}{common}", plan.header.undoes)
+    common += &repeat_flag(context, "record-dir");
+    common += &given::<Global>(context);
+
+    let switches = [
+        (" --detach-leases", flags.detach_leases),
+        (" --include-owned", flags.include_owned),
+        (" --include-unreadable", flags.include_unreadable),
+        (" --only-deleted", flags.only_deleted),
+        (" --undo", flags.undo),
+    ];
+    let switches = switches.into_iter().filter_map(|(word, is_on)| is_on.then_some(word));
+    let options = String::from_iter(switches) + &given::<Selection>(context);
+
+    let resume = if flags.record.is_some() {
+        format!("drystone ctl revert --record {}{options}{common}", plan.header.undoes)
     } else if plan.header.undoes.is_empty() {
         with_prefix(
             context,
             &format!(
-                "--to {} --unchanged-since {}{flags}{}{common}",
+                "--to {} --unchanged-since {}{options}{}{common}",
                 shell_word(plan.to.as_bytes()),
                 plan.revision,
-                given(context, &BACKUP)
+                given::<BackupFlags>(context)
             ),
         )
     } else {
-        let except = given(context, SELECTION.iter().filter(|flag| flag.name == "except"));
+        let except = repeat_flag(context, "except");
         format!("drystone ctl revert --undo --record {}{except}{common}", plan.header.undoes)
     };
     let undo = format!("drystone ctl revert --undo --record {}{common}", plan.header.id);
@@ -301,36 +316,26 @@ fn with_prefix(context: &Context<'_>, flags: &str) -> String {
     }
 }
 
-/// Those of some flags that are on this command line, without passwords.
-fn given<'a>(context: &Context<'_>, flags: impl IntoIterator<Item = &'a Flag>) -> String {
-    let mut words = String::new();
-    for flag in flags.into_iter().filter(|flag| context.flags.changed(flag.name)) {
-        let text = context.flags.shown(flag.name);
-        let values = match (flag.name, flag.kind) {
-            ("password" | "auth-jwt-token", _) => continue,
-            ("user", _) if context.flags.text("password").is_empty() => {
-                text.split(':').take(1).map(Vec::from).collect()
-            }
-            ("backup", _) => {
-                vec![drystone_common::url::without_passwords(&text).to_string().into()]
-            }
-            (name, Kind::Repeated) => context.flags.repeated(name).to_vec(),
-            (name, Kind::List) => vec![
-                Vec::from_iter(context.flags.list(name).iter().map(|it| csv_field(it)))
-                    .join(",")
-                    .into(),
-            ],
-            _ => vec![text.into()],
-        };
-        words.extend(values.iter().map(|value| format!(" --{}={}", flag.name, shell_word(value))));
-    }
-    words
+/// Those of `Flags` that are on this command line.
+fn given<Flags: clap::Args>(context: &Context<'_>) -> String {
+    let declared = command_of::<Flags>();
+    declared.get_arguments().map(|flag| repeat_flag(context, long_name(flag))).collect()
 }
 
-fn csv_field(text: &str) -> String {
-    if text.contains([',', '"', '\n']) {
-        format!("\"{}\"", text.replace('"', "\"\""))
-    } else {
-        text.to_owned()
+/// A flag as it is on this command line, without passwords.
+fn repeat_flag(context: &Context<'_>, name: &str) -> String {
+    let mut words = String::new();
+    for value in context.line.values(name) {
+        let text = String::from_utf8_lossy(value);
+        let word = match name {
+            "password" | "auth-jwt-token" => continue,
+            "user" if context.global.password.is_empty() => {
+                shell_word(text.split(':').next().unwrap_or_default())
+            }
+            "backup" => shell_word(drystone_common::url::without_passwords(&text)),
+            _ => shell_word(value),
+        };
+        words += &format!(" --{name}={word}");
     }
+    words
 }

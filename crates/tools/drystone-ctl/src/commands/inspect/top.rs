@@ -15,32 +15,31 @@ use super::{limit, open};
 use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use crate::tree::TopFlags;
 
 /// Pause after a measurement that has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The default window on a full screen, in which a client that calls seldom stays visible.
 const SCREEN_WINDOW: Duration = Duration::from_secs(30);
 
-pub(crate) async fn top(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn top(context: &mut Context<'_>, flags: &TopFlags) -> Result<Exit, Failure> {
     let [] = exact_args(context, "top takes no arguments")?;
-    let named = Measure::NAMED
-        .iter()
-        .find(|(name, _)| name.eq_ignore_ascii_case(context.flags.text("sort-by")));
+    let named = Measure::NAMED.iter().find(|(name, _)| name.eq_ignore_ascii_case(&flags.sort_by));
     let (_, measure) = *named
         .ok_or_else(|| Failure::arguments("--sort-by must be share, calls, bytes or time"))?;
-    let span = context.flags.duration("window");
+    let span = flags.window;
     if !(Duration::from_secs(1)..=LoadWindow::SPAN_MAX).contains(&span) {
         return Err(Failure::arguments("--window must be a duration from 1s to 5m"));
     }
     let (inspector, mut waiter, mut records) = open(context).await?;
     let cluster = inspector.cluster()?;
-    let is_once = context.flags.bool("once");
+    let is_once = flags.once;
     let mut load = waiter.wait(cluster.load()).await?;
     let is_terminal =
         std::io::stdout().is_terminal() && context.io.env.get("TERM").is_none_or(|it| it != "dumb");
     if !is_once && is_terminal && context.shows_progress && records.is_for_people() {
-        let span = if context.flags.changed("window") { span } else { SCREEN_WINDOW };
-        let state = state::State::new(load, measure, span, limit(context, "depth"));
+        let span = if context.line.has("window") { span } else { SCREEN_WINDOW };
+        let state = state::State::new(load, measure, span, limit(flags.depth));
         context.connections.stop_logging();
         return screen::run(&inspector, state, &mut waiter.signals).await.map(|()| Exit::SUCCESS);
     }
@@ -49,7 +48,7 @@ pub(crate) async fn top(context: &mut Context<'_>) -> Result<Exit, Failure> {
             mean = fill_window(context, cluster, load, span) => mean,
             () = waiter.signals.received() => return Ok(Exit::SUCCESS),
         };
-        print(context, &mut records, &mean, measure)?;
+        print(context, flags, &mut records, &mean, measure)?;
         if is_once {
             return Ok(Exit::SUCCESS);
         }
@@ -91,11 +90,12 @@ async fn next(context: &mut Context<'_>, cluster: &Cluster) -> Load {
 
 fn print(
     context: &mut Context<'_>,
+    flags: &TopFlags,
     records: &mut Records,
     load: &Load,
     measure: Measure,
 ) -> Result<(), Failure> {
-    let rows = limit(context, "limit");
+    let rows = limit(flags.limit);
     let total = load.total();
     let time = format_time(now_ms());
     let [calls, bytes, _] = total.texts();
@@ -111,7 +111,7 @@ fn print(
         ("client", Grouping::Client),
         ("connection", Grouping::Connection),
         ("method", Grouping::Method),
-        ("prefix", Grouping::Prefix(limit(context, "depth"))),
+        ("prefix", Grouping::Prefix(limit(flags.depth))),
         ("key", Grouping::Key),
     ] {
         for (name, part) in load.by(grouping, measure).into_iter().take(rows) {

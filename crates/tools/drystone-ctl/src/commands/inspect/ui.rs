@@ -3,37 +3,38 @@
 use drystone_client::Pair;
 use drystone_console::{Listener, Settings};
 
-use super::{open, recording};
+use super::{Sources, open_sources, recording};
 use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use crate::tree::UiFlags;
 
-pub(crate) async fn ui(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn ui(context: &mut Context<'_>, flags: &UiFlags) -> Result<Exit, Failure> {
     let [] = exact_args(context, "ui takes no arguments; to open a snapshot file, use --snapshot")?;
-    let flags = &context.flags;
     let mut settings = Settings::default();
-    settings.listen = flags.text("listen").to_owned();
-    settings.host = flags.text("host").to_owned();
-    settings.may_write = flags.bool("write");
-    settings.public_url = flags.text("public-url").to_owned();
-    settings.user_header = flags.text("user-header").to_owned();
-    settings.cluster_name = flags.text("cluster-name").to_owned();
-    let path = |name| Some(flags.text(name)).filter(|path| !path.is_empty()).map(Into::into);
-    settings.secret_file = path("secret-file");
-    settings.client_ca = path("listen-client-ca");
-    settings.client_crl = path("listen-client-crl");
-    settings.records = recording::records(context);
+    settings.listen = flags.listen.clone();
+    settings.host = flags.host.clone();
+    settings.may_write = flags.write;
+    settings.public_url = flags.public_url.clone();
+    settings.user_header = flags.user_header.clone();
+    settings.cluster_name = flags.cluster_name.clone();
+    let path = |flag: &str| (!flag.is_empty()).then(|| flag.into());
+    settings.secret_file = path(&flags.secret_file);
+    settings.client_ca = path(&flags.listen_client_ca);
+    settings.client_crl = path(&flags.listen_client_crl);
+    settings.records = recording::records(context, flags.record_dir.as_deref());
     settings.owner = recording::user(context);
-    settings.tls = Pair::of(flags.text("listen-cert"), flags.text("listen-key"))
+    settings.tls = Pair::of(&flags.listen_cert, &flags.listen_key)
         .map_err(|_| Failure::arguments("--listen-cert and --listen-key must be used together"))?;
-    if flags.changed("snapshot") && (settings.may_write || settings.needs_login()) {
+    if flags.snapshot.snapshot.is_some() && (settings.may_write || settings.needs_login()) {
         return Err(Failure::arguments(
             "a snapshot is read-only and does not support logins, so --snapshot cannot be \
              combined with --write, --listen-cert or --public-url",
         ));
     }
     let listener = Listener::bind(settings)?;
-    let (inspector, mut waiter, mut records) = open(context).await?;
+    let (inspector, mut waiter, mut records) =
+        open_sources(context, Sources::new(&flags.snapshot, &flags.backup)).await?;
     records.end_table(context)?;
     context.out(format!("{}\n", listener.url()))?;
     tokio::select! {

@@ -1,23 +1,28 @@
 //! `tenant move`.
 
 use drystone_admin::revisions::is_bounded_by_clock;
+use drystone_go::flags::items;
 use drystone_inspect::tenancy::{TenantSite, check_move};
 use drystone_inspect::{Inspector, now_ms};
 use drystone_transfer::{Move, Moved, Plan};
 
 use super::replacement::UNASKED_RAISE_MAX;
 use super::{BEHIND_CLOCK, name, report};
-use crate::commands::inspect::{Field, keys, open_with_settings};
+use crate::commands::inspect::{Field, Sources, keys, open_with_settings};
 use crate::commands::quota::warn_if_overcommitted;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
+use crate::tree::MoveFlags;
 
 const UNFINISHED: &str =
     "The move has not finished. Fix the error below, then run the same command again.";
 
-pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn relocate(
+    context: &mut Context<'_>,
+    flags: &MoveFlags,
+) -> Result<Exit, Failure> {
     let name = name(context)?;
-    let to = context.flags.list("to").join(",");
+    let to = items(&flags.to).join(",");
     if to.is_empty() {
         return Err(Failure::arguments(
             "--to is required: specify the endpoints of the target cluster",
@@ -25,14 +30,14 @@ pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure>
     }
 
     let ((source, mut waiter, mut records), settings) =
-        open_with_settings(context, Limit::Transfer).await?;
+        open_with_settings(context, Sources::default(), Limit::Transfer).await?;
     let progress = source.progress();
     let here = waiter.wait(source.cluster()?.tenancy()).await?;
     let tenant = here.tenant(&name)?;
 
     let of_target =
         |failure: Failure| Failure::new(failure.exit, format!("target {to}: {}", failure.message));
-    let client = waiter.wait(context.target(&settings)).await.map_err(of_target)?;
+    let client = waiter.wait(context.target(&settings, flags)).await.map_err(of_target)?;
     let target = Inspector::of_cluster(client, None, progress.clone());
     let there = waiter.wait(target.cluster()?.tenancy()).await.map_err(of_target)?;
 
@@ -42,10 +47,7 @@ pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure>
     let action = match plan {
         Plan::Nothing => format!("Tenant {name} is already on {to}"),
         Plan::Open => format!("Finish moving tenant {name} to {to}"),
-        Plan::Copy
-            if from.revision - onto.revision > UNASKED_RAISE_MAX
-                && !context.flags.bool("force") =>
-        {
+        Plan::Copy if from.revision - onto.revision > UNASKED_RAISE_MAX && !flags.force => {
             let text = format!(
                 "the move would permanently raise the revision to {} for all tenants on {to}. To \
                  proceed anyway, pass --force",
@@ -65,11 +67,11 @@ pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure>
             )
         }
     };
-    if context.flags.bool("dry-run") {
+    if flags.dry_run {
         return report(context, &mut records, "plan", &name, &format!("Dry run: {action}."));
     }
     if plan == Plan::Copy {
-        waiter.wait(context.confirm(&format!("{action}?"))).await?;
+        waiter.wait(context.confirm(flags.confirmation, &format!("{action}?"))).await?;
     }
 
     let highest = from.revision.max(onto.revision);

@@ -20,6 +20,7 @@ use super::{RAISED, USUAL_BUMP};
 use crate::commands::inspect::{Field, Records, Waiter, keys};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use crate::tree::Confirmation;
 
 /// A raise above this needs a confirmation. It is a thousand imports, or three years at 10,000 writes per second.
 const USUAL_RAISE_MAX: i64 = 1_000_000_000_000;
@@ -36,6 +37,10 @@ pub(super) struct Replacement {
     pub(super) waiter: Waiter,
     pub(super) records: Records,
     pub(super) name: String,
+    /// The folder of the file to take, or an empty one for all. `None` if the operator has not chosen.
+    pub(super) folder: Option<String>,
+    pub(super) save_to: Option<String>,
+    pub(super) confirmation: Confirmation,
     /// The tenant's keys may have changed.
     pub(super) has_begun: bool,
 }
@@ -56,9 +61,12 @@ impl Replacement {
         let mut seen_elsewhere = None;
         if import.phase == Phase::Exported && import.method == Method::Restore {
             let found = self.waiter.wait(import.site.describe(false)).await?;
-            seen_elsewhere = Some(found.revision.saturating_add(reclaim_bump(context, &found)));
+            seen_elsewhere =
+                Some(found.revision.saturating_add(reclaim_bump(context, &found, bump)));
         }
-        self.waiter.wait(check_risks(context, &self.name, &import, source)).await?;
+        self.waiter
+            .wait(check_risks(context, self.confirmation, &self.name, &import, source, bump))
+            .await?;
 
         // What an interrupted import has left is worth neither a question nor a file.
         let mut version = tenant.version;
@@ -106,7 +114,7 @@ impl Replacement {
         file: &Path,
         bump: Option<i64>,
     ) -> Result<(Tenant, Import), Failure> {
-        let Self { inspector, waiter, name, .. } = self;
+        let Self { inspector, waiter, name, folder, .. } = self;
         let cluster = inspector.cluster()?;
         let tenancy = waiter.wait(cluster.tenancy()).await?;
         let tenant = tenancy.local_tenant(name)?;
@@ -116,12 +124,9 @@ impl Replacement {
             return Err(Failure::new(Exit::ERROR, text));
         }
 
-        let flags = &context.flags;
-        let is_selected =
-            flags.changed("folder") || flags.changed("all-folders") && flags.bool("all-folders");
-        let folder = is_selected.then(|| flags.text("folder"));
-        let contents =
-            waiter.wait(Contents::read(file, folder, &tenant.prefix, inspector.progress())).await?;
+        let contents = waiter
+            .wait(Contents::read(file, folder.as_deref(), &tenant.prefix, inspector.progress()))
+            .await?;
         let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
         let bump = bump.unwrap_or(limited_bump(contents.revision(), USUAL_BUMP, now_ms()));
         Ok((
@@ -169,7 +174,7 @@ impl Replacement {
 
         let question =
             format!("Replace {old} of tenant {} with {new} from {source}{rest}?", self.name);
-        self.waiter.wait(context.confirm(&question)).await
+        self.waiter.wait(context.confirm(self.confirmation, &question)).await
     }
 
     /// Exports the keys of the held tenant, if it has any.
@@ -180,15 +185,16 @@ impl Replacement {
     ) -> Result<Option<PathBuf>, Failure> {
         let name = &tenant.name;
         let (1.., now) = self.count(tenant).await? else { return Ok(None) };
-        let mut path: PathBuf = context.flags.text("save-to").into();
-        if !context.flags.changed("save-to") {
+        let path = if let Some(given) = &self.save_to {
+            PathBuf::from(given)
+        } else {
             // An interrupted run may have saved the same revision.
             let stem = format!("{name}-before-{}", now.revision);
             let numbered = (2_u32..).map(|number| format!("{stem}-{number}.db"));
             let mut paths =
                 std::iter::once(format!("{stem}.db")).chain(numbered).map(PathBuf::from);
-            path = paths.find(|it| !it.exists()).expect("there are more names than files");
-        }
+            paths.find(|path| !path.exists()).expect("there are more names than files")
+        };
 
         self.waiter.wait(tenancy::export(&now, name, &path, Purpose::Copy)).await?;
         context.err(format!(
@@ -249,18 +255,17 @@ pub(super) fn require_current(view: &View) -> Result<(), String> {
 /// Asks about a file that may be the wrong one, and about anything that could give a lock two holders.
 async fn check_risks(
     context: &mut Context<'_>,
+    flag: Confirmation,
     name: &str,
     import: &Import,
     source: &str,
+    bump: Option<i64>,
 ) -> Result<(), Failure> {
     let raise = format!(
         "{source} would permanently raise the revision by {} for all tenants",
         import.raises_by
     );
-    if import.raises_by > UNASKED_RAISE_MAX
-        && !context.flags.changed("to")
-        && !context.flags.changed("bump-revision")
-    {
+    if import.raises_by > UNASKED_RAISE_MAX && bump.is_none() {
         let text = format!(
             "{raise}. To avoid this, use a separate cluster for this tenant. To proceed anyway, \
              set --bump-revision explicitly"
@@ -268,7 +273,7 @@ async fn check_risks(
         return Err(Failure::new(Exit::ERROR, text));
     }
     if import.raises_by > USUAL_RAISE_MAX {
-        context.confirm(&format!("{raise}. Continue?")).await?;
+        context.confirm(flag, &format!("{raise}. Continue?")).await?;
     }
 
     let mut risks = Vec::new();
@@ -298,5 +303,5 @@ async fn check_risks(
     if import.method == Method::Restore && import.phase == Phase::Exported {
         risks.push(exported_warning(name));
     }
-    accept_risks(context, &risks).await
+    accept_risks(context, flag, &risks).await
 }

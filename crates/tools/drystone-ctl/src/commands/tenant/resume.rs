@@ -10,8 +10,12 @@ use super::{BEHIND_CLOCK, RAISED, USUAL_BUMP, given_bump, name, report};
 use crate::commands::inspect::open;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+use crate::tree::{Confirmation, ResumeFlags};
 
-pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn resume(
+    context: &mut Context<'_>,
+    flags: &ResumeFlags,
+) -> Result<Exit, Failure> {
     let name = name(context)?;
     let (inspector, mut waiter, mut records) = open(context).await?;
     let cluster = inspector.cluster()?;
@@ -22,7 +26,7 @@ pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
     if let Ok(tenant) = tenancy.tenant(&name) {
         if tenant.removed && tenancy.local_tenant(&name).is_err() {
             waiter.wait(resume()).await?;
-            if !context.flags.bool("force") {
+            if !flags.force {
                 let text = format!(
                     "Tenant {name} is no longer marked as removed, but it is served by another \
                      cluster."
@@ -31,7 +35,7 @@ pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
             }
         }
         let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
-        waiter.wait(take_over(context, &site)).await?;
+        waiter.wait(take_over(context, flags, &site)).await?;
     }
 
     waiter.wait(resume()).await?;
@@ -47,12 +51,16 @@ pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 /// Makes this cluster responsible for a tenant that another one may be serving.
-async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), Failure> {
+async fn take_over(
+    context: &mut Context<'_>,
+    flags: &ResumeFlags,
+    site: &TenantSite,
+) -> Result<(), Failure> {
     let name = site.name();
     let found = site.describe(false).await?;
     let version = tenant_of(&found).map_or(0, |it| it.version);
-    let given = given_bump(context);
-    let is_forced = context.flags.bool("force");
+    let given = given_bump(context, flags.bump_revision);
+    let is_forced = flags.force;
     let refuse =
         |why| Err(Failure::new(Exit::ERROR, format!("cannot resume tenant {name}: {why}")));
 
@@ -80,15 +88,15 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
         Phase::Exported | Phase::Moved | Phase::Ready => {}
     }
 
-    let bump = given.unwrap_or_else(|| reclaim_bump(context, &found));
+    let bump = given.unwrap_or_else(|| reclaim_bump(context, &found, None));
     if found.phase() == Phase::Exported {
-        accept_risks(context, &[exported_warning(name)]).await?;
+        accept_risks(context, flags.confirmation, &[exported_warning(name)]).await?;
     } else {
         let question = format!(
             "Any writes that {name} made on the other cluster after this copy was taken will be \
              lost, and that cluster must never serve this tenant again. Continue?"
         );
-        context.confirm(&question).await?;
+        context.confirm(flags.confirmation, &question).await?;
     }
 
     reclaim(site, version, found.revision.saturating_add(bump)).await?;
@@ -99,6 +107,7 @@ async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), F
 /// Prints the risks, if there are any, and fails unless the operator accepts them.
 pub(super) async fn accept_risks(
     context: &mut Context<'_>,
+    flag: Confirmation,
     risks: &[String],
 ) -> Result<(), Failure> {
     if risks.is_empty() {
@@ -108,7 +117,7 @@ pub(super) async fn accept_risks(
     for risk in risks {
         context.err(format!("Warning: {risk}"));
     }
-    context.confirm("Continue?").await
+    context.confirm(flag, "Continue?").await
 }
 
 pub(super) fn exported_warning(name: &str) -> String {
@@ -121,9 +130,13 @@ pub(super) fn exported_warning(name: &str) -> String {
 
 /// Twice the bump of an import, which the tenant's clients may have seen elsewhere. It stops at the clock if the copy
 /// did, because a revision ahead of the clock would fall in a restore after a total loss.
-pub(super) fn reclaim_bump(context: &mut Context<'_>, found: &Description) -> i64 {
+pub(super) fn reclaim_bump(
+    context: &mut Context<'_>,
+    found: &Description,
+    given: Option<i64>,
+) -> i64 {
     let whole = 2 * USUAL_BUMP;
-    if found.transfer_id >> 32 != BEHIND_CLOCK || given_bump(context) >= Some(whole) {
+    if found.transfer_id >> 32 != BEHIND_CLOCK || given >= Some(whole) {
         return whole;
     }
 

@@ -11,16 +11,23 @@ use drystone_inspect::{Inspector, KeySelection, Point, View, now_ms};
 use super::replacement::{Replacement, import_command, require_current};
 use super::{BEHIND_CLOCK, USUAL_BUMP, given_bump, name};
 use crate::commands::exact_args;
-use crate::commands::inspect::{Field, Waiter, keys, open_with_settings, required_point, warn_of};
+use crate::commands::inspect::{
+    Field, Sources, Waiter, keys, open_with_settings, required_point, warn_of,
+};
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
+use crate::tree::{ExportFlags, ImportFlags, TenantRestoreFlags};
 
-pub(crate) async fn export(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn export(
+    context: &mut Context<'_>,
+    flags: &ExportFlags,
+) -> Result<Exit, Failure> {
     let [name, file] =
         exact_args(context, "expected two arguments: a tenant name and the file to create")?;
-    let point = required_point(context, "at")?;
+    let point = required_point("at", Some(&flags.at))?;
+    let sources = Sources::new(&flags.snapshot, &flags.backup);
     let ((inspector, mut waiter, mut records), _) =
-        open_with_settings(context, Limit::Transfer).await?;
+        open_with_settings(context, sources, Limit::Transfer).await?;
     let mut leaving = None;
     if point == Point::Now && inspector.cluster().is_ok() {
         leaving = waiter.wait(site_if_frozen(context, &inspector, &name)).await?;
@@ -119,38 +126,55 @@ async fn export_at(
     Ok((view, exported))
 }
 
-pub(crate) async fn import(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn import(
+    context: &mut Context<'_>,
+    flags: &ImportFlags,
+) -> Result<Exit, Failure> {
     let [name, file] =
         exact_args(context, "expected two arguments: a tenant name and a snapshot file")?;
-    let bump = given_bump(context);
-    let folder = context.flags.text("folder");
-    if !folder.is_empty() && context.flags.bool("all-folders") {
+    let bump = given_bump(context, flags.bump_revision);
+    let folder = flags.folder.as_deref().unwrap_or_default();
+    if !folder.is_empty() && flags.all_folders {
         return Err(Failure::arguments("--folder and --all-folders cannot be used together"));
     }
-    if folder.is_empty() && context.flags.changed("folder") {
+    if folder.is_empty() && flags.folder.is_some() {
         return Err(Failure::arguments("--folder is empty: specify a folder, such as /team-a/"));
     }
     if !folder.is_empty() && !folder.ends_with('/') {
         return Err(Failure::arguments(format!("--folder must end with a slash: use {folder}/")));
     }
 
-    let ((inspector, waiter, records), _) = open_with_settings(context, Limit::Transfer).await?;
-    let mut replacement = Replacement { inspector, waiter, records, name, has_begun: false };
+    let ((inspector, waiter, records), _) =
+        open_with_settings(context, Sources::default(), Limit::Transfer).await?;
+    let mut replacement = Replacement {
+        inspector,
+        waiter,
+        records,
+        name,
+        folder: flags.folder.clone().or(flags.all_folders.then(String::new)),
+        save_to: flags.save_to.clone(),
+        confirmation: flags.confirmation,
+        has_begun: false,
+    };
     replacement.run(context, file.as_ref(), &file, bump).await
 }
 
-pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn restore(
+    context: &mut Context<'_>,
+    flags: &TenantRestoreFlags,
+) -> Result<Exit, Failure> {
     let name = name(context)?;
-    let point = required_point(context, "to")?;
+    let point = required_point("to", flags.to.as_deref())?;
+    let sources = Sources { snapshot: None, backup: Some(&flags.backup), points: &[&point] };
     let ((inspector, mut waiter, records), _) =
-        open_with_settings(context, Limit::Transfer).await?;
+        open_with_settings(context, sources, Limit::Transfer).await?;
     let tenant = waiter.wait(inspector.cluster()?.tenancy()).await?.local_tenant(&name)?.clone();
 
     // The point may be compacted, or mean another time, when an interrupted restore is run again. So the wanted keys
     // go into a file that the next run finds.
-    let path =
-        Path::new(&context.flags.text("save-to")).with_file_name(format!("{name}-restore.db"));
-    let typed = context.flags.text("to").to_owned();
+    let save_to = flags.save_to.as_deref().unwrap_or_default();
+    let path = Path::new(save_to).with_file_name(format!("{name}-restore.db"));
+    let typed = flags.to.clone().unwrap_or_default();
     let resumed = waiter.wait(interrupted_restore(&inspector, &tenant, &path, &typed)).await?;
     let source = match resumed {
         Some(revision) => Ok(format!("revision {revision}")),
@@ -164,8 +188,16 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let mut file = tempfile::TempPath::try_from_path(path)?;
 
     // A snapshot or a backup may be from before a restore of the cluster, and have a higher revision.
-    let mut replacement =
-        Replacement { inspector, waiter, records, name, has_begun: resumed.is_some() };
+    let mut replacement = Replacement {
+        inspector,
+        waiter,
+        records,
+        name,
+        folder: None,
+        save_to: flags.save_to.clone(),
+        confirmation: flags.confirmation,
+        has_begun: resumed.is_some(),
+    };
     let restored = replacement.run(context, &file, &source?, Some(0)).await;
     file.disable_cleanup(restored.is_err() && replacement.has_begun);
     restored

@@ -4,7 +4,8 @@ fn ordered(line: &str, key: &str, end: &str) -> Result<WatchCommand, String> {
     let args: Vec<Vec<u8>> = line.split_whitespace().map(|w| w.as_bytes().to_vec()).collect();
     let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     let env = WatchEnv { key: some(key), range_end: some(end) };
-    order(&Values::read(WATCH, &args).unwrap(), &env)?.ok_or_else(|| PREFIX_WITH_END.to_owned())
+    let line = flags::read::<WatchFlags>(&args).unwrap();
+    order(&line.parse(), &line, &env)?.ok_or_else(|| PREFIX_WITH_END.to_owned())
 }
 
 fn plain(line: &str) -> Result<WatchCommand, String> {
