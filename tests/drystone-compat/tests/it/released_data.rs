@@ -4,8 +4,11 @@ use crate::server::{Server, command};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::path::Path;
+use tempfile::TempDir;
 
 pub(crate) const ROOT: &str = "--user=root:pw";
+/// The commits of 0.2.0 and later, which also have an audit log.
+const RELEASES_WITH_TENANTS: [&str; 4] = ["9ffcc0a", "a53ac09a", "dcd89fef", "21423735"];
 
 fn data(name: &str) -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(name)
@@ -36,21 +39,31 @@ pub(crate) fn succeeds(folder: &Path, words: &str) -> String {
     run(folder, words).unwrap_or_else(|error| panic!("{words}: {error}"))
 }
 
+/// Reads what a release has served.
+fn read_json(path: &Path) -> Value {
+    serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
+}
+
 /// What the data of a release holds.
 struct Release {
     commit: &'static str,
     revision: i64,
     hash: u32,
     lease: &'static str,
-    users: &'static str,
+    has_tenants: bool,
 }
 
 impl Release {
     /// The larger files are in the archive, and so in `folder`.
     fn expected(&self, folder: &Path, name: &str) -> Value {
-        let file =
-            File::open(folder.join(name)).or_else(|_| File::open(data(self.commit).join(name)));
-        serde_json::from_reader(std::io::BufReader::new(file.unwrap())).unwrap()
+        let unpacked = folder.join(name);
+        read_json(&if unpacked.exists() { unpacked } else { data(self.commit).join(name) })
+    }
+
+    fn unpack(&self) -> TempDir {
+        let folder = tempfile::tempdir().unwrap();
+        unpack(&format!("{}/data.tar.gz", self.commit), folder.path());
+        folder
     }
 }
 
@@ -66,15 +79,13 @@ fn start_with(folder: &Path, flags: &[&str]) -> Server {
     server
 }
 
-fn check_whole(server: &Server, release: &Release, folder: &Path) {
-    let all = release.expected(folder, "all.json");
+/// Checks everything that both a data directory and a restore keep.
+fn check_contents(server: &Server, release: &Release, folder: &Path) {
     let revision = format!("--rev={}", release.revision);
     let now = server.ask_json(&["get", "", "--prefix", &revision, ROOT]);
-    assert_eq!(now["kvs"], all["kvs"]);
-    assert_eq!(now["header"]["cluster_id"], all["header"]["cluster_id"]);
-    assert_eq!(now["header"]["member_id"], all["header"]["member_id"]);
+    assert_eq!(now["kvs"], release.expected(folder, "all.json")["kvs"]);
 
-    let old = server.ask_json(&["get", "k/", "--prefix", "--rev=100", ROOT]);
+    let old = server.ask_json(&["get", "k/", "--prefix", "--rev=100", "--user=bob:bob"]);
     assert_eq!(old["kvs"], release.expected(folder, "rev100.json")["kvs"]);
     let compacted = server.ctl(&["get", "k/1", "--rev=59", ROOT]).output().unwrap();
     let error = String::from_utf8(compacted.stderr).unwrap();
@@ -87,28 +98,51 @@ fn check_whole(server: &Server, release: &Release, folder: &Path) {
     assert_eq!(lease["keys"], json!(["bGVhc2VkL2E=", "bGVhc2VkL2I="]), "leased/a, leased/b");
     assert!(lease["ttl"].as_i64().unwrap() > 0, "{lease}");
 
-    assert_eq!(server.ask(&["user", "list", ROOT]), release.users);
-    assert_eq!(server.ask(&["get", "k/2", "--user=bob:bob"]), "k/2\nvalue-82\n");
+    let users = if release.has_tenants { "bob\ncold\nroot\nshop\n" } else { "bob\nroot\n" };
+    assert_eq!(server.ask(&["user", "list", ROOT]), users);
     for words in [["get", "bin/1"].as_slice(), &["put", "k/2", "x"]] {
         let refused = server.ctl(words).arg("--user=bob:bob").output().unwrap();
         let error = String::from_utf8(refused.stderr).unwrap();
         assert!(error.contains("permission denied"), "{words:?}: {error}");
     }
 
-    let members = &server.ask_json(&["member", "list", ROOT])["members"];
-    assert_eq!(members.as_array().unwrap().len(), 1);
-    assert_eq!(
-        (&members[0]["name"], &members[0]["ID"]),
-        (&json!("m1"), &all["header"]["member_id"])
-    );
     assert_eq!(server.ask(&["alarm", "list", ROOT]), "");
+
+    if release.has_tenants {
+        let own = server.ask(&["get", "", "--prefix", "--keys-only", "--user=shop:shop"]);
+        assert_eq!(own.trim(), "/registry/color");
+        check_rows(server, "tenant list", &[("cold", "frozen"), ("shop", "active")]);
+        check_rows(server, "quota list", &[("many/", "32 MB")]);
+    }
 }
 
-fn opens_whole_and_goes_on(release: &Release) -> (Server, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    unpack(&format!("{}/data.tar.gz", release.commit), folder.path());
+/// Checks that a command prints each name and its value on one line.
+fn check_rows(server: &Server, command: &str, rows: &[(&str, &str)]) {
+    let list = server.ask(&Vec::from_iter(command.split(' ').chain([ROOT])));
+    for (name, value) in rows {
+        assert!(list.lines().any(|line| line.contains(name) && line.contains(value)), "{list}");
+    }
+}
+
+/// Checks the identity of the cluster and its member, which a restore replaces.
+fn check_membership(server: &Server, release: &Release, folder: &Path) {
+    let released = &release.expected(folder, "all.json")["header"];
+    let list = server.ask_json(&["member", "list", ROOT]);
+    assert_eq!(list["header"]["cluster_id"], released["cluster_id"]);
+    assert_eq!(list["header"]["member_id"], released["member_id"]);
+
+    let [member] = &list["members"].as_array().unwrap()[..] else { panic!("{list}") };
+    assert_eq!((&member["name"], &member["ID"]), (&json!("m1"), &released["member_id"]));
+    if release.has_tenants {
+        check_rows(server, "member priorities", &[("m1", " 70")]);
+    }
+}
+
+fn opens_whole_and_goes_on(release: &Release) -> (Server, TempDir) {
+    let folder = release.unpack();
     let server = start(folder.path());
-    check_whole(&server, release, folder.path());
+    check_contents(&server, release, folder.path());
+    check_membership(&server, release, folder.path());
     let now = server.ask_json(&["get", "k/1", ROOT]);
     assert_eq!(now["header"]["revision"], release.revision);
 
@@ -119,11 +153,35 @@ fn opens_whole_and_goes_on(release: &Release) -> (Server, tempfile::TempDir) {
     // Killed, so that the log has to give back what the store did not keep.
     drop(server);
     let server = start(folder.path());
-    check_whole(&server, release, folder.path());
+    check_contents(&server, release, folder.path());
+    check_membership(&server, release, folder.path());
     assert_eq!(server.ask(&["get", "k/new", ROOT]), "k/new\nsecond\n");
     let next = format!("--rev={}", release.revision + 1);
     assert_eq!(server.ask(&["get", "k/new", &next, ROOT]), "k/new\nfirst\n");
     (server, folder)
+}
+
+/// Restores the native snapshot, and then the continuous backup, in place of the data directory.
+fn backups_restore_whole(release: &Release) {
+    let folder = release.unpack();
+    let folder = folder.path();
+
+    std::fs::remove_dir_all(folder.join("data")).unwrap();
+    succeeds(folder, "utl snapshot restore native.snapshot --data-dir data");
+    check_contents(&start(folder), release, folder);
+    if release.has_tenants {
+        let said = succeeds(folder, "ctl tenant export shop shop.db --snapshot native.snapshot");
+        assert!(said.starts_with("Exported 1 key of tenant shop"), "{said}");
+    }
+
+    let verified = backup(folder, "verify --all").unwrap();
+    let end = format!("complete: revision {}, hash {}\n", release.revision, release.hash);
+    assert!(verified.contains(&end), "{verified}");
+
+    // The default bump would compact the history.
+    std::fs::remove_dir_all(folder.join("data")).unwrap();
+    backup(folder, "restore --data-dir data --bump-revision=0").unwrap();
+    check_contents(&start(folder), release, folder);
 }
 
 #[test]
@@ -133,46 +191,47 @@ fn the_first_format_opens_whole_and_goes_on() {
         revision: 158,
         hash: 3222906516,
         lease: "05eaa289d8706f7a",
-        users: "bob\nroot\n",
+        has_tenants: false,
     });
 }
 
 #[test]
-fn a_store_with_summaries_and_its_backup_open_whole() {
-    let (_server, folder) = opens_whole_and_goes_on(&Release {
+fn a_log_with_smaller_segments_and_the_first_backups_open_whole() {
+    let release = Release {
+        commit: "d6815dc",
+        revision: 137,
+        hash: 1525650127,
+        lease: "05eaa2b3de79eb7d",
+        has_tenants: false,
+    };
+    opens_whole_and_goes_on(&release);
+    backups_restore_whole(&release);
+}
+
+#[test]
+fn a_store_with_summaries_and_its_backups_open_whole() {
+    let release = Release {
         commit: "ebe9da6",
         revision: 156,
         hash: 2564915857,
         lease: "05eaa2c4212b5202",
-        users: "bob\nroot\n",
-    });
-    let verified = backup(folder.path(), "verify --all").unwrap();
-    assert!(verified.contains("complete: revision 156, hash 2564915857\n"), "{verified}");
+        has_tenants: false,
+    };
+    opens_whole_and_goes_on(&release);
+    backups_restore_whole(&release);
 }
 
 #[test]
-fn the_tenants_priorities_and_backup_of_0_2_open_whole() {
-    let (server, folder) = opens_whole_and_goes_on(&Release {
+fn the_tenants_priorities_and_backups_of_0_2_open_whole() {
+    let release = Release {
         commit: "9ffcc0a",
         revision: 157,
         hash: 2944028791,
         lease: "05eaa2cbd8250802",
-        users: "bob\ncold\nroot\nshop\n",
-    });
-    let verified = backup(folder.path(), "verify --all").unwrap();
-    assert!(verified.contains("complete: revision 157, hash 2944028791\n"), "{verified}");
-
-    let own = server.ask(&["get", "", "--prefix", "--keys-only", "--user=shop:shop"]);
-    assert_eq!(own.trim(), "/registry/color");
-    for (command, name, value) in [
-        (["tenant", "list"], "cold", "frozen"),
-        (["tenant", "list"], "shop", "active"),
-        (["quota", "list"], "many/", "32 MB"),
-        (["member", "priorities"], "m1", " 70"),
-    ] {
-        let list = server.ask(&[command[0], command[1], ROOT]);
-        assert!(list.lines().any(|line| line.contains(name) && line.contains(value)), "{list}");
-    }
+        has_tenants: true,
+    };
+    opens_whole_and_goes_on(&release);
+    backups_restore_whole(&release);
 }
 
 #[test]
@@ -191,29 +250,8 @@ fn the_deltas_and_the_previous_state_of_0_5_open_whole() {
 }
 
 #[test]
-fn the_native_snapshot_of_every_release_restores_and_has_its_tenants() {
-    for commit in ["ebe9da6", "9ffcc0a", "a53ac09a", "dcd89fef", "21423735"] {
-        let folder = tempfile::tempdir().unwrap();
-        let folder = folder.path();
-        unpack(&format!("{commit}/data.tar.gz"), folder);
-        std::fs::remove_dir_all(folder.join("data")).unwrap();
-        succeeds(folder, "utl snapshot restore native.snapshot --data-dir data");
-
-        let server = start(folder);
-        let all: Value =
-            serde_json::from_reader(File::open(folder.join("all.json")).unwrap()).unwrap();
-        assert_eq!(server.ask_json(&["get", "", "--prefix", ROOT])["kvs"], all["kvs"], "{commit}");
-        if commit != "ebe9da6" {
-            let said =
-                succeeds(folder, "ctl tenant export shop shop.db --snapshot native.snapshot");
-            assert!(said.starts_with("Exported 1 key of tenant shop"), "{said}");
-        }
-    }
-}
-
-#[test]
 fn the_audit_log_of_every_release_is_searched_and_continued() {
-    for commit in ["9ffcc0a", "a53ac09a", "dcd89fef", "21423735"] {
+    for commit in RELEASES_WITH_TENANTS {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         unpack(&format!("{commit}/data.tar.gz"), folder);
@@ -228,6 +266,8 @@ fn the_audit_log_of_every_release_is_searched_and_continued() {
         });
         let added = released.matches(r#""operation":"user_add""#).count();
         assert!(added >= 2 && found.lines().count() == added + 1, "{commit}: {found}");
+        let entries = server.ask(&["audit", "--limit=0", "-w", "json", ROOT]);
+        assert!(entries.starts_with(&released), "{commit}: {entries}");
         assert!(std::fs::read_to_string(&path).unwrap().starts_with(&released), "{commit}");
     }
 }
@@ -252,11 +292,11 @@ fn a_directory_in_mixed_mode_stays_in_it_until_the_migration_is_finished() {
 }
 
 fn opens_whole_and_rolls_back(commit: &'static str, hash: u32, lease: &'static str) {
-    let users = "bob\ncold\nroot\nshop\n";
-    let (server, folder) =
-        opens_whole_and_goes_on(&Release { commit, revision: 203, hash, lease, users });
-    let verified = backup(folder.path(), "verify --all").unwrap();
-    assert!(verified.contains(&format!("complete: revision 203, hash {hash}\n")), "{verified}");
+    let release = Release { commit, revision: 203, hash, lease, has_tenants: true };
+    backups_restore_whole(&release);
+    let (server, _folder) = opens_whole_and_goes_on(&release);
+    let reader = server.ask(&["role", "get", "reader", ROOT]);
+    assert!(reader.contains("monitor"), "{reader}");
 
     let before = server.ask_json(&["get", "k/1", ROOT])["header"]["revision"].as_i64();
     let rollback = server.ctl(&["cluster", "rollback", "--keep-users", "--yes", ROOT]).output();
@@ -276,7 +316,7 @@ fn the_restores_rollbacks_and_moves_of_0_3_replay_to_the_same_state() {
     assert!(verified.contains("complete: revision 92, hash 2368508487\n"), "{verified}");
 
     backup(folder, "restore --data-dir data").unwrap();
-    let all: Value = serde_json::from_reader(File::open(folder.join("all.json")).unwrap()).unwrap();
+    let all = read_json(&folder.join("all.json"));
     assert_eq!(start(folder).ask_json(&["get", "", "--prefix", ROOT])["kvs"], all["kvs"]);
 }
 
@@ -294,7 +334,7 @@ fn every_command_of_0_4_replays_to_the_same_state() {
     }
 
     let server = start(folder);
-    let all: Value = serde_json::from_reader(File::open(folder.join("all.json")).unwrap()).unwrap();
+    let all = read_json(&folder.join("all.json"));
     assert_eq!(server.ask_json(&["get", "", "--prefix", ROOT])["kvs"], all["kvs"]);
     let hash = &server.ask_json(&["endpoint", "hashkv", ROOT])[0]["HashKV"];
     assert_eq!(
