@@ -86,17 +86,16 @@ pub(crate) fn newest(listings: &[Listing], now_ms: u64) -> Result<Choice<'_>, Er
         )));
     }
     let mut choice = Choice::at(listing, last.index)?;
+    if let Some(other) = replaced_by_empty_cluster(listings, listing) {
+        return Err(Error::Refused(format!(
+            "the newest timeline may come from a cluster that started out empty, and an earlier \
+             one has a higher revision. Choose between {} and {}",
+            offer(listing),
+            offer(other)
+        )));
+    }
+
     if let Some(other) = earlier.filter(|other| other.last().revision > last.revision) {
-        // Clients soon write to a cluster that was bootstrapped by mistake.
-        let began_empty = listing.first().revision <= 1 && listing.history() != other.history();
-        if last.revision <= 1 || began_empty {
-            return Err(Error::Refused(format!(
-                "the newest timeline comes from a cluster that started out empty, so it may \
-                 not be the one you want. Choose between {} and {}",
-                offer(listing),
-                offer(other)
-            )));
-        }
         choice.notes.push(format!(
             "an earlier cluster lineage in this archive reached a higher revision. Its last \
              restorable state is {}",
@@ -109,6 +108,23 @@ pub(crate) fn newest(listings: &[Listing], now_ms: u64) -> Result<Choice<'_>, Er
         ));
     }
     Ok(choice)
+}
+
+/// The last timeline that is ahead of `newest`, if `newest` may come from a cluster that was bootstrapped by mistake.
+///
+/// Members without data do that if they cannot see the archive. Clients may write before it returns, so the cluster's
+/// first timeline can begin at any revision.
+fn replaced_by_empty_cluster<'a>(listings: &'a [Listing], newest: &Listing) -> Option<&'a Listing> {
+    let is_same_lineage = |listing: &Listing| listing.history() == newest.history();
+    let start = listings.iter().find(|listing| is_same_lineage(listing))?.first();
+    // Such a cluster has needed a log entry for each revision. A restored one begins a new log at its old revision.
+    let began_empty = start.revision <= 1 || start.revision.unsigned_abs() < start.index.0;
+
+    let revision = newest.last().revision;
+    listings.iter().rfind(|other| {
+        let is_ahead = !other.timeline.bases.is_empty() && other.last().revision > revision;
+        is_ahead && (revision <= 1 || began_empty && !is_same_lineage(other))
+    })
 }
 
 /// The timeline that was written last, and the one that ran beside it last, if any.

@@ -135,6 +135,17 @@ fn each_restored_or_forced_cluster_has_a_history_and_a_timeline_of_its_own() {
     site.start_archiving(0, &[0], &[]);
     site.archived(5, 1);
     has(&site.revision_at(&[]).unwrap_err(), "from a cluster that started out empty");
+
+    // The same, but a client writes before the archive returns.
+    site.terminate(0);
+    site.remove("m0");
+    site.start(0, &[0], &[]);
+    site.wait_for_history_id(0);
+    site.put(0, "early");
+    site.terminate(0);
+    site.start_archiving(0, &[0], &[]);
+    site.archived(6, 2);
+    has(&site.revision_at(&[]).unwrap_err(), "from a cluster that started out empty");
 }
 
 #[test]
