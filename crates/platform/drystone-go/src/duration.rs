@@ -4,12 +4,21 @@ use std::time::Duration;
 
 use crate::quote;
 
-/// Reads a timeout: a negative duration becomes zero.
-///
-/// # Errors
-/// Go's error message.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    Ok(Duration::from_nanos(u64::try_from(parse_nanoseconds(text)?).unwrap_or_default()))
+/// Why a text is not a duration.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DurationError {
+    /// Go's message.
+    #[error("time: {0}")]
+    Syntax(String),
+    /// The value is a duration, but the caller needs one of at least zero.
+    #[error("the duration must not be negative")]
+    Negative,
+}
+
+impl From<DurationError> for String {
+    fn from(error: DurationError) -> Self {
+        error.to_string()
+    }
 }
 
 /// `time.Duration.String`.
@@ -35,9 +44,9 @@ const FRACTION_DIGITS_MAX: usize = 18;
 ///
 /// # Errors
 /// Go's error message.
-pub fn parse_nanoseconds(text: &str) -> Result<i64, String> {
+pub fn parse_nanoseconds(text: &str) -> Result<i64, DurationError> {
     let shown = quote(text.as_bytes());
-    let invalid = || format!("time: invalid duration {shown}");
+    let invalid = || DurationError::Syntax(format!("invalid duration {shown}"));
     let (negative, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
@@ -59,10 +68,13 @@ pub fn parse_nanoseconds(text: &str) -> Result<i64, String> {
             after.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(after.len());
         let (unit, after) = after.split_at(unit_bytes);
         if unit.is_empty() {
-            return Err(format!("time: missing unit in duration {shown}"));
+            return Err(DurationError::Syntax(format!("missing unit in duration {shown}")));
         }
         let (_, nanoseconds) = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(|| {
-            format!("time: unknown unit {} in duration {shown}", quote(unit.as_bytes()))
+            DurationError::Syntax(format!(
+                "unknown unit {} in duration {shown}",
+                quote(unit.as_bytes())
+            ))
         })?;
         let nanoseconds = u128::from(*nanoseconds);
         let number: u64 =
@@ -120,18 +132,27 @@ mod tests {
 
     #[test]
     fn reads_what_go_reads() {
-        let ok = |text: &str| parse_duration(text).unwrap();
+        let ok = |text| Duration::from_nanos(parse_nanoseconds(text).unwrap().try_into().unwrap());
         assert_eq!(ok("5s"), Duration::from_secs(5));
         assert_eq!(ok("300ms"), Duration::from_millis(300));
         assert_eq!(ok("1m30s"), Duration::from_secs(90));
         assert_eq!(ok("1.5h"), Duration::from_secs(5400));
         assert_eq!(ok("0"), Duration::ZERO);
-        assert_eq!(ok("-3s"), Duration::ZERO);
-        assert_eq!(parse_duration("1").unwrap_err(), r#"time: missing unit in duration "1""#);
-        assert_eq!(parse_duration("abc").unwrap_err(), r#"time: invalid duration "abc""#);
-        assert_eq!(parse_duration("1x").unwrap_err(), r#"time: unknown unit "x" in duration "1x""#);
+        assert_eq!(parse_nanoseconds("-3s"), Ok(-3_000_000_000));
+        assert_eq!(
+            parse_nanoseconds("1").unwrap_err().to_string(),
+            r#"time: missing unit in duration "1""#
+        );
+        assert_eq!(
+            parse_nanoseconds("abc").unwrap_err().to_string(),
+            r#"time: invalid duration "abc""#
+        );
+        assert_eq!(
+            parse_nanoseconds("1x").unwrap_err().to_string(),
+            r#"time: unknown unit "x" in duration "1x""#
+        );
         for text in ["", "-", ".s", "1..2s", "999999999999h"] {
-            assert!(parse_duration(text).is_err(), "{text}");
+            assert!(parse_nanoseconds(text).is_err(), "{text}");
         }
     }
 
@@ -159,7 +180,7 @@ mod tests {
             ("1h-", r#"time: unknown unit "h-" in duration "1h-""#),
             ("9999999999h", r#"time: invalid duration "9999999999h""#),
         ] {
-            assert_eq!(parse_nanoseconds(text).unwrap_err(), reason);
+            assert_eq!(parse_nanoseconds(text).unwrap_err().to_string(), reason);
         }
     }
 

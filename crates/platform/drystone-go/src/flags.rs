@@ -23,5 +23,5 @@ pub use declare::{command_of, declare, long_name};
 pub use help::help;
 pub use line::{Line, check, read};
 pub use matches::matches;
-pub use split::{ParseError, in_plain_words};
+pub use split::{ParseError, Reason};
 pub use values::{Csv, Suggested, duration, int, items, size, uint, uint32};

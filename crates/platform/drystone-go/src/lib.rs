@@ -38,7 +38,7 @@ pub mod rotation;
 #[cfg(feature = "io")]
 pub mod signals;
 
-pub use duration::{format_duration, format_nanoseconds, parse_duration, parse_nanoseconds};
+pub use duration::{DurationError, format_duration, format_nanoseconds, parse_nanoseconds};
 pub use number::{
     NumberError, NumberErrorKind, format_bytes, parse_bool, parse_hex_i64, parse_hex_u64,
     parse_i64, parse_i64_any_base, parse_u64_any_base,

@@ -4,9 +4,9 @@ use crate::quote;
 
 /// `strconv.NumError`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("strconv.{function}: parsing {}: {kind}", quote(text.as_bytes()))]
+#[error("strconv.{function:?}: parsing {}: {kind}", quote(text.as_bytes()))]
 pub struct NumberError {
-    function: &'static str,
+    function: Function,
     text: String,
     /// Why the text was rejected.
     pub kind: NumberErrorKind,
@@ -21,6 +21,27 @@ pub enum NumberErrorKind {
     /// Its value does not fit into the type.
     #[error("value out of range")]
     OutOfRange,
+}
+
+/// The function of `strconv` that an error names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::enum_variant_names, reason = "they are printed")]
+enum Function {
+    ParseBool,
+    ParseInt,
+    ParseUint,
+}
+
+impl NumberError {
+    /// What the text should have been, for people who do not know Go.
+    pub(crate) fn expected(&self) -> &'static str {
+        match (self.kind, self.function) {
+            (NumberErrorKind::OutOfRange, _) => "a smaller number",
+            (NumberErrorKind::Syntax, Function::ParseBool) => "true or false",
+            (NumberErrorKind::Syntax, Function::ParseInt) => "a whole number",
+            (NumberErrorKind::Syntax, Function::ParseUint) => "a whole number that is not negative",
+        }
+    }
 }
 
 impl From<NumberError> for String {
@@ -41,7 +62,7 @@ pub fn parse_hex_i64(text: &str) -> Result<i64, NumberError> {
 
 /// `strconv.ParseUint(text, 16, 64)`.
 pub fn parse_hex_u64(text: &str) -> Result<u64, NumberError> {
-    unsigned(text, 16).map_err(|kind| failure("ParseUint", text, kind))
+    unsigned(text, 16).map_err(|kind| failure(Function::ParseUint, text, kind))
 }
 
 /// `strconv.ParseInt(text, 0, 64)`: Go's integer literals with their prefixes and `_`.
@@ -57,15 +78,17 @@ pub fn parse_u64_any_base(text: &str, max: u64) -> Result<u64, NumberError> {
     let (digits, base) = literal(text);
     let fitting =
         |number| if number <= max { Ok(number) } else { Err(NumberErrorKind::OutOfRange) };
-    unsigned(&digits, base).and_then(fitting).map_err(|kind| failure("ParseUint", text, kind))
+    unsigned(&digits, base)
+        .and_then(fitting)
+        .map_err(|kind| failure(Function::ParseUint, text, kind))
 }
 
 /// `strconv.ParseBool`.
-pub fn parse_bool(text: &str) -> Result<bool, String> {
+pub fn parse_bool(text: &str) -> Result<bool, NumberError> {
     match text {
         "1" | "t" | "T" | "TRUE" | "true" | "True" => Ok(true),
         "0" | "f" | "F" | "FALSE" | "false" | "False" => Ok(false),
-        _ => Err(failure("ParseBool", text, NumberErrorKind::Syntax).into()),
+        _ => Err(failure(Function::ParseBool, text, NumberErrorKind::Syntax)),
     }
 }
 
@@ -89,7 +112,7 @@ fn signed(text: &str, base: u32, shown: &str) -> Result<i64, NumberError> {
         [b'+', ..] => (false, &text[1..]),
         _ => (false, text),
     };
-    let fail = |kind| failure("ParseInt", shown, kind);
+    let fail = |kind| failure(Function::ParseInt, shown, kind);
     let size = unsigned(digits, base).map_err(fail)?;
     let value = if negative { 0_i64.checked_sub_unsigned(size) } else { i64::try_from(size).ok() };
     value.ok_or_else(|| fail(NumberErrorKind::OutOfRange))
@@ -102,7 +125,7 @@ fn unsigned(digits: &str, base: u32) -> Result<u64, NumberErrorKind> {
     u64::from_str_radix(digits, base).map_err(|_| NumberErrorKind::OutOfRange)
 }
 
-fn failure(function: &'static str, text: &str, kind: NumberErrorKind) -> NumberError {
+fn failure(function: Function, text: &str, kind: NumberErrorKind) -> NumberError {
     NumberError { function, text: text.to_owned(), kind }
 }
 

@@ -10,14 +10,14 @@ mod zone;
 pub use local::{in_local_zone, time};
 pub use time::time_at;
 
-use crate::NumberError;
+use crate::{DurationError, NumberError};
 use std::time::Duration;
 
 /// Go's durations, and those with more units or with spaces, such as `30d` and `1 hour 30 minutes`.
 ///
 /// # Errors
 /// Go's message.
-pub fn nanoseconds(text: &str) -> Result<i64, String> {
+pub fn nanoseconds(text: &str) -> Result<i64, DurationError> {
     let with_more_units = || {
         let (is_negative, rest) = split_sign(text.trim());
         if has_space_in_a_number(rest) {
@@ -33,9 +33,8 @@ pub fn nanoseconds(text: &str) -> Result<i64, String> {
 ///
 /// # Errors
 /// The same.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let nanoseconds =
-        u64::try_from(nanoseconds(text)?).map_err(|_| "the duration must not be negative")?;
+pub fn duration(text: &str) -> Result<Duration, DurationError> {
+    let nanoseconds = u64::try_from(nanoseconds(text)?).map_err(|_| DurationError::Negative)?;
     Ok(Duration::from_nanos(nanoseconds))
 }
 

@@ -94,8 +94,7 @@ async fn dispatch(
         // a member that can be stopped.
         (_, Some(arg)) => return Err(unknown_command(program, &found.path, arg)),
         (Err(error), _) => {
-            let message = flags::in_plain_words(program, &error.to_string());
-            return Err(bad_usage(program, &found, message));
+            return Err(bad_usage(program, &found, error.message(program)));
         }
         (Ok(line), _) => line,
     };

@@ -98,7 +98,7 @@ pub(crate) struct Restore {
     pub(crate) initial_memory_map_size: u64,
 }
 
-fn timeout(text: &str) -> Result<Duration, String> {
+fn timeout(text: &str) -> Result<Duration, drystone_go::DurationError> {
     // Zero waits for ever; a negative time has passed already.
     Ok(Duration::from_nanos(u64::try_from(drystone_go::read::nanoseconds(text)?).unwrap_or(1)))
 }

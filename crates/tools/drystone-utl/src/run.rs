@@ -30,7 +30,11 @@ pub(crate) fn execute(
         Err(error) => {
             // Help goes to standard output, everything else is an error of exit code 1 as in etcdutl.
             match error.to_string().strip_prefix("error: ") {
-                Some(message) => eprint!("Error: {}", flags::in_plain_words(program, message)),
+                Some(message) => {
+                    let reason =
+                        flags::Reason::of(std::error::Error::source(&error).unwrap_or(&error));
+                    eprint!("Error: {}", reason.in_plain_words(program, message));
+                }
                 None => drop(error.print()),
             }
             return ExitCode::from(u8::from(error.use_stderr()));

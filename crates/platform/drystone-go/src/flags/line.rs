@@ -2,7 +2,7 @@
 
 use super::command::{Found, find};
 use super::declare::{command_of, has_type, long_name};
-use super::split::{ParseError, invalid, is_switch, lossy, split};
+use super::split::{ParseError, Reason, invalid, is_switch, lossy, split};
 use super::values::{Csv, items};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use std::error::Error as _;
@@ -32,7 +32,7 @@ impl Found<'_> {
         let split = split(&self.declared(), &self.args)?;
         let mut given = Vec::new();
         for (at, &(flag, value)) in split.flags.iter().enumerate() {
-            let checked = checked(flag, value).map_err(|reason| invalid(flag, value, &reason))?;
+            let checked = checked(flag, value).map_err(|reason| invalid(flag, value, reason))?;
             if !split.is_replaced(at) {
                 given.push((long_name(flag).to_owned(), checked));
             }
@@ -61,26 +61,29 @@ pub fn read<Flags: Args>(args: &[Vec<u8>]) -> Result<Line, ParseError> {
 /// # Errors
 /// Why the text is no value of the flag's type.
 pub fn check(flag: &Arg, value: &str) -> Result<(), String> {
-    checked(flag, value.as_bytes()).map(drop)
+    checked(flag, value.as_bytes()).map(drop).map_err(|reason| reason.text)
 }
 
 /// A valid value in the form in which `clap` accepts it.
-fn checked(flag: &Arg, value: &[u8]) -> Result<Vec<u8>, String> {
+fn checked(flag: &Arg, value: &[u8]) -> Result<Vec<u8>, Reason> {
     if has_type::<OsString>(flag) {
         return Ok(value.to_vec());
     }
     let text = lossy(value);
     if is_switch(flag) {
-        return Ok(crate::parse_bool(&text)?.to_string().into_bytes());
+        return Ok(crate::parse_bool(&text)
+            .map_err(|error| Reason::of(&error))?
+            .to_string()
+            .into_bytes());
     }
     run_parser(flag, &text).map(|()| text.into_bytes())
 }
 
 /// Returns the error of the flag's parser for this value. `clap` runs a parser only as part of a command.
-pub(super) fn run_parser(flag: &Arg, value: &str) -> Result<(), String> {
+pub(super) fn run_parser(flag: &Arg, value: &str) -> Result<(), Reason> {
     let alone = Arg::new("value").value_parser(flag.get_value_parser().clone());
     let matches = Command::new("flag").arg(alone).try_get_matches_from(["flag", "--", value]);
-    matches.map(drop).map_err(|error| error.source().unwrap_or(&error).to_string())
+    matches.map(drop).map_err(|error| Reason::of(error.source().unwrap_or(&error)))
 }
 
 impl Line {
@@ -169,8 +172,8 @@ mod tests {
 
     fn bad(line: &str) -> String {
         match run(line).unwrap_err() {
-            ParseError::Bad(message) => message,
             ParseError::Help => "help".to_owned(),
+            error => error.to_string(),
         }
     }
 
@@ -269,8 +272,9 @@ mod tests {
             ("--command-timeout=1", "a duration with a unit, such as 30s or 5m"),
             ("-i=x", "true or false"),
         ] {
-            assert_eq!(crate::flags::in_plain_words("etcdctl", &bad(arg)), bad(arg));
-            let message = crate::flags::in_plain_words("drystone ctl", &bad(arg));
+            let error = run(arg).unwrap_err();
+            assert_eq!(error.message("etcdctl"), bad(arg));
+            let message = error.message("drystone ctl");
             assert!(message.ends_with(&format!("\" flag: expected {expected}")), "{message}");
         }
     }

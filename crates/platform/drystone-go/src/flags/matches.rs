@@ -4,7 +4,7 @@
 use super::command::{Found, find};
 use super::declare::{has_type, long_name};
 use super::line::run_parser;
-use super::split::{ParseError, invalid, is_switch, lossy, split};
+use super::split::{ParseError, Reason, invalid, is_switch, lossy, split};
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command};
 use std::ffi::OsString;
@@ -30,7 +30,8 @@ pub fn matches(
         // `clap` shows less for the short form.
         Err(ParseError::Help) if args.iter().any(|arg| arg == b"-h") => vec!["-h".into()],
         Err(ParseError::Help) => vec!["--help".into()],
-        Err(ParseError::Bad(message)) => {
+        Err(error) => {
+            let message = error.message(root.get_bin_name().unwrap_or(root.get_name()));
             root.build();
             let command = names.iter().fold(&mut root, |command, name| {
                 command.find_subcommand_mut(name).expect("the names were found in this tree")
@@ -71,7 +72,8 @@ fn spelled(flag: &Arg, value: &[u8]) -> Result<Option<Vec<u8>>, ParseError> {
     let with = |value: &[u8]| Some([name.as_bytes(), b"=", value].concat());
     let text = lossy(value);
     if is_switch(flag) {
-        let is_on = crate::parse_bool(&text).map_err(|reason| invalid(flag, value, &reason))?;
+        let is_on =
+            crate::parse_bool(&text).map_err(|error| invalid(flag, value, Reason::of(&error)))?;
         return Ok(match flag.get_action().takes_values() {
             true => with(is_on.to_string().as_bytes()),
             false => is_on.then(|| name.clone().into_bytes()),

@@ -1,6 +1,8 @@
 //! pflag's rules: which arguments are flags, which are their values, and which are neither.
 
+use crate::{DurationError, NumberError};
 use clap::{Arg, ArgAction};
+use std::error::Error;
 
 /// Why the flags of a command line cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -11,24 +13,57 @@ pub enum ParseError {
     /// pflag's message.
     #[error("{0}")]
     Bad(String),
+    /// A flag's type refuses its value.
+    #[error("invalid argument {argument} flag: {}", reason.text)]
+    Invalid {
+        /// The value and the flag, as pflag names them.
+        argument: String,
+        /// Why the value is refused.
+        reason: Reason,
+    },
 }
 
-/// A message about a flag, with what the flag expects in place of the error of Go's parser. Under the names of etcd's
-/// programs the message stays, because scripts may depend on it.
-#[must_use]
-pub fn in_plain_words(program: &str, message: &str) -> String {
-    const EXPECTED: [(&str, &str); 4] = [
-        (": strconv.ParseBool: ", "true or false"),
-        (": strconv.ParseInt: ", "a whole number"),
-        (": strconv.ParseUint: ", "a whole number that is not negative"),
-        (": time: ", "a duration with a unit, such as 30s or 5m"),
-    ];
-    let (line, rest) = message.split_at(message.find('\n').unwrap_or(message.len()));
-    let plain = EXPECTED.into_iter().find_map(|(error, expected)| {
-        let expected = if line.ends_with("out of range") { "a smaller number" } else { expected };
-        Some(format!("{}: expected {expected}{rest}", line.rsplit_once(error)?.0))
-    });
-    plain.filter(|_| !program.starts_with("etcd")).unwrap_or_else(|| message.to_owned())
+impl ParseError {
+    /// The message as `program` prints it. See [`Reason::in_plain_words`].
+    #[must_use]
+    pub fn message(&self, program: &str) -> String {
+        match self {
+            Self::Invalid { reason, .. } => reason.in_plain_words(program, &self.to_string()),
+            Self::Help | Self::Bad(_) => self.to_string(),
+        }
+    }
+}
+
+/// The error of a flag's parser.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reason {
+    pub(super) text: String,
+    /// What the flag takes, if `text` is an error of Go's.
+    expected: Option<&'static str>,
+}
+
+impl Reason {
+    /// Keeps what a message needs of `error`.
+    #[must_use]
+    pub fn of(error: &(dyn Error + 'static)) -> Self {
+        let expected = match error.downcast_ref() {
+            Some(DurationError::Syntax(_)) => Some("a duration with a unit, such as 30s or 5m"),
+            _ => error.downcast_ref().map(NumberError::expected),
+        };
+        Self { text: error.to_string(), expected }
+    }
+
+    /// A message that contains this reason, with what the flag expects in place of Go's error. Under the names of
+    /// etcd's programs the message stays, because scripts may depend on it.
+    #[must_use]
+    pub fn in_plain_words(&self, program: &str, message: &str) -> String {
+        match self.expected {
+            Some(expected) if !program.starts_with("etcd") => {
+                message.replacen(&self.text, &format!("expected {expected}"), 1)
+            }
+            _ => message.to_owned(),
+        }
+    }
 }
 
 /// The arguments of one command, sorted.
@@ -68,11 +103,11 @@ pub(super) fn has_name(flag: &Arg, arg: &[u8]) -> bool {
 }
 
 /// pflag's message for a value that the flag's type refuses.
-pub(super) fn invalid(flag: &Arg, value: &[u8], reason: &str) -> ParseError {
+pub(super) fn invalid(flag: &Arg, value: &[u8], reason: Reason) -> ParseError {
     let short = flag.get_short().map(|short| format!("-{short}, ")).unwrap_or_default();
     let long = flag.get_long().unwrap_or_default();
     let value = crate::quote(value);
-    ParseError::Bad(format!("invalid argument {value} for \"{short}--{long}\" flag: {reason}"))
+    ParseError::Invalid { argument: format!("{value} for \"{short}--{long}\""), reason }
 }
 
 /// Sorts the arguments of a command that has `declared` these flags and positional arguments.

@@ -1,6 +1,6 @@
 //! pflag's types, as value parsers for `clap`. The errors are Go's.
 
-use crate::{NumberError, read};
+use crate::{DurationError, NumberError, read};
 use clap::builder::{PossibleValue, TypedValueParser};
 use std::ffi::OsStr;
 use std::str::FromStr;
@@ -45,7 +45,7 @@ pub fn uint32(text: &str) -> Result<u32, NumberError> {
 ///
 /// # Errors
 /// That of `time.ParseDuration`.
-pub fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, DurationError> {
     Ok(Duration::from_nanos(u64::try_from(read::nanoseconds(text)?).unwrap_or_default()))
 }
 
