@@ -100,3 +100,7 @@ pub use spans::Tracing;
 pub use tls::TlsConfig;
 pub use urls::{bind_address, check_urls, is_secure, parse_urls, split_host_port};
 pub use usage::{UsageError, write_text};
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
