@@ -11,8 +11,6 @@ use std::fs;
 use std::path::Path;
 
 const SUMMARY: &str = "docs/SUMMARY.md";
-/// Few readers need this page. The upgrade guide links to it, and the site lists it last.
-const UNLISTED: &str = "docs/operate/upgrade-from-0.1.md";
 /// The files of the site, as patterns for git.
 const FILES: [&str; 8] = [
     "*.md",
@@ -73,7 +71,7 @@ fn summary(contents: &str, files: &[String]) -> anyhow::Result<String> {
         if summary.contains(&format!("]({page})")) {
             continue;
         }
-        ensure!(!page.starts_with("docs/") || page == UNLISTED, "{page} is missing in {SUMMARY}");
+        ensure!(!page.starts_with("docs/"), "{page} is missing in {SUMMARY}");
         let folder = page.strip_suffix("/README.md").unwrap_or(page);
         summary += &format!("  - [{}]({page})\n", folder.trim_start_matches("crates/"));
     }

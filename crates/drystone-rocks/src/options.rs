@@ -28,7 +28,7 @@ const REWRITE_DELAY: (&str, &str) = ("bottommost_file_compaction_delay", "900");
 /// Without deltas, each file of revisions is compressed with a dictionary of 32 KiB, which is sampled from its first MiB.
 /// Kubernetes' objects resemble each other, but each is a block of its own. The dictionary is loaded again
 /// for each block that is written, so a larger one costs more time than it saves space. zstd would halve
-/// the files once more, but takes twice as long to read, and earlier releases could not read it.
+/// the files once more, but takes twice as long to read, and the previous release could not read it.
 const DICTIONARY: (&str, &str) =
     ("compression_opts", "{max_dict_bytes=32768;max_dict_buffer_bytes=1048576}");
 
@@ -196,7 +196,7 @@ fn table_format(cache: &Cache) -> BlockBasedOptions {
     let mut format = BlockBasedOptions::default();
     format.set_block_cache(cache);
     format.set_block_size(BLOCK_BYTES);
-    // Members of earlier releases get these files in snapshots.
+    // During an upgrade, members of the previous release get these files in snapshots.
     format.set_format_version(6);
     format.set_bloom_filter(10.0, false);
     // Indexes and filters count towards the cache, so that memory stays bounded as files grow.

@@ -93,7 +93,7 @@ pub struct Report {
     pub problem: ::prost::alloc::string::String,
     #[prost(fixed64, tag = "6")]
     pub leader: u64,
-    /// Unset for etcd and Drystone 0.2.
+    /// Unset for etcd.
     #[prost(message, optional, tag = "7")]
     pub details: ::core::option::Option<Details>,
 }
@@ -154,7 +154,7 @@ pub struct Details {
     pub prepared_rollback: u64,
     #[prost(string, tag = "19")]
     pub prepare_error: ::prost::alloc::string::String,
-    /// The rest is unset for Drystone 0.3. The size of its store's files:
+    /// The size of its store's files:
     #[prost(uint64, tag = "20")]
     pub store_bytes: u64,
     /// The space for another store, beside a new log and beside the present one.
@@ -165,7 +165,7 @@ pub struct Details {
     /// It has been running since `utl recover` restarted it.
     #[prost(bool, tag = "23")]
     pub was_recovered: bool,
-    /// The rest is unset for Drystone 0.4. For how long each of these has had work, and has finished none of it:
+    /// For how long each of these has had work, and has finished none of it:
     #[prost(uint64, tag = "24")]
     pub wal_stalled_ms: u64,
     #[prost(uint64, tag = "25")]

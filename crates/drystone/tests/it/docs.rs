@@ -29,11 +29,6 @@ fn the_commands_of_the_pages_on_monitoring_members_and_upgrades_work() {
 }
 
 #[test]
-fn the_commands_of_the_page_on_upgrading_from_0_1_work() {
-    pages::run(Place::Here, &["operate/upgrade-from-0.1.md"]);
-}
-
-#[test]
 fn the_commands_of_the_page_on_recovery_work() {
     on_three_machines(&["operate/recovery.md"]);
 }

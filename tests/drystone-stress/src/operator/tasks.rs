@@ -27,7 +27,7 @@ const TASK_LEVEL: f64 = 8.0;
 /// The error after a run that failed but has created its user or tenant.
 const EXISTS: Option<&str> = Some("already exists");
 
-/// False for etcd and Drystone 0.2.
+/// False for etcd.
 pub(super) fn are_supported_by(program: &Program) -> anyhow::Result<bool> {
     let help = tools::output(&[tools::path_arg(program.path())?, "--help"], "")?;
     Ok(String::from_utf8_lossy(&[help.stdout, help.stderr].concat()).contains("--join"))

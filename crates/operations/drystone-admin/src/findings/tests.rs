@@ -92,7 +92,7 @@ fn a_hung_disk_hides_its_symptoms_but_no_other_problem() {
     assert!(can_stop(&survey, &survey.members[1]).unwrap_err().contains("waiting for its disk"));
 }
 
-/// Regression: the survey of a 0.4 member won, because it had dropped the facts that showed a problem.
+/// A survey without links lacks the facts that would show a problem, so it must not win by looking healthier.
 #[test]
 fn a_survey_with_the_newer_facts_is_preferred_to_one_without() {
     let of_old_member = cluster("hhh");
