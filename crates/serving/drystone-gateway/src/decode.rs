@@ -1,5 +1,8 @@
 //! Converts JSON to a message, with the rules of Go's `protojson` with unknown fields dropped, and
 //! the same error texts.
+//!
+//! The decoder of `prost-reflect` cannot replace this one. It rejects requests that etcd accepts, such as the
+//! integers `"7.0"` and `"7e0"` and Base64 with line breaks, and it keeps the whole message decoded in memory.
 
 use crate::number;
 use base64::alphabet;
