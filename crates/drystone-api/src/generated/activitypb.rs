@@ -182,7 +182,7 @@ pub mod activity_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// etcd and earlier releases answer these calls with UNIMPLEMENTED. A member answers from its own state,
+    /// etcd answers these calls with UNIMPLEMENTED. A member answers from its own state,
     /// also without a quorum.
     #[derive(Debug, Clone)]
     pub struct ActivityClient<T> {
@@ -407,7 +407,7 @@ pub mod activity_server {
             request: tonic::Request<super::AuditRequest>,
         ) -> std::result::Result<tonic::Response<Self::AuditStream>, tonic::Status>;
     }
-    /// etcd and earlier releases answer these calls with UNIMPLEMENTED. A member answers from its own state,
+    /// etcd answers these calls with UNIMPLEMENTED. A member answers from its own state,
     /// also without a quorum.
     #[derive(Debug)]
     pub struct ActivityServer<T> {
