@@ -9,7 +9,10 @@ macro_rules! auth_commands {
         /// A login, or a query or change of users and roles. Only etcd proposes the queries.
         #[derive(Clone, Debug, PartialEq)]
         pub enum AuthCommand {
-            $($variant(pb::$message)),*
+            $(
+                #[doc = concat!("A `", stringify!($message), "`.")]
+                $variant(pb::$message)
+            ),*
         }
 
         impl AuthCommand {
