@@ -10,8 +10,8 @@ permissions:
 
 env:
   CARGO_INCREMENTAL: 0
-  # The commit or tag that the job "upgrade" starts from. This commit is 0.4.0, which has no tag.
-  PREVIOUS_RELEASE: dcd89fef5ed7dcb548501e40266adadebb210c34
+  # The commit or tag that the job "upgrade" starts from. This commit is 0.5.0, which has no tag.
+  PREVIOUS_RELEASE: 21423735d3972b0cab21e105e9d4eaff9f06f0c0
 
 jobs:
   run:
