@@ -214,7 +214,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.job }}: the data on {{ $labels.instance }} has not been confirmed to match a majority of members for 15 minutes.'
-          description: 'Start any members that are down, or finish the upgrade. If all members are running, compare their data with drystone ctl endpoint hashkv.'
+          description: 'Start any members that are down. If all members are running, compare their data with drystone ctl endpoint hashkv.'
           runbook_url: docs/operate/runbook.md#data_unconfirmed
       - alert: drystoneMixedModeWithoutEtcd
         expr: |

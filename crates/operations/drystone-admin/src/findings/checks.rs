@@ -87,7 +87,7 @@ checks! {
         why it is not repairing itself";
     Repaired: Notice, Own, "{member} repaired corrupted data {} ago. Check its disk and memory";
     DataUnconfirmed: Notice, Own, "no majority has confirmed the data on {member} for {}. Start any \
-        members that are down, or finish the upgrade";
+        members that are down";
     OtherLineage: Warning, Own, "{member} is rejecting members of a different cluster lineage. \
         Decide which members have the data to keep, then stop and replace the others";
     MembersDiffer: Critical, Shared, "the data on {member} differs from another member's. Do not \
