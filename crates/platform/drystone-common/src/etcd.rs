@@ -5,6 +5,7 @@ pub const MINOR_MIN: u64 = 5;
 /// The newest supported cluster version (minor). Members may run the next minor version, as they do
 /// during a downgrade.
 pub const MINOR_MAX: u64 = 7;
+/// The newest minor version that a member may run.
 pub const MINOR_NEXT: u64 = MINOR_MAX + 1;
 
 /// What makes a cluster of the next version write only entries and data that Drystone knows.

@@ -72,6 +72,7 @@ pub enum Verdict {
 }
 
 impl LeasedKey {
+    /// What a restore does with this key.
     #[must_use]
     pub fn verdict(self) -> Verdict {
         match (self.is_lock, self.has_live_lease) {
