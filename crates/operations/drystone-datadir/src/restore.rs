@@ -6,7 +6,7 @@ use drystone_backend::own::{OnRestore, OwnRecord, TENANCY_PREFIX, meta_records};
 use drystone_backend::{Backend, Batch, Read, Table};
 use drystone_config::Config;
 use drystone_discovery::find_members;
-use drystone_machine::{ClusterOrigin, FeatureLevel};
+use drystone_machine::ClusterOrigin;
 use drystone_member::start::Origin;
 use drystone_types::MemberId;
 use std::sync::Arc;
@@ -105,15 +105,12 @@ fn record_state(store: Arc<dyn Backend>) -> anyhow::Result<()> {
     let keys = drystone_mvcc::Store::open(store.clone(), config)?.reader().snapshot().hash_kv(0)?;
     let others = drystone_machine::checksum_of_tables(&*store)?;
     let mut others = crc32c::crc32c_append(others, &keys.revision.to_be_bytes());
-    let mut batch = Batch::new();
-    let tenancy = meta_records(&*store, TENANCY_PREFIX)?;
-    if !tenancy.is_empty() {
-        FeatureLevel::store_initial_with_tenants(&mut batch);
-    }
-    // So a member that an earlier release has restored, without quotas and tenants, is refused.
-    for (key, value) in tenancy {
+    // So a member that was restored without the quotas and tenants is refused.
+    for (key, value) in meta_records(&*store, TENANCY_PREFIX)? {
         others = crc32c::crc32c_append(crc32c::crc32c_append(others, &key), &value);
     }
+
+    let mut batch = Batch::new();
     batch.put(Table::Meta, ClusterOrigin::RESTORED_STATE, format!("{:08x}{others:08x}", keys.hash));
     store.write(&batch)?;
     store.flush()?;

@@ -11,8 +11,7 @@ use std::fmt;
 
 /// Key of the level in [`Table::Meta`]. A restore leaves it out, so a new cluster begins at 0.
 const KEY: &[u8] = OwnRecord::FeatureLevel.key();
-/// Level 0 in a store that was restored with quotas or tenants. Programs that know neither read it as the number 5,
-/// and so refuse the store. They would serve the tenants unconfined.
+/// Level 0 in a store that 0.2 to 0.5 restored with quotas or tenants. It would parse as the number 5.
 const INITIAL_WITH_TENANTS: &str = "+5";
 
 /// A feature level. A log entry raises it, once all members support the new one. It falls only when the
@@ -81,11 +80,6 @@ impl FeatureLevel {
     pub fn raise(self, supported_by: impl IntoIterator<Item = MemberId>) -> Vec<u8> {
         let supported_by = supported_by.into_iter().map(|id| id.0).collect();
         Extension { feature_level: self.0, supported_by, ..Extension::default() }.encode_to_vec()
-    }
-
-    /// Makes programs below [`FeatureLevel::TENANTS`] refuse a restored store. Its level stays 0.
-    pub fn store_initial_with_tenants(out: &mut Batch) {
-        out.put(Table::Meta, KEY, INITIAL_WITH_TENANTS);
     }
 
     pub(crate) fn store(self, out: &mut Batch) {

@@ -18,7 +18,7 @@ pub(crate) const NATIVE_SNAPSHOT_1: HeaderValue = HeaderValue::from_static("1");
 pub(crate) const SNAPSHOT_BYTES: HeaderName = HeaderName::from_static("x-drystone-snapshot-bytes");
 /// The CRC-32C of a body, or of the raft message in front of a snapshot.
 pub(crate) const CHECKSUM: HeaderName = HeaderName::from_static("x-drystone-checksum");
-/// Asks for a stream with checksums. Its value is a hexadecimal number.
+/// Asks for a stream with checksums.
 pub(crate) const CHECKED_STREAM: HeaderName = HeaderName::from_static("x-drystone-stream");
 /// A hash of the cluster's initial token.
 pub(crate) const TOKEN_HASH: HeaderName = HeaderName::from_static("x-drystone-token-hash");

@@ -146,21 +146,22 @@ func checkEphemeralRelease() {
 	uninstall("m")
 }
 
-// checkUpgradeFromPrevious keeps the old release's values, also those that a new one cannot have.
+// checkUpgradeFromPrevious upgrades a release of chart 0.5.0, keeps its values and its image, and rolls back.
 func checkUpgradeFromPrevious() {
-	const released = "ebe9da66411208a6cad91efa85d8c32681b26483"
+	const released = "21423735d3972b0cab21e105e9d4eaff9f06f0c0"
 	sh(`git -C "$1" archive $2 deploy | tar -x`, repository, released)
 	sh(`kubectl create secret generic l --from-literal password=secret`)
-	must.Do(deployChart("deploy/helm/drystone", "l", "auth.rootSecret=l,networkPolicy.external=true,global.imageRegistry=mirror.example,"+
-		"extraEnv[0].name=ETCD_STRICT_RECONFIG_CHECK,extraEnv[0].value=t"))
+	must.Do(deployChart("deploy/helm/drystone", "l", "auth.rootSecret=l"))
 	must.Get(execIn("l-drystone-0", "etcdctl put kept 1"))
+
+	const added = "networkPolicy.external=true,global.imageRegistry=mirror.example"
 	resume := suspend("l-drystone-0")
-	expectError(deployChart(chart(), "l", ""), "pre-upgrade")
+	expectError(deployChart(chart(), "l", added), "pre-upgrade")
 	resume()
 	awaitMembers("l", 3, "kept")
 
 	before := memberPods("l")
-	must.Do(deployChart(chart(), "l", "", "--wait"))
+	must.Do(deployChart(chart(), "l", added, "--wait"))
 	for _, uid := range strings.Fields(before) {
 		must.Hold(!strings.Contains(memberPods("l"), uid), "a pod was not replaced")
 	}

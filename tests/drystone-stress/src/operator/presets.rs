@@ -85,8 +85,6 @@ impl Preset {
             Preset::UpgradeGuide(_) => {
                 setup.options.security = Security::Tenants;
                 setup.options.has_archive = true;
-                // In 0.4.0, `auth enable` cancels the watches of these clients, so they start after it.
-                setup.load.records_segments = false;
             }
             Preset::Flip => setup.flags.extend(flip::FLAGS.map(str::to_owned)),
             Preset::Turnover { writes, .. } => {

@@ -335,12 +335,9 @@ async fn the_record_of_a_revert_is_only_for_those_who_have_the_same_keys() {
 }
 
 #[tokio::test]
-async fn a_store_that_is_restored_with_tenants_has_a_level_that_older_programs_refuse() {
+async fn a_store_that_is_restored_with_tenants_begins_at_level_0_and_serves_them() {
     let site = with_tenant(&[]).await;
     run(&site, "ctl snapshot save all.db; drystone utl snapshot restore all.db --data-dir new");
-    let record =
-        site.run("drystone utl dump store --table meta --data-dir new | grep FeatureLevel");
-    assert!(record.contains("+5"), "{record}");
 
     let urls = drystone_process::Urls::free();
     let start = format!(

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest};
 use drystone_api::membershippb::ClusterMemberAttrSetRequest;
-use drystone_backend::MemBackend;
+use drystone_backend::{Backend as _, Batch, MemBackend, Table};
 use drystone_machine::{
     Answer, Change, EntrySettings, FeatureLevel, Machine, MachineConfig, MachineError, Member,
     Migration,
@@ -74,6 +74,15 @@ fn an_entry_is_applied_with_its_own_settings_or_else_with_those_of_the_store() {
     assert_eq!(granted_ttl(machine, 2, Some(EntrySettings::new(1, 3))), 3);
     let lease = open(&store).time_to_live(drystone_types::LeaseId(2), Duration::ZERO, false);
     assert_eq!(lease.unwrap().granted_seconds, 3);
+}
+
+#[test]
+fn the_level_that_earlier_restores_of_tenants_wrote_is_read_as_0() {
+    let store = MemBackend::new();
+    let mut batch = Batch::new();
+    batch.put(Table::Meta, "drystoneFeatureLevel", "+5");
+    store.write(&batch).unwrap();
+    assert_eq!(FeatureLevel::of(&store).unwrap(), FeatureLevel::INITIAL);
 }
 
 #[test]

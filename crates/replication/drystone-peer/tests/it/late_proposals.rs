@@ -45,20 +45,16 @@ async fn open_stream(a: &Node, extra: &[(&str, &str)]) -> TcpStream {
     stream
 }
 
-/// Drystone 0.4 reports how many items it has read from its previous stream.
 #[tokio::test]
-async fn a_proposal_is_not_resent_to_a_reader_that_reports_it_missing() {
+async fn a_proposal_is_not_resent_on_the_next_stream() {
     let a = Node::start(A).await;
     let unused = TcpListener::bind("127.0.0.1:0").await.unwrap();
     a.transport.add_peer(B, vec![url_of(&unused)]);
-    let mut broken = open_stream(&a, &[("X-Drystone-Stream", "00000000000000aa")]).await;
+    let mut broken = open_stream(&a, &[("X-Drystone-Stream", "1")]).await;
     a.transport.send(vec![proposal("failed")]);
     read_until(&mut broken, "failed").await;
 
-    let end = "00000000000000aa-0000000000000000";
-    let end = format!("{end}-{:08x}", crc32c::crc32c(end.as_bytes()));
-    let headers = [("X-Drystone-Stream", "00000000000000bb"), ("X-Drystone-Stream-End", &*end)];
-    let mut stream = open_stream(&a, &headers).await;
+    let mut stream = open_stream(&a, &[("X-Drystone-Stream", "1")]).await;
     a.transport.send(vec![proposal("newer")]);
     read_until(&mut stream, "\r\n").await;
     assert_eq!(stream.read_u8().await.unwrap(), 0xff, "the first chunk has checksums");
@@ -66,9 +62,8 @@ async fn a_proposal_is_not_resent_to_a_reader_that_reports_it_missing() {
     a.stop().await;
 }
 
-/// Drystone 0.4 adds checksums for a hexadecimal ID, and resends only if it is told where a stream has ended.
 #[tokio::test]
-async fn a_reader_asks_for_checksums_and_never_for_a_resend() {
+async fn a_reader_asks_for_checksums_on_each_stream() {
     let a = Node::start(A).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     a.transport.add_peer(B, vec![url_of(&listener)]);
@@ -78,7 +73,6 @@ async fn a_reader_asks_for_checksums_and_never_for_a_resend() {
         let head = read_until(&mut stream, "\r\n\r\n").await;
         if contains(&head, "/raft/stream/message/") {
             assert!(contains(&head, "x-drystone-stream: 1\r\n"));
-            assert!(!contains(&head, "x-drystone-stream-end"));
             let empty = b"HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.0\r\nContent-Length: 0\r\n\r\n";
             stream.write_all(empty).await.unwrap();
             streams += 1;

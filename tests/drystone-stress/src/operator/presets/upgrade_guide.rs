@@ -12,8 +12,6 @@ const LEVEL_CHECK: Duration = Duration::from_secs(6);
 
 pub(super) async fn run(operator: &mut Operator, to: &Program) -> anyhow::Result<String> {
     operator.prepare().await?;
-    operator.setup.load.records_segments = true;
-    operator.restart_load();
     let from = &std::mem::replace(&mut operator.setup.program, to.clone());
 
     // While one member still runs the earlier release, the others can return to it.
