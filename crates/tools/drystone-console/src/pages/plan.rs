@@ -75,14 +75,16 @@ pub(crate) fn title(visit: &Visit) -> Option<&'static str> {
 }
 
 pub(super) async fn make(visit: &Visit, unchecked: &BTreeSet<Bytes>) -> Result<Plan> {
-    let mut options = Options::default();
-    options.unchanged_since = visit.has("since").then(|| visit.point("since")).transpose()?;
-    options.detach_leases = visit.has("detach");
-    options.include_owned = visit.has("owned");
-    options.include_unreadable = visit.has("unreadable");
-    options.only_deleted = visit.has("missing");
-    options.records = visit.settings.records.clone();
-    options.cluster = visit.has("cluster").then(|| visit.text("cluster").parse()).transpose()?;
+    let options = Options {
+        unchanged_since: visit.has("since").then(|| visit.point("since")).transpose()?,
+        detach_leases: visit.has("detach"),
+        undo: false,
+        include_owned: visit.has("owned"),
+        include_unreadable: visit.has("unreadable"),
+        only_deleted: visit.has("missing"),
+        records: visit.settings.records.clone(),
+        cluster: visit.has("cluster").then(|| visit.text("cluster").parse()).transpose()?,
+    };
     let selection = visit.selection()?.without_keys(unchecked.iter().cloned());
 
     if visit.has("record") {

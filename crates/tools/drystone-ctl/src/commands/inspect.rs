@@ -104,22 +104,16 @@ pub(super) async fn open_with_settings(
 
 fn backup(flags: &BackupFlags) -> Result<Option<Backup>, Failure> {
     let text = |text: &String| (!text.is_empty()).then(|| text.clone());
-    let mut backup = Backup::default();
-    backup.key_files = items(&flags.backup_key_file);
-    backup.cluster = text(&flags.backup_cluster);
-    backup.timeline = text(&flags.backup_timeline);
-    backup.url = match text(&flags.backup) {
-        Some(url) => url,
-        None if backup.key_files.is_empty() && backup.cluster.or(backup.timeline).is_none() => {
-            return Ok(None);
-        }
-        None => {
-            return Err(Failure::arguments(
-                "--backup-key-file, --backup-cluster and --backup-timeline require --backup URL",
-            ));
-        }
-    };
-    Ok(Some(backup))
+    let key_files = items(&flags.backup_key_file);
+    let cluster = text(&flags.backup_cluster);
+    let timeline = text(&flags.backup_timeline);
+    match text(&flags.backup) {
+        Some(url) => Ok(Some(Backup { url, key_files, cluster, timeline })),
+        None if key_files.is_empty() && cluster.is_none() && timeline.is_none() => Ok(None),
+        None => Err(Failure::arguments(
+            "--backup-key-file, --backup-cluster and --backup-timeline require --backup URL",
+        )),
+    }
 }
 
 /// The state that a flag names, if it is given.

@@ -252,15 +252,17 @@ fn locate(context: &Context<'_>, flags: &RestoreFlags) -> Result<Location, Failu
         }
     };
 
-    let mut backup = Backup::default();
-    backup.url = if source.contains("://") {
+    let url = if source.contains("://") {
         source
     } else {
         format!("file://{}", path.canonicalize()?.display())
     };
-    backup.key_files = items(&flags.backup_key_file);
-    backup.cluster.clone_from(&flags.backup_cluster);
-    backup.timeline.clone_from(&flags.backup_timeline);
+    let backup = Backup {
+        url,
+        key_files: items(&flags.backup_key_file),
+        cluster: flags.backup_cluster.clone(),
+        timeline: flags.backup_timeline.clone(),
+    };
     Ok(Location::Backup(backup, point))
 }
 

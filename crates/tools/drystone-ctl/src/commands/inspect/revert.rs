@@ -91,18 +91,16 @@ fn wanted(context: &Context<'_>, flags: &RevertFlags) -> Result<Wanted, Failure>
 }
 
 fn options(context: &Context<'_>, flags: &RevertFlags) -> Result<Options, Failure> {
-    let mut options = Options::default();
-    options.unchanged_since = point("unchanged-since", flags.unchanged_since.as_deref())?;
-    options.detach_leases = flags.detach_leases;
-    options.include_owned = flags.include_owned;
-    options.include_unreadable = flags.include_unreadable;
-    options.only_deleted = flags.only_deleted;
-    options.undo = flags.undo;
-    options.records = recording::records(context, flags.record_dir.as_deref());
-    if let Some(id) = &flags.cluster_id {
-        options.cluster = Some(id.parse()?);
-    }
-    Ok(options)
+    Ok(Options {
+        unchanged_since: point("unchanged-since", flags.unchanged_since.as_deref())?,
+        detach_leases: flags.detach_leases,
+        include_owned: flags.include_owned,
+        include_unreadable: flags.include_unreadable,
+        only_deleted: flags.only_deleted,
+        undo: flags.undo,
+        records: recording::records(context, flags.record_dir.as_deref()),
+        cluster: flags.cluster_id.as_deref().map(str::parse).transpose()?,
+    })
 }
 
 async fn list(context: &mut Context<'_>, flags: &RevertFlags) -> Result<Exit, Failure> {

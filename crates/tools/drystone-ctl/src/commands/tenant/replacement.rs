@@ -54,7 +54,7 @@ impl Replacement {
         source: &str,
         bump: Option<i64>,
     ) -> Result<Exit, Failure> {
-        let (tenant, import) = self.plan(context, file, bump).await?;
+        let (tenant, import) = self.plan(file, bump).await?;
         self.inspector.progress().clear();
 
         // An exported tenant is resumed first. `--bump-revision` never lowers that bump, but can lift the clock's limit.
@@ -108,12 +108,7 @@ impl Replacement {
         }
     }
 
-    async fn plan(
-        &mut self,
-        context: &mut Context<'_>,
-        file: &Path,
-        bump: Option<i64>,
-    ) -> Result<(Tenant, Import), Failure> {
+    async fn plan(&mut self, file: &Path, bump: Option<i64>) -> Result<(Tenant, Import), Failure> {
         let Self { inspector, waiter, name, folder, .. } = self;
         let cluster = inspector.cluster()?;
         let tenancy = waiter.wait(cluster.tenancy()).await?;
