@@ -28,7 +28,7 @@ pub(crate) fn starting(config: &Config, initialized: bool) {
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     tracing::info!(
-        "etcd-version" = crate::ETCD_VERSION,
+        "etcd-version" = drystone_config::ETCD_VERSION,
         "git-sha" = format!("drystone-{}", drystone_common::version::get()),
         "go-version" = "none",
         "go-os" = std::env::consts::OS,
@@ -135,7 +135,7 @@ pub(crate) fn started(started: &Started<'_>, initialized: bool) {
     let version = version.map_or("to_be_decided".to_owned(), |version| version.to_string());
     tracing::info!(
         "local-member-id" = %member,
-        "local-server-version" = crate::ETCD_VERSION,
+        "local-server-version" = drystone_config::ETCD_VERSION,
         "cluster-id" = %cluster,
         "cluster-version" = version,
         "starting etcd server"
@@ -248,7 +248,7 @@ mod tests {
         let line: serde_json::Value = serde_json::from_str(&lines[0]).unwrap();
         for (key, value) in [
             ("msg", serde_json::json!("starting an etcd server")),
-            ("etcd-version", crate::ETCD_VERSION.into()),
+            ("etcd-version", drystone_config::ETCD_VERSION.into()),
             ("member-initialized", true.into()),
             ("name", "a".into()),
             ("data-dir", "/tmp/a".into()),

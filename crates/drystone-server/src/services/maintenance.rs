@@ -133,7 +133,7 @@ impl Maintenance for MaintenanceService {
         let (allocated_bytes, in_use_bytes, quota_bytes) = self.sizes(&authority)?;
         Ok(Response::new(StatusResponse {
             header: cluster.header(cluster.revision()),
-            version: crate::ETCD_VERSION.to_owned(),
+            version: drystone_config::ETCD_VERSION.to_owned(),
             db_size: i64::try_from(allocated_bytes).unwrap_or(i64::MAX),
             leader: cluster.raft.leader().map_or(0, |id| id.0),
             raft_index: cluster.raft.committed(),

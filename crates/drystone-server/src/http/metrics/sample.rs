@@ -89,7 +89,7 @@ fn member(cluster: &Cluster, registry: &Registry) {
     let quota = cluster.config.quota_backend_bytes as f64;
     level(registry, metric!("etcd_server_quota_backend_bytes"), quota);
     for (name, label) in [
-        (metric!("etcd_server_version"), crate::ETCD_VERSION),
+        (metric!("etcd_server_version"), drystone_config::ETCD_VERSION),
         (metric!("etcd_server_go_version"), process::COMPILER),
         (metric!("etcd_server_id"), &*cluster.member.to_string()),
         (metric!("drystone_build_info"), drystone_common::version::get()),
