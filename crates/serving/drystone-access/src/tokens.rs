@@ -39,6 +39,7 @@ pub struct Issued {
 /// The user of a token.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TokenOwner {
+    /// The user's name.
     pub user: String,
     /// An auth revision at which the login was valid.
     pub revision: u64,
