@@ -15,6 +15,7 @@ pub(crate) use store::{open_store, read_applied};
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::lost::Lost;
 use crate::bootstrap::separate::refuse_if_separate;
+use crate::error::ErrorKind;
 use crate::member::inputs::ReadToken;
 use anyhow::{Context, anyhow};
 use deferred::DeferredStore;
@@ -346,11 +347,12 @@ fn begin(
 
 /// Fails if another process uses the data directory. Reading the log checks that too, but the store
 /// is read first.
-fn refuse_a_second_process(disk: &dyn Disk, layout: &Layout) -> anyhow::Result<()> {
+fn refuse_a_second_process(disk: &dyn Disk, layout: &Layout) -> Result<(), StartError> {
     match disk.lock(layout.wal()) {
         Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
             let error = drystone_wal::Error::Locked { dir: layout.wal().to_owned() };
-            Err(anyhow!("{error}. Stop that process, or use different directories"))
+            let error = anyhow!("{error}. Stop that process, or use different directories");
+            Err(StartError::of_kind(ErrorKind::DataDirInUse, error))
         }
         // Other errors are reported when the log is read.
         _ => Ok(()),

@@ -37,7 +37,12 @@ fn store_failed(cluster: &Cluster, what: &str, error: &MachineError) {
     if error.is_damage() {
         crate::member::restart::after_damage(cluster, error);
     }
-    let kind = if error.is_damage() { ErrorKind::Corrupted } else { ErrorKind::Storage };
+
+    let kind = match error {
+        _ if error.is_damage() => ErrorKind::Corrupted,
+        MachineError::Backend(_) | MachineError::Store(_) => ErrorKind::Storage,
+        _ => ErrorKind::Other,
+    };
     cluster.failure.report(kind, what, error);
 }
 

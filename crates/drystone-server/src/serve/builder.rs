@@ -50,8 +50,9 @@ impl ServerBuilder {
     /// By then, the member exchanges no more data with any client or peer. [Stop](Server::stop) the server to close
     /// its files. It can then be started again, and recovers as after a crash.
     ///
-    /// The handler runs at most once, on a thread of its own, in the context of the server's runtime. It also runs for
-    /// an error during [`Server::stop`]. An error during startup is returned by [`ServerBuilder::start`] instead. A
+    /// The handler runs at most once, on a thread of its own, in the context of the server's runtime. It can still run
+    /// during [`Server::stop`], but a failure to flush and close the files is only logged, because the WAL already has
+    /// every acknowledged write. An error during startup is returned by [`ServerBuilder::start`] instead. A
     /// member that leaves its cluster has not failed: see [`Server::removed`].
     pub fn on_fatal_error(self, handler: impl FnOnce(Error) + Send + 'static) -> Self {
         Self { on_fatal_error: Some(Box::new(handler)), ..self }

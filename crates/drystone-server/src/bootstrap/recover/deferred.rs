@@ -1,6 +1,7 @@
 //! A store that is read-only until something needs to change it.
 
 use crate::bootstrap::error::StartError;
+use crate::error::ErrorKind;
 use drystone_backend::{Backend, BackendError, Barrier, Batch, Garbage, Read, Reclaimer, Size};
 use drystone_types::Applied;
 use parking_lot::Mutex;
@@ -41,7 +42,8 @@ impl DeferredStore {
         }
         let store = (self.open)()?;
         if store.applied() != self.found {
-            return Err(anyhow::anyhow!("another process modified the store during startup").into());
+            let error = anyhow::anyhow!("another process modified the store during startup");
+            return Err(StartError::of_kind(ErrorKind::DataDirInUse, error));
         }
         let store = self.opened.get_or_init(|| store);
         *self.read_only.lock() = None;

@@ -134,6 +134,9 @@ impl ApplyThread {
         loop {
             let now = state.now();
             state.run_timers(now);
+            if state.cluster.failure.has_occurred() {
+                return;
+            }
 
             let input;
             if let Some(next) = next.take() {

@@ -4,10 +4,14 @@
 use super::time::{in_zone, time_at, time_in};
 use chrono::{DateTime, FixedOffset, Utc};
 use jiff::tz::TimeZone;
+use std::path::Path;
+use std::sync::LazyLock;
+
+const MACHINE_ZONE_FILE: &str = "/etc/localtime";
 
 /// These mean UTC on a machine without zone files.
 const UTC_NAMES: [&str; 7] =
-    ["", "UTC", "Etc/UTC", "GMT", "Etc/GMT", "localtime", "/etc/localtime"];
+    ["", "UTC", "Etc/UTC", "GMT", "Etc/GMT", "localtime", MACHINE_ZONE_FILE];
 
 /// [`time_at`] now, in this machine's zone.
 ///
@@ -20,7 +24,9 @@ pub fn time(text: &str) -> Result<Option<u64>, String> {
 /// A time with the offset of this machine's zone, or in UTC if the zone cannot be loaded.
 #[must_use]
 pub fn in_local_zone(time: DateTime<Utc>) -> DateTime<FixedOffset> {
-    let local = load(tz_variable().as_deref()).and_then(|zone| in_zone(time, &zone));
+    static ZONE: LazyLock<Option<TimeZone>> = LazyLock::new(|| load(tz_variable().as_deref()));
+
+    let local = ZONE.as_ref().and_then(|zone| in_zone(time, zone));
     local.unwrap_or(time.fixed_offset())
 }
 
@@ -49,14 +55,21 @@ fn time_with_tz(text: &str, tz: Option<&str>) -> Result<Option<u64>, String> {
 /// The zone that this value of `TZ` selects.
 fn load(tz: Option<&str>) -> Option<TimeZone> {
     let name = tz.unwrap_or_default().trim_start_matches(':');
-    // jiff does not search for these names, which tzdata provides as aliases.
-    let tz = match name.split_once('/') {
-        Some(("posix" | "right", zone)) => Some(zone),
-        _ => tz.filter(|_| name != "localtime"),
+    let loaded = if tz.is_none() || ["localtime", MACHINE_ZONE_FILE].contains(&name) {
+        from_file(MACHINE_ZONE_FILE.as_ref())
+    } else {
+        // jiff does not search for these names, which tzdata provides as aliases.
+        let alias = name.strip_prefix("posix/").or(name.strip_prefix("right/"));
+        TimeZone::try_system_with_tz_env(alias.or(tz).map(str::as_bytes)).ok()
     };
 
-    let loaded = TimeZone::try_system_with_tz_env(tz.map(str::as_bytes)).ok();
     loaded.or(UTC_NAMES.contains(&name).then_some(TimeZone::UTC))
+}
+
+/// Goes by the file's contents, as libc does. jiff would go by the name that it links to, which is wrong in a
+/// container that mounts the host's zone over `zoneinfo/UTC`.
+fn from_file(path: &Path) -> Option<TimeZone> {
+    TimeZone::tzif("localtime", &std::fs::read(path).ok()?).ok()
 }
 
 #[cfg(test)]
