@@ -27,6 +27,7 @@ pub(crate) mod slots;
 pub(crate) mod snapshot;
 pub(crate) mod stack;
 pub(crate) mod tenancy;
+pub(crate) mod turns;
 pub(crate) mod unary;
 pub(crate) mod watch;
 
@@ -41,6 +42,7 @@ use crate::services::accounts::Accounts;
 use crate::services::authorizer::Authorizer;
 use crate::services::failed_logins::FailedLogins;
 use crate::services::snapshot::Downloads;
+use crate::services::turns::Turns;
 use drystone_audit::AuditLog;
 use drystone_config::Listeners;
 use drystone_limits::memory::Memory;
@@ -64,6 +66,8 @@ pub(crate) struct Services {
     pub(crate) received: Received,
     /// Limits the memory that requests and responses take.
     pub(crate) memory: Arc<Memory>,
+    /// Shares the workers among long requests and streams of requests.
+    pub(crate) turns: Arc<Turns>,
     /// Renders `/metrics` for other clients, and for operators.
     pub(crate) scrapes: [Pool; 2],
     pub(crate) downloads: Arc<Downloads>,

@@ -12,7 +12,8 @@ use crate::services::accounts::Identity;
 use crate::services::stack::{Grpc, grpc};
 use drystone_gateway::BODY_GROWTH;
 use drystone_limits::connection::ConnectionInfo;
-use drystone_limits::memory::{Demand, Reservation, counted_request, counted_response};
+use drystone_limits::fair::ClientId;
+use drystone_limits::memory::{Demand, Payer, Reservation, counted_request, counted_response};
 use futures::future::{BoxFuture, FutureExt as _, TryFutureExt as _, ready};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use hyper::body::Incoming;
@@ -207,7 +208,11 @@ impl Calls {
         let mut request = counted_request(request, memory.clone(), length_max, login);
 
         let account = identity.account().cloned();
-        request.extensions_mut().insert(ConnectionInfo { account, ..self.info.clone() });
+        let client = match &identity.payer {
+            Payer::User(user) => ClientId::named(user),
+            Payer::Connection | Payer::Anonymous(_) => self.info.client,
+        };
+        request.extensions_mut().insert(ConnectionInfo { account, client, ..self.info.clone() });
         request.extensions_mut().insert(memory.clone());
         let count = |response| counted_response(response, memory);
 

@@ -20,7 +20,6 @@ use http_body::Body as _;
 use std::sync::Arc;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
-use tower::ServiceExt as _;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -113,8 +112,7 @@ pub(crate) async fn for_clients(
         if socket::is_upgrade(&request) {
             return socket::open(&services, gateway, request);
         }
-        let Ok(answer) = gateway.oneshot(request).await;
-        return answer;
+        return gateway.answer(request).await;
     }
     let (head, _) = request.into_parts();
     counted(&head, page(&services, &head).await)

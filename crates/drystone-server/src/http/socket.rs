@@ -44,7 +44,6 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tonic::body::Body;
-use tower::ServiceExt as _;
 use writer::{TextSender, Writer};
 
 /// The only version of the protocol (RFC 6455).
@@ -165,7 +164,7 @@ async fn serve<C>(
     let (sender, requests) = mpsc::channel(REQUESTS_MAX);
     let is_alive = AtomicBool::new(true);
     let sending = async {
-        let Ok(answer) = gateway.oneshot(call(&asked, &memory, requests)).await;
+        let answer = gateway.answer(call(&asked, &memory, requests)).await;
         let body = counted_response(answer, memory.clone()).into_body();
         let pings = pings(bounds.ping_interval);
         send_responses(frames(body, &memory), out, &texts, pings, &is_alive).await

@@ -158,6 +158,7 @@ fn make_services(
         audit,
         received: Arc::default(),
         memory,
+        turns: Arc::new(crate::services::turns::Turns::new()),
         scrapes: [1..=2, 1..=2].map(Pool::new),
         downloads: Arc::default(),
         failed_logins: Arc::default(),

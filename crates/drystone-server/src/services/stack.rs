@@ -21,6 +21,7 @@ use crate::services::lock::LockService;
 use crate::services::maintenance::MaintenanceService;
 use crate::services::migration::MigrationService;
 use crate::services::tenancy::TenancyService;
+use crate::services::turns::Turns;
 use crate::services::watch::WatchService;
 use crate::services::{gzip, shutdown};
 use drystone_api::activitypb::activity_server::ActivityServer;
@@ -35,7 +36,7 @@ use drystone_api::etcdserverpb::cluster_server::ClusterServer;
 use drystone_api::etcdserverpb::lease_server::LeaseServer;
 use drystone_api::etcdserverpb::maintenance_server::MaintenanceServer;
 use drystone_api::health::health_server::HealthServer;
-use drystone_api::methods::Method;
+use drystone_api::methods::{Lease, Method};
 use drystone_api::raw::kv_server::KvServer;
 use drystone_api::transferpb::transfer_server::TransferServer;
 use drystone_api::v3electionpb::election_server::ElectionServer;
@@ -63,6 +64,7 @@ struct Stack {
     watch: WatchService,
     cluster: Arc<Cluster>,
     observers: Arc<Observers>,
+    turns: Arc<Turns>,
 }
 
 /// The services of this member.
@@ -90,9 +92,13 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(sized!(AdminServer::new(AdminService::new(services))))
         .add_service(HealthServer::new(super::health::HealthService(services.cluster.clone())))
         .prepare();
-    let Services { cluster, observers, .. } = services;
-    let watch = WatchService::new(services);
-    Grpc(Arc::new(Stack { routes, watch, cluster: cluster.clone(), observers: observers.clone() }))
+    Grpc(Arc::new(Stack {
+        routes,
+        watch: WatchService::new(services),
+        cluster: services.cluster.clone(),
+        observers: services.observers.clone(),
+        turns: services.turns.clone(),
+    }))
 }
 
 impl Service<Request<Body>> for Grpc {
@@ -145,7 +151,10 @@ impl Stack {
             request = Messages::of(request, method, is_gzip, &self.cluster)?;
         }
         if let Some(Method::Watch(_)) = method {
-            return Box::pin(self.watch.serve(request)).await;
+            return Box::pin(self.watch.serve(self.turns.watch_requests.limit(request))).await;
+        }
+        if method == Some(Method::Lease(Lease::LeaseKeepAlive)) {
+            request = self.turns.renewals.limit(request);
         }
         let Ok(response) = self.routes.clone().oneshot(request).await;
         Ok(send_body(response))

@@ -1,9 +1,13 @@
 //! Splits a request's body into JSON values as it is received.
 
+use crate::decode::to_protobuf;
 use crate::scan::{Progress, Scanner, SyntaxError};
 use bytes::{Buf, Bytes};
+use futures::future::BoxFuture;
+use http::Extensions;
 use http_body::Body as _;
 use http_body_util::BodyExt;
+use prost_reflect::MessageDescriptor;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
@@ -13,6 +17,8 @@ use tonic::body::Body;
 /// three, the rest is for field names and punctuation.
 pub const BODY_GROWTH: usize = 2;
 
+/// A conversion cannot be interrupted, and a list of short elements can take milliseconds for so many bytes.
+const INLINE_BYTES_MAX: usize = 8 << 10;
 const DISCARDED_BYTES_MAX: u64 = 256 << 20;
 const DISCARD_MAX: Duration = Duration::from_secs(5);
 
@@ -23,6 +29,23 @@ pub struct Meter(pub Arc<dyn Fn(usize) -> Result<(), Status> + Send + Sync>);
 impl std::fmt::Debug for Meter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Meter")
+    }
+}
+
+/// The work of converting one JSON value to an encoded message.
+pub type Conversion = Box<dyn FnOnce() -> Converted + Send>;
+
+type Converted = Result<Vec<u8>, Status>;
+
+/// A request extension that runs the conversion of a long value on another thread. It is told the value's length.
+#[derive(Clone)]
+pub struct Offload(
+    pub Arc<dyn Fn(usize, Conversion) -> BoxFuture<'static, Converted> + Send + Sync>,
+);
+
+impl std::fmt::Debug for Offload {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Offload")
     }
 }
 
@@ -43,15 +66,45 @@ pub(crate) struct Values {
     value: Vec<u8>,
     bytes_max: usize,
     meter: Option<Meter>,
+    offload: Option<Offload>,
     /// Set once the connection has failed, or the meter has refused memory.
     pub(crate) is_broken: bool,
 }
 
 impl Values {
     /// Values of at most this many bytes.
-    pub(crate) fn new(body: Body, bytes_max: usize, meter: Option<Meter>) -> Self {
-        let (rest, value) = (Bytes::new(), Vec::new());
-        Self { body, scanner: Scanner::new(), rest, value, bytes_max, meter, is_broken: false }
+    pub(crate) fn new(body: Body, bytes_max: usize, extensions: &mut Extensions) -> Self {
+        Self {
+            body,
+            scanner: Scanner::new(),
+            rest: Bytes::new(),
+            value: Vec::new(),
+            bytes_max,
+            meter: extensions.remove(),
+            offload: extensions.remove(),
+            is_broken: false,
+        }
+    }
+
+    /// Converts a value from [`Self::next`] to an encoded message.
+    pub(crate) async fn convert(
+        &mut self,
+        input: &'static MessageDescriptor,
+        json: Vec<u8>,
+    ) -> Converted {
+        let bytes = json.len();
+        let allocated_bytes = json.capacity();
+        let conversion = move || {
+            to_protobuf(input, &json).map_err(|error| Status::invalid_argument(error.to_string()))
+        };
+
+        match self.offload.clone() {
+            Some(Offload(run)) if bytes > INLINE_BYTES_MAX => {
+                self.report(allocated_bytes)?;
+                run(bytes, Box::new(conversion)).await
+            }
+            _ => conversion(),
+        }
     }
 
     /// Reports the memory of the received bytes, and `more`.
@@ -136,7 +189,7 @@ mod tests {
     }
 
     async fn values(pieces: &[&str], bytes_max: usize) -> (Vec<String>, Option<String>) {
-        let mut values = Values::new(body(pieces), bytes_max, None);
+        let mut values = Values::new(body(pieces), bytes_max, &mut Extensions::new());
         let mut found = Vec::new();
         loop {
             match values.next().await {

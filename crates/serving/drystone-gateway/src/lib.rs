@@ -66,7 +66,7 @@ mod scan;
 mod service;
 mod split;
 
-pub use body::{BODY_GROWTH, Meter};
+pub use body::{BODY_GROWTH, Conversion, Meter, Offload};
 pub use encode::error as error_json;
 pub use routes::{Binding, bindings};
 pub use scan::JSON_DEPTH_MAX;

@@ -2,7 +2,6 @@
 
 use crate::body::{BODY_GROWTH, Values};
 use crate::call::{self, Deadline, JSON};
-use crate::decode::to_protobuf;
 use crate::encode;
 use crate::metadata;
 use crate::routes::{self, Binding};
@@ -101,7 +100,7 @@ where
     let timeout = metadata::deadline(&parts.headers)?;
     let deadline = Deadline(timeout.and_then(|timeout| Instant::now().checked_add(timeout)));
 
-    let mut values = Values::new(body, value_bytes_max, parts.extensions.remove());
+    let mut values = Values::new(body, value_bytes_max, &mut parts.extensions);
     let requests = if binding.requests_stream {
         let first = next_request(binding, &mut values).await?;
         stream_of(binding, first, values)
@@ -142,8 +141,7 @@ async fn next_request(
     values: &mut Values,
 ) -> Result<Option<Bytes>, Status> {
     let Some(json) = values.next().await? else { return Ok(None) };
-    let request = to_protobuf(&binding.input, &json);
-    let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let request = values.convert(&binding.input, json).await?;
     values.report(request.len())?;
     Ok(Some(framed(&request)))
 }

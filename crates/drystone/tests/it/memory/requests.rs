@@ -14,10 +14,11 @@ use drystone_process::Cgroup;
 use drystone_process::{Process, Urls};
 use prost::encoding::bytes::encode;
 use prost_reflect::{DescriptorPool, MessageDescriptor};
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub(super) const LIMIT_BYTES: usize = 256 << 20;
 const REQUEST_BYTES: usize = 1_400_000;
@@ -340,6 +341,40 @@ fn no_request_exhausts_a_member_or_disturbs_another_client() {
     let is_thorough =
         |it: Method| it.form() == Form::BidiStream || ["Txn", "Lock"].contains(&it.name());
     withstands(sized_for_256_mib(), |target, proxy| target.attack_everything(is_thorough, proxy));
+}
+
+/// Regression: a long JSON list was converted on a worker, and a few of them made other clients lose their leases.
+#[test]
+fn other_clients_are_served_while_a_long_json_list_is_converted() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = sized_for_256_mib();
+    server.env("TOKIO_WORKER_THREADS", "1");
+    let target = Target::start(server, dir.path());
+    let time_to_answer = |request: &str, body: &[u8]| {
+        let head =
+            format!("{request} HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n", body.len());
+        let began = Instant::now();
+        let mut socket = TcpStream::connect(target.address()).unwrap();
+        socket.write_all(&[head.as_bytes(), body].concat()).unwrap();
+        socket.read_exact(&mut [0]).unwrap();
+        began.elapsed()
+    };
+
+    let list = json(Method::of_path("/etcdserverpb.KV/Txn").unwrap(), Kind::Fragmented);
+    let share_of_longest_wait = || {
+        std::thread::scope(|scope| {
+            let converted = scope.spawn(|| time_to_answer("POST /v3/kv/txn", &list));
+            let mut longest = Duration::ZERO;
+            while !converted.is_finished() {
+                longest = longest.max(time_to_answer("GET /version", &[]));
+                std::thread::sleep(Duration::from_millis(5));
+            }
+            longest.div_duration_f64(converted.join().unwrap())
+        })
+    };
+    // A busy machine can delay any one request, but a blocked worker delays one in every attempt.
+    let shares = [(); 3].map(|()| share_of_longest_wait());
+    assert!(shares.iter().any(|share| *share < 0.4), "{shares:?}");
 }
 
 #[test]
