@@ -79,7 +79,7 @@ async fn accept_all<C: Connection>(
         let mut warn = |message: &str| {
             if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
                 warned = Some(Instant::now());
-                tracing::warn!(?address, "{message}");
+                tracing::warn!(address = address.map(tracing::field::display), "{message}");
             }
         };
         let Some(slot) = admission.slot(room, address) else {

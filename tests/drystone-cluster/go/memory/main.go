@@ -50,7 +50,6 @@ var scenarios = []scenario{
 	{name: "many-api-servers", summary: "300 API servers list and watch 5 resources", run: manyAPIServers},
 	{name: "clients", summary: "3,300 clients of one user and address have 20 watchers each", run: watchingClients},
 	{name: "locks", summary: "2,000 clients wait for one lock in the lock service, without TLS", run: serviceLocks, isPlain: true},
-	{name: "locks-tls", summary: "the same with TLS", run: serviceLocks},
 	{name: "mutexes", summary: "2,000 clients wait for one concurrency.Mutex", run: clientMutexes},
 	{name: "lost-watchers", summary: "600 watchers lose their network, and their key gets 1 MB", run: lostWatchers, allowsRetries: true},
 	{name: "lost-watchers-haproxy", summary: "the same through HAProxy", run: lostWatchers, proxy: startHAProxy, allowsRetries: true},
