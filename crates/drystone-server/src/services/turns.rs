@@ -30,6 +30,8 @@ const FIRST_TURN_BYTES: usize = 2 << 10;
 const WATCH_REQUEST_BYTES: usize = 256;
 /// The same for a renewal. They are handled in batches, which should stay large.
 const RENEWAL_BYTES: usize = 32;
+/// Values up to this length have their own threads, because converting the longest takes half a second.
+const SHORT_CONVERSION_BYTES_MAX: usize = 64 << 10;
 
 /// Each kind of work has its own queue, so that no flood of watch requests is ahead of a renewal.
 #[derive(Debug)]
@@ -38,18 +40,20 @@ pub(crate) struct Turns {
     pub(crate) renewals: TurnQueue,
     /// For finding the end of a JSON value.
     pub(crate) json: TurnQueue,
-    conversions: Pool,
+    short_conversions: Pool,
+    long_conversions: Pool,
 }
 
 impl Turns {
     pub(crate) fn new() -> Self {
         let workers = drystone_go::process::processors();
-        let queue = |frame_bytes| TurnQueue { queue: FairQueue::new(workers), frame_bytes };
+        let queue = |frames| TurnQueue { queue: FairQueue::new(workers), frames };
         Self {
-            watch_requests: queue(WATCH_REQUEST_BYTES),
-            renewals: queue(RENEWAL_BYTES),
-            json: queue(0),
-            conversions: Pool::new(1..=8),
+            watch_requests: queue(Frames::Messages { extra_bytes: WATCH_REQUEST_BYTES }),
+            renewals: queue(Frames::Messages { extra_bytes: RENEWAL_BYTES }),
+            json: queue(Frames::Text),
+            short_conversions: Pool::new(1..=8),
+            long_conversions: Pool::new(1..=8),
         }
     }
 
@@ -61,7 +65,11 @@ impl Turns {
         conversion: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, EtcdError> {
         let mut task = JoinSet::new();
-        task.spawn(async move { self.conversions.run(client, bytes, conversion).await });
+        task.spawn(async move {
+            let is_short = bytes <= SHORT_CONVERSION_BYTES_MAX;
+            let pool = if is_short { &self.short_conversions } else { &self.long_conversions };
+            pool.run(client, bytes, conversion).await
+        });
         task.join_next().await.and_then(Result::ok).unwrap_or(Err(EtcdError::Stopped))
     }
 }
@@ -75,8 +83,16 @@ pub(crate) fn client_of(request: &Request<Body>) -> ClientId {
 #[derive(Clone, Debug)]
 pub(crate) struct TurnQueue {
     queue: Arc<FairQueue>,
-    /// What each frame counts as beside its length.
-    frame_bytes: usize,
+    frames: Frames,
+}
+
+/// What the frames of a body are.
+#[derive(Clone, Copy, Debug)]
+enum Frames {
+    /// Each is one request, which counts as so many bytes beside its length.
+    Messages { extra_bytes: usize },
+    /// They can be split anywhere. One WebSocket message may hold megabytes of requests.
+    Text,
 }
 
 impl TurnQueue {
@@ -86,13 +102,16 @@ impl TurnQueue {
         request.map(|body| {
             let turns = self.clone();
             let used_bytes = TURN_BYTES - FIRST_TURN_BYTES;
-            Body::new(TakingTurns { body, turns, client, used_bytes, next_turn: None })
+            let rest = Bytes::new();
+            Body::new(TakingTurns { body, rest, turns, client, used_bytes, next_turn: None })
         })
     }
 }
 
 struct TakingTurns {
     body: Body,
+    /// The part of a frame of text that did not fit into its turn.
+    rest: Bytes,
     turns: TurnQueue,
     client: ClientId,
     /// Of the current turn.
@@ -129,22 +148,33 @@ impl HttpBody for TakingTurns {
             self.next_turn = None;
         }
 
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        if let Some(Ok(frame)) = &frame {
-            self.used_bytes += self.turns.frame_bytes + frame.data_ref().map_or(0, Bytes::len);
+        let mut data = std::mem::take(&mut self.rest);
+        if data.is_empty() {
+            match ready!(Pin::new(&mut self.body).poll_frame(context)?).map(Frame::into_data) {
+                Some(Ok(received)) => data = received,
+                Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
+                None => return Poll::Ready(None),
+            }
         }
-        if self.used_bytes >= TURN_BYTES && !self.body.is_end_stream() {
+
+        match self.turns.frames {
+            Frames::Messages { extra_bytes } => self.used_bytes += extra_bytes,
+            Frames::Text if data.len() > TURN_BYTES => self.rest = data.split_off(TURN_BYTES),
+            Frames::Text => {}
+        }
+        self.used_bytes += data.len();
+        if self.used_bytes >= TURN_BYTES && !self.is_end_stream() {
             self.ask_for_next_turn();
         }
-        Poll::Ready(frame)
+        Poll::Ready(Some(Ok(Frame::data(data))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.rest.is_empty() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        self.body.size_hint() + SizeHint::with_exact(self.rest.len() as u64)
     }
 }
 
@@ -152,7 +182,7 @@ impl HttpBody for TakingTurns {
 mod tests {
     use super::*;
     use futures::{FutureExt as _, stream};
-    use http_body_util::{BodyExt as _, StreamBody};
+    use http_body_util::{BodyExt as _, Full, StreamBody};
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Duration;
     use tokio::time::timeout;
@@ -161,7 +191,8 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(60);
 
     fn one_at_a_time() -> TurnQueue {
-        TurnQueue { queue: FairQueue::new(1), frame_bytes: WATCH_REQUEST_BYTES }
+        let frames = Frames::Messages { extra_bytes: WATCH_REQUEST_BYTES };
+        TurnQueue { queue: FairQueue::new(1), frames }
     }
 
     /// A stream whose next request has always arrived.
@@ -169,6 +200,7 @@ mod tests {
         let requests = stream::repeat_with(|| Ok::<_, Status>(Frame::data(Bytes::new())));
         TakingTurns {
             body: Body::new(StreamBody::new(requests)),
+            rest: Bytes::new(),
             turns: turns.clone(),
             client: ClientId::named(client),
             used_bytes: 0,
@@ -226,6 +258,37 @@ mod tests {
         let mut body = turns.limit(Request::new(flood(&turns, "new").body)).into_body();
         let passed = std::iter::from_fn(|| body.frame().now_or_never()).count();
         assert_eq!(passed, FIRST_TURN_BYTES / WATCH_REQUEST_BYTES);
+    }
+
+    #[tokio::test]
+    async fn a_long_frame_of_text_takes_several_turns() {
+        let text = Bytes::from_iter((0..=u8::MAX).cycle().take(3 * TURN_BYTES + 1));
+        let request = Request::new(Body::new(Full::new(text.clone())));
+        let mut body = Turns::new().json.limit(request).into_body();
+
+        let first = body.frame().await.unwrap().unwrap().into_data().unwrap();
+        assert_eq!(first, text[..TURN_BYTES]);
+        assert_eq!(body.size_hint().exact(), Some(2 * TURN_BYTES as u64 + 1));
+        assert!(body.frame().now_or_never().is_none());
+        assert_eq!(body.collect().await.unwrap().to_bytes(), text[TURN_BYTES..]);
+    }
+
+    #[tokio::test]
+    async fn a_short_conversion_does_not_wait_for_long_ones() {
+        let turns = Arc::new(Turns::new());
+        let client = ClientId::default();
+        let mut blockers = Vec::new();
+        for _ in 0..20 {
+            let (blocker, blocked) = std::sync::mpsc::channel::<()>();
+            tokio::spawn(turns.clone().convert(client, 1 << 20, move || blocked.recv()));
+            blockers.push(blocker);
+        }
+        while turns.long_conversions.load().1 == 0 {
+            tokio::task::yield_now().await;
+        }
+
+        let short = turns.convert(client, SHORT_CONVERSION_BYTES_MAX, || "converted");
+        assert_eq!(timeout(PATIENCE, short).await.unwrap().unwrap(), "converted");
     }
 
     #[tokio::test]

@@ -27,7 +27,10 @@ pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 pub(crate) struct Deadline(pub(crate) Option<Instant>);
 
 impl Deadline {
-    async fn hold<T>(self, answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    pub(crate) async fn hold<T>(
+        self,
+        answer: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
         let late = || Status::deadline_exceeded("context deadline exceeded");
         match self.0 {
             None => answer.await,

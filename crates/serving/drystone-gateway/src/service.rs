@@ -102,10 +102,10 @@ where
 
     let mut values = Values::new(body, value_bytes_max, &mut parts.extensions);
     let requests = if binding.requests_stream {
-        let first = next_request(binding, &mut values).await?;
+        let first = next_request(binding, &mut values, Deadline(None)).await?;
         stream_of(binding, first, values)
     } else {
-        let only = next_request(binding, &mut values).await;
+        let only = next_request(binding, &mut values, deadline).await;
         if values.is_broken || only.as_ref().is_err_and(|it| it.code() == Code::ResourceExhausted) {
             values.discard_rest().await;
         }
@@ -126,7 +126,7 @@ where
 fn stream_of(binding: &'static Binding, first: Option<Bytes>, values: Values) -> Body {
     let Some(first) = first else { return Body::empty() };
     let rest = stream::try_unfold(values, move |mut values| async move {
-        match next_request(binding, &mut values).await {
+        match next_request(binding, &mut values, Deadline(None)).await {
             Ok(request) => Ok(request.map(|request| (Frame::data(request), values))),
             Err(status) if values.is_broken => Err(status),
             Err(_) => Ok(None),
@@ -135,13 +135,14 @@ fn stream_of(binding: &'static Binding, first: Option<Bytes>, values: Values) ->
     Body::new(StreamBody::new(stream::iter([Ok(Frame::data(first))]).chain(rest)))
 }
 
-/// The next request as a gRPC frame.
+/// The next request as a gRPC frame. Its conversion may have to wait for a thread, until `deadline`.
 async fn next_request(
     binding: &'static Binding,
     values: &mut Values,
+    deadline: Deadline,
 ) -> Result<Option<Bytes>, Status> {
     let Some(json) = values.next().await? else { return Ok(None) };
-    let request = values.convert(&binding.input, json).await?;
+    let request = deadline.hold(values.convert(&binding.input, json)).await?;
     values.report(request.len())?;
     Ok(Some(framed(&request)))
 }

@@ -54,25 +54,27 @@ func (t *trial) logCharges() {
 
 const lockName = "/contended"
 
-func serviceLocks(t *trial) {
-	t.contend(func(session *concurrency.Session) error {
-		// The service's messages are in etcd's server module. Its request has only a name and a lease.
-		fields := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), lockName)
-		fields = protowire.AppendVarint(protowire.AppendTag(fields, 2, protowire.VarintType), uint64(session.Lease()))
-		request := new(emptypb.Empty)
-		request.ProtoReflect().SetUnknown(fields)
-		return session.Client().ActiveConnection().Invoke(t.ctx, "/v3lockpb.Lock/Lock", request, new(emptypb.Empty))
-	})
+func serviceLocks(waiters int) func(*trial) {
+	return func(t *trial) { t.contend(waiters, t.lockInService) }
+}
+
+func (t *trial) lockInService(session *concurrency.Session) error {
+	// The service's messages are in etcd's server module. Its request has only a name and a lease.
+	fields := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), lockName)
+	fields = protowire.AppendVarint(protowire.AppendTag(fields, 2, protowire.VarintType), uint64(session.Lease()))
+	request := new(emptypb.Empty)
+	request.ProtoReflect().SetUnknown(fields)
+	return session.Client().ActiveConnection().Invoke(t.ctx, "/v3lockpb.Lock/Lock", request, new(emptypb.Empty))
 }
 
 func clientMutexes(t *trial) {
-	t.contend(func(session *concurrency.Session) error { return concurrency.NewMutex(session, lockName).Lock(t.ctx) })
+	t.contend(2000, func(session *concurrency.Session) error { return concurrency.NewMutex(session, lockName).Lock(t.ctx) })
 }
 
 // contend lets clients queue for a lock, each with a connection and a session, and then passes the lock through all of them.
-func (t *trial) contend(lock func(*concurrency.Session) error) {
+func (t *trial) contend(waiters int, lock func(*concurrency.Session) error) {
 	const defaultSessionSeconds = 60
-	count := scaled(2000)
+	count := scaled(waiters)
 	first := startSession(t.connect(), defaultSessionSeconds)
 	must.Do(lock(first))
 	var holder atomic.Pointer[concurrency.Session]

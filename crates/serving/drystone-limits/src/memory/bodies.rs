@@ -189,12 +189,16 @@ impl HttpBody for CountedRequest {
             self.admission = None;
         }
 
+        let has_ended = self.body.is_end_stream();
         let transfer = &mut self.transfer;
         // A stream of requests may be silent for days, but not in the middle of a large message.
         let is_unfinished = !transfer.call.demand.has_request_stream
             || transfer.call.buffered.load(Ordering::Acquire) > SMALL_BYTES_MAX;
         match &frame {
-            Poll::Ready(Some(Ok(it))) => transfer.moved(it.data_ref().map_or(0, Bytes::len)),
+            // After the last frame, the request waits for the member, and the body may not be polled again.
+            Poll::Ready(Some(Ok(frame))) if !has_ended => {
+                transfer.moved(frame.data_ref().map_or(0, Bytes::len));
+            }
             Poll::Pending if is_unfinished => {
                 if transfer.must_end(context) {
                     return Poll::Ready(Some(Err(EtcdError::Busy.into())));
