@@ -89,7 +89,8 @@ pub(crate) fn newest(listings: &[Listing], now_ms: u64) -> Result<Choice<'_>, Er
     if let Some(other) = replaced_by_empty_cluster(listings, listing) {
         return Err(Error::Refused(format!(
             "the newest timeline may come from a cluster that started out empty, and an earlier \
-             one has a higher revision. Choose between {} and {}",
+             one has a higher revision. If you no longer need that one, move its folder out of \
+             the archive. Choose between {} and {}",
             offer(listing),
             offer(other)
         )));
@@ -115,16 +116,26 @@ pub(crate) fn newest(listings: &[Listing], now_ms: u64) -> Result<Choice<'_>, Er
 /// Members without data do that if they cannot see the archive. Clients may write before it returns, so the cluster's
 /// first timeline can begin at any revision.
 fn replaced_by_empty_cluster<'a>(listings: &'a [Listing], newest: &Listing) -> Option<&'a Listing> {
-    let is_same_lineage = |listing: &Listing| listing.history() == newest.history();
-    let start = listings.iter().find(|listing| is_same_lineage(listing))?.first();
-    // Such a cluster has needed a log entry for each revision. A restored one begins a new log at its old revision.
-    let began_empty = start.revision <= 1 || start.revision.unsigned_abs() < start.index.0;
-
     let revision = newest.last().revision;
-    listings.iter().rfind(|other| {
-        let is_ahead = !other.timeline.bases.is_empty() && other.last().revision > revision;
-        is_ahead && (revision <= 1 || began_empty && !is_same_lineage(other))
-    })
+    let first = listings.iter().position(|listing| listing.history() == newest.history())?;
+    let candidates = match revision {
+        ..=1 => listings,
+        // A lineage that began later, such as a test restore, was not replaced by this one.
+        _ if began_empty(&listings[first]) => &listings[..first],
+        _ => return None,
+    };
+    candidates
+        .iter()
+        .rfind(|other| !other.timeline.bases.is_empty() && other.last().revision > revision)
+}
+
+/// Whether the first timeline of a lineage looks like that of a cluster that was bootstrapped without data.
+fn began_empty(listing: &Listing) -> bool {
+    let start = listing.first();
+    // A timeline's ID is the time at which it began. What retention has left of it says nothing about its start.
+    let is_trimmed = start.time_ms > listing.timeline.id.saturating_add(SKEW_MS);
+    // An empty cluster needs a log entry for each revision. A restored one begins a new log at its old revision.
+    start.revision <= 1 || !is_trimmed && start.revision.unsigned_abs() < start.index.0
 }
 
 /// The timeline that was written last, and the one that ran beside it last, if any.

@@ -71,29 +71,39 @@ fn the_newest_state_is_that_of_the_cluster_that_wrote_last() {
 #[test]
 fn a_cluster_that_started_empty_is_not_preferred_although_clients_have_written_to_it() {
     // Its first three entries changed no key.
-    let started_empty = |id, history, hour, indexes: &[u64]| {
-        let mut listing = listing(id, history, hour, indexes);
+    let started_empty = |history, hour, indexes: &[u64]| {
+        let mut listing = listing(hour * HOUR, history, hour, indexes);
         listing.timeline.bases.iter_mut().for_each(|base| base.name.revision -= 3);
         listing.timeline.logs.iter_mut().for_each(|log| log.name.revision -= 3);
         listing
     };
     let production = || listing(1, 1, 0, &[40, 41]);
-    let first = || started_empty(2, 2, 5, &[7, 8]);
+    let first = || started_empty(2, 5, &[7, 8]);
 
     for listings in [
         vec![production(), first()],
         // It has begun a second timeline.
-        vec![production(), first(), started_empty(3, 2, 9, &[12, 13])],
+        vec![production(), first(), started_empty(2, 9, &[12, 13])],
         // The mistake has happened twice.
-        vec![production(), first(), started_empty(3, 3, 9, &[12, 13])],
+        vec![production(), first(), started_empty(3, 9, &[12, 13])],
     ] {
         let text = chosen(&listings, Target::Newest).unwrap_err();
         assert!(text.contains("started out empty"), "{text}");
         assert!(text.ends_with("(--timeline 0000000000000001 --to-index 41)"), "{text}");
     }
 
-    let outgrown = [production(), started_empty(2, 2, 5, &[44, 45])];
-    assert_eq!(chosen(&outgrown, Target::Newest), Ok((2, at(45), 0)));
+    let outgrown = [production(), started_empty(2, 5, &[44, 45])];
+    assert_eq!(chosen(&outgrown, Target::Newest), Ok((5 * HOUR, at(45), 0)));
+
+    // A test restore has a higher revision than its source, which then begins another timeline.
+    let drill = listing(7 * HOUR, 3, 7, &[1_000_000]);
+    let after_drill = [first(), drill, started_empty(2, 9, &[12, 13])];
+    assert_eq!(chosen(&after_drill, Target::Newest), Ok((9 * HOUR, at(13), 1)));
+
+    // Retention has deleted its beginning, so it may as well have been restored.
+    let mut trimmed = first();
+    trimmed.timeline.id = 3 * HOUR;
+    assert_eq!(chosen(&[production(), trimmed], Target::Newest), Ok((3 * HOUR, at(8), 1)));
 }
 
 #[test]
