@@ -1,6 +1,6 @@
 //! Help texts, manual pages and the common start of both commands.
 
-use clap::{Args, Command};
+use clap::{Args, Command, Subcommand};
 use drystone_go::flags::{self, Csv, ParseError};
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -19,6 +19,11 @@ pub(crate) struct Program {
     pub(crate) examples: &'static str,
 }
 
+#[derive(Subcommand)]
+enum Action<Flags: Args> {
+    Start(Flags),
+}
+
 impl Program {
     /// The flags of `start`, or the exit code when there is nothing to start.
     pub(crate) fn parse<Flags: Args>(&self, args: &[String]) -> Result<Flags, ExitCode> {
@@ -27,7 +32,10 @@ impl Program {
         let found = flags::find(&group, &args);
         let is_start = !found.names().is_empty();
         match found.read() {
-            Ok(line) if is_start => Ok(line.parse()),
+            Ok(line) if is_start => {
+                let Action::Start(flags) = line.parse::<Action<Flags>>();
+                Ok(flags)
+            }
             Err(ParseError::Help) if is_start => Err(print(&format!(
                 "{}\n\n{}\n{}\n",
                 self.about,
