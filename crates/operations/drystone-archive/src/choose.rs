@@ -121,7 +121,7 @@ fn replaced_by_empty_cluster<'a>(listings: &'a [Listing], newest: &Listing) -> O
     let candidates = match revision {
         ..=1 => listings,
         // A lineage that began later, such as a test restore, was not replaced by this one.
-        _ if began_empty(&listings[first]) => &listings[..first],
+        _ if may_have_begun_empty(listings[first].first()) => &listings[..first],
         _ => return None,
     };
     candidates
@@ -129,13 +129,12 @@ fn replaced_by_empty_cluster<'a>(listings: &'a [Listing], newest: &Listing) -> O
         .rfind(|other| !other.timeline.bases.is_empty() && other.last().revision > revision)
 }
 
-/// Whether the first timeline of a lineage looks like that of a cluster that was bootstrapped without data.
-fn began_empty(listing: &Listing) -> bool {
-    let start = listing.first();
-    // A timeline's ID is the time at which it began. What retention has left of it says nothing about its start.
-    let is_trimmed = start.time_ms > listing.timeline.id.saturating_add(SKEW_MS);
-    // An empty cluster needs a log entry for each revision. A restored one begins a new log at its old revision.
-    start.revision <= 1 || !is_trimmed && start.revision.unsigned_abs() < start.index.0
+/// Whether the cluster that was in this state may have been bootstrapped without data.
+///
+/// Such a cluster has needed a log entry for each revision, whereas a restored one begins a new log at its old
+/// revision. The log of a very small restored cluster can overtake it, which only costs the operator a choice.
+fn may_have_begun_empty(state: Point) -> bool {
+    state.revision <= 1 || state.revision.unsigned_abs() < state.index.0
 }
 
 /// The timeline that was written last, and the one that ran beside it last, if any.

@@ -80,8 +80,14 @@ fn a_cluster_that_started_empty_is_not_preferred_although_clients_have_written_t
     let production = || listing(1, 1, 0, &[40, 41]);
     let first = || started_empty(2, 5, &[7, 8]);
 
+    // It began hours before the share returned, and then left a timeline without an image there.
+    let mut stub = started_empty(2, 4, &[5, 6]);
+    stub.timeline.id = 2 * HOUR;
+    stub.timeline.bases.clear();
+
     for listings in [
         vec![production(), first()],
+        vec![production(), stub, started_empty(2, 6, &[7, 8])],
         // It has begun a second timeline.
         vec![production(), first(), started_empty(2, 9, &[12, 13])],
         // The mistake has happened twice.
@@ -99,11 +105,6 @@ fn a_cluster_that_started_empty_is_not_preferred_although_clients_have_written_t
     let drill = listing(7 * HOUR, 3, 7, &[1_000_000]);
     let after_drill = [first(), drill, started_empty(2, 9, &[12, 13])];
     assert_eq!(chosen(&after_drill, Target::Newest), Ok((9 * HOUR, at(13), 1)));
-
-    // Retention has deleted its beginning, so it may as well have been restored.
-    let mut trimmed = first();
-    trimmed.timeline.id = 3 * HOUR;
-    assert_eq!(chosen(&[production(), trimmed], Target::Newest), Ok((3 * HOUR, at(8), 1)));
 }
 
 #[test]
