@@ -217,6 +217,10 @@ impl<S: Deref<Target: Read> + Send + Sync + Debug> Read for Scoped<S> {
     /// A block has the records of one state, and the last of them as its key.
     fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
         let scope = self.scope.load_full();
+        // A restore opens its empty state while writes wait, so that must not read the blocks of the live state.
+        let first = scope.revisions.first().unwrap_or(0).to_be_bytes();
+        let from = if scope.is_live { from } else { from.max(&first[..]) };
+
         self.whole.scan_summaries(from, &mut |key, value| {
             let last = Revision::from_key(key);
             let is_shown =
