@@ -47,6 +47,7 @@ jobs:
               (cd "$RUNNER_TEMP/previous"; cargo xtask build --release)
               previous=$RUNNER_TEMP/previous/target/release/drystone
               cargo xtask stress upgrade --release --from "$previous"
+              cargo xtask stress upgrade --release --from "$previous" --faults
               cargo xtask stress rolling-restart --release --from "$previous"
           - name: restarts and membership
             run: |
@@ -93,6 +94,11 @@ jobs:
             run: >-
               cargo xtask build --release &&
               cargo test --locked --release --package drystone --test it memory:: -- --ignored --nocapture --test-threads=1
+          - name: client loads in 256 MiB
+            packages: haproxy
+            run: >-
+              cargo xtask build --release &&
+              go run -C tests/drystone-cluster/go ./memory -drystone "$PWD/target/release/drystone"
           - name: fuzzers
             run: cargo xtask fuzz --seconds 600
     steps:
