@@ -69,7 +69,6 @@ impl Hub {
     /// stream's line, so that watchers with a long history cannot keep the others waiting.
     pub(super) fn set_unsynced(&mut self, slot: Slot, next: i64) {
         if next < self.compacted {
-            mark!("watch.start_was_compacted");
             self.end_by_compaction(slot, self.compacted);
             return;
         }
