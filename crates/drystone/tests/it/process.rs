@@ -99,7 +99,7 @@ fn gomemlimit_sizes_a_member_and_gomaxprocs_the_worker_threads() {
     let sorted = ctl(&urls.client, words).output().unwrap();
     assert!(sorted.stdout.len() > 56_000_000, "{}", String::from_utf8_lossy(&sorted.stderr));
 
-    // Unlike a member, the gateway has no threads besides its main thread and its workers.
+    // Unlike a member, the gateway has no threads besides its main thread, its logger and its workers.
     let own = Urls::free();
     let mut gateway = Command::new(DRYSTONE);
     gateway.env_clear().env("GOMAXPROCS", "1").args(["gateway", "start"]);
@@ -107,7 +107,7 @@ fn gomemlimit_sizes_a_member_and_gomaxprocs_the_worker_threads() {
     let mut gateway = Process::start(&mut gateway, &dir.path().join("gateway")).unwrap();
     gateway.wait_until(|| TcpStream::connect(own.client_address()).is_ok());
     let threads = format!("/proc/{}/task", gateway.pid());
-    gateway.wait_until(|| fs::read_dir(&threads).unwrap().count() == 2);
+    gateway.wait_until(|| fs::read_dir(&threads).unwrap().count() == 3);
 }
 
 #[test]
