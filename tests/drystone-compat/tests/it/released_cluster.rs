@@ -1,62 +1,124 @@
-//! Three members of 0.5.0 that were killed under load, in the middle of transfers. `tests/data/README.md` says what
-//! they hold.
+//! Clusters of three members that were killed under load, in the middle of tenant transfers. `tests/data/README.md`
+//! says what they hold.
 
 use crate::released_data::{ROOT, run, succeeds, unpack};
 use crate::server::Server;
 use drystone_process::Urls;
-use std::path::Path;
+use tempfile::TempDir;
 
-/// The revision to which the tenant `restored` was being restored.
+/// The revision to which 0.5.0 was restoring the tenant `restored`.
 const POINT: &str = "1000000605";
 
+/// A killed cluster, whose members `m1` and `m2` run again.
+struct Cluster {
+    first: Server,
+    _second: Server,
+    subnet: &'static str,
+    folder: TempDir,
+}
+
+impl Cluster {
+    /// Starts the cluster without `m3`, and checks that it serves.
+    fn start(commit: &str, subnet: &'static str) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        unpack(&format!("{commit}/interrupted.tar.gz"), folder.path());
+        let mut servers = [1, 2].map(|number| spawn(&folder, subnet, number));
+        servers.iter_mut().for_each(Server::wait_until_ready);
+
+        let acknowledged = std::fs::read_to_string(folder.path().join("acknowledged")).unwrap();
+        for server in &servers {
+            let keys = server.ask(&["get", "load/", "--prefix", "--keys-only", ROOT]);
+            for key in acknowledged.lines() {
+                assert!(keys.lines().any(|line| line == key), "{key} is lost");
+            }
+        }
+
+        let [first, second] = servers;
+        let cluster = Self { first, _second: second, subnet, folder };
+
+        // Without m3, the feature level cannot rise, so nothing new begins.
+        let import = ctl_words(&cluster.first, "tenant import shop shop.db --yes");
+        let refusal = run(cluster.folder.path(), &import).unwrap_err();
+        assert!(refusal.contains("m3") && refusal.contains("member remove"), "{refusal}");
+        assert_eq!(cluster.ctl("get /tenants/shop/color --print-value-only"), "red\n");
+        cluster
+    }
+
+    fn ctl(&self, command: &str) -> String {
+        succeeds(self.folder.path(), &ctl_words(&self.first, command))
+    }
+
+    fn check_transfers_finished(&self, tenants: &[&str]) {
+        for tenant in tenants {
+            let keys = self.ctl(&format!("get /tenants/{tenant}/ --prefix --keys-only"));
+            assert_eq!((keys.matches("/old/").count(), keys.matches("/new/").count()), (300, 0));
+        }
+
+        // The tenant `shop` is active too.
+        assert_eq!(self.ctl("tenant list").matches(" active ").count(), tenants.len() + 1);
+    }
+
+    fn undo_revert(&self, record: &str) {
+        self.ctl(&format!("revert --undo --record {record} --record-dir records --yes"));
+        assert_eq!(self.ctl("get /app/ --prefix --print-value-only"), "2\n2\n");
+    }
+
+    /// Checks that `m3` catches up, and that new transfers can then begin.
+    fn start_third(self) {
+        let mut third = spawn(&self.folder, self.subnet, 3);
+        third.wait_until_ready();
+        self.ctl("tenant import shop shop.db --yes");
+        let color = third.ask(&["get", "/tenants/shop/color", "--print-value-only", ROOT]);
+        assert_eq!(color, "blue\n");
+
+        let hash = |server: &Server| {
+            server.ask_json(&["endpoint", "hashkv", ROOT])[0]["HashKV"]["hash"].clone()
+        };
+        assert_eq!(hash(&third), hash(&self.first));
+    }
+}
+
 /// The members know each other by these peer URLs. No other test uses their addresses.
-fn spawn(folder: &Path, number: u8) -> Server {
-    let urls = Urls { peer: format!("http://127.5.0.{number}:29301"), ..Urls::free() };
-    let folder = folder.join(if number == 9 { "source".to_owned() } else { format!("m{number}") });
-    Server::spawn(&folder, urls, &[&format!("--name=m{number}")])
+fn spawn(folder: &TempDir, subnet: &str, number: u8) -> Server {
+    let urls = Urls { peer: format!("http://{subnet}.{number}:29301"), ..Urls::free() };
+    let name = if number == 9 { "source".to_owned() } else { format!("m{number}") };
+    Server::spawn(&folder.path().join(name), urls, &[&format!("--name=m{number}")])
+}
+
+fn ctl_words(server: &Server, command: &str) -> String {
+    format!("ctl --endpoints={} {ROOT} {command}", server.urls.client_address())
+}
+
+#[test]
+fn a_killed_cluster_of_0_2_serves_and_finishes_its_import_before_all_members_are_back() {
+    let cluster = Cluster::start("9ffcc0a", "127.2.0");
+    let tenants = cluster.ctl("tenant list");
+    assert!(tenants.contains(" importing "), "{tenants}");
+
+    cluster.ctl("tenant import rewritten rewritten.db --yes");
+    cluster.check_transfers_finished(&["rewritten"]);
+
+    // 0.2.0 had already granted this lease again, for the first of its two keys.
+    let lease =
+        cluster.first.ask_json(&["lease", "timetolive", "1234", "--keys", "--user=rewritten:shop"]);
+    assert_eq!(lease["keys"].as_array().map(Vec::len), Some(2), "{lease}");
+
+    cluster.undo_revert("d0a6296c77f2");
+    cluster.start_third();
 }
 
 #[test]
 fn a_killed_cluster_of_0_5_serves_and_finishes_its_transfers_before_all_members_are_back() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    unpack("21423735/interrupted.tar.gz", folder);
-    let mut servers = [1, 2, 9].map(|number| spawn(folder, number));
-    servers.iter_mut().for_each(Server::wait_until_ready);
-    let [first, _, source] = &servers;
-    let words = |server: &Server, words: &str| {
-        format!("ctl --endpoints={} {ROOT} {words}", server.urls.client_address())
-    };
-    let ctl = |command: &str| succeeds(folder, &words(first, command));
+    let cluster = Cluster::start("21423735", "127.5.0");
+    let mut source = spawn(&cluster.folder, cluster.subnet, 9);
+    source.wait_until_ready();
 
-    let keys = ctl("get load/ --prefix --keys-only");
-    for key in std::fs::read_to_string(folder.join("acknowledged")).unwrap().lines() {
-        assert!(keys.lines().any(|it| it == key), "{key} is lost");
-    }
+    cluster.ctl(&format!("tenant restore restored --to {POINT} --yes"));
+    cluster.ctl("tenant import rewritten rewritten.db --yes");
+    let command = format!("tenant move moving --to {} --yes", cluster.first.urls.client_address());
+    succeeds(cluster.folder.path(), &ctl_words(&source, &command));
+    cluster.check_transfers_finished(&["restored", "rewritten", "moving"]);
 
-    // Without m3, the feature level cannot rise, so nothing new begins.
-    let refusal = run(folder, &words(first, "tenant import shop shop.db --yes")).unwrap_err();
-    assert!(refusal.contains("m3") && refusal.contains("member remove"), "{refusal}");
-    assert_eq!(ctl("get /tenants/shop/color --print-value-only"), "red\n");
-
-    ctl(&format!("tenant restore restored --to {POINT} --yes"));
-    ctl("tenant import rewritten rewritten.db --yes");
-    let to = first.urls.client_address();
-    succeeds(folder, &words(source, &format!("tenant move moving --to {to} --yes")));
-    for tenant in ["restored", "rewritten", "moving"] {
-        let keys = ctl(&format!("get /tenants/{tenant}/ --prefix --keys-only"));
-        assert_eq!((keys.matches("/old/").count(), keys.matches("/new/").count()), (300, 0));
-    }
-    assert_eq!(ctl("tenant list").matches(" active ").count(), 4);
-
-    ctl("revert --undo --record 85153f1bdee6 --record-dir records --yes");
-    assert_eq!(ctl("get /app/ --prefix --print-value-only"), "2\n2\n");
-
-    let mut third = spawn(folder, 3);
-    third.wait_until_ready();
-    ctl("tenant import shop shop.db --yes");
-    assert_eq!(third.ask(&["get", "/tenants/shop/color", "--print-value-only", ROOT]), "blue\n");
-    let hash =
-        |it: &Server| it.ask_json(&["endpoint", "hashkv", ROOT])[0]["HashKV"]["hash"].clone();
-    assert_eq!(hash(&third), hash(first));
+    cluster.undo_revert("85153f1bdee6");
+    cluster.start_third();
 }

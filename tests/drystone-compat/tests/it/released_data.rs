@@ -250,6 +250,49 @@ fn the_deltas_and_the_previous_state_of_0_5_open_whole() {
 }
 
 #[test]
+fn the_tenant_export_of_every_release_is_imported_whole() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let server = start_with(folder, &["--bcrypt-cost=4"]);
+    for command in ["user add root:pw", "user grant-role root root", "auth enable"] {
+        server.ask(&Vec::from_iter(command.split(' ')));
+    }
+    let password = folder.join("password");
+    std::fs::write(&password, "pw\n").unwrap();
+
+    for commit in RELEASES_WITH_TENANTS {
+        unpack(&format!("{commit}/export.tar.gz"), folder);
+        let file = folder.join("shop.db");
+        server.ask(&["tenant", "add", commit, "--quota=10MiB", ROOT]);
+        server.ask(&["tenant", "import", commit, file.to_str().unwrap(), "--yes", ROOT]);
+
+        let mut passwd = server.ctl(&["user", "passwd", commit, "--interactive=false", ROOT]);
+        let output = passwd.stdin(File::open(&password).unwrap()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let tenant = format!("--user={commit}:pw");
+
+        // An import gives the keys new mod revisions.
+        let [imported, exported] = [
+            server.ask_json(&["get", "", "--prefix", &tenant]),
+            read_json(&folder.join("all.json")),
+        ]
+        .map(|mut response| {
+            for pair in response["kvs"].as_array_mut().unwrap() {
+                pair["mod_revision"].take();
+            }
+            response["kvs"].take()
+        });
+        assert_eq!(imported, exported, "{commit}");
+
+        // The second lease has no keys.
+        for id in ["1234", "5678"] {
+            let lease = server.ask_json(&["lease", "timetolive", id, &tenant]);
+            assert_eq!(lease["granted-ttl"], 86400, "{commit}: {lease}");
+        }
+    }
+}
+
+#[test]
 fn the_audit_log_of_every_release_is_searched_and_continued() {
     for commit in RELEASES_WITH_TENANTS {
         let folder = tempfile::tempdir().unwrap();
