@@ -107,6 +107,16 @@ fn fill(rig: &mut Rig, keys: usize, value_bytes: usize) {
 }
 
 #[test]
+fn an_empty_standby_state_opens_without_reading_the_live_state() {
+    let (mut rig, counted) = open(MemBackend::new(), true, 1024);
+    fill(&mut rig, 5_000, 10);
+    counted.reads();
+
+    rig.store.open_standby((1_000_000..2_000_000).into()).unwrap();
+    assert_eq!(counted.reads(), (0, 0));
+}
+
+#[test]
 fn starts_hashes_watches_and_compactions_read_only_the_values_that_they_need() {
     let (mut rig, _) = open(MemBackend::new(), true, 1024);
     rig.put("quiet/a", "1");
