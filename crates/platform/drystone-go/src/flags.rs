@@ -8,7 +8,7 @@
 //! * Of a repeated flag the last counts, unless it collects its values.
 //!
 //! A program that wants `clap`'s messages calls [`matches()`]. One that needs pflag's types and messages
-//! passes its command through [`declare`], and calls [`find`] and [`Found::read`].
+//! passes its command through [`declare()`], and calls [`find`] and [`Found::read`].
 
 mod command;
 mod declare;

@@ -1,5 +1,5 @@
 //! The server's flags as a `clap::Command`, for manual pages and shell completion only:
-//! [`parse()`](super::parse()) reads the command line, by Go's rules.
+//! [`Settings::parse`](crate::Settings::parse) reads the command line, by Go's rules.
 
 use super::flags::{Fate, Flag, all};
 use super::kind::Kind;

@@ -55,7 +55,8 @@ checks! {
     OlderRelease: Warning, Survey,
         "only basic checks are possible for members that run etcd or an older release: {}";
     UnsupportedUpgrade: Warning, Survey,
-        "{member} runs Drystone {}, which is too old for a rolling upgrade to this release. Upgrade it now";
+        "{member} runs Drystone {}, which is too old for a rolling upgrade to this release. If other members \
+         already run this release, upgrade it now. Otherwise go through the previous release, or stop all members";
     SettingsDiffer: Warning, Survey, "{}";
 
     LinkFailing: Warning, Own, "{member} {}. Check the peer URLs, routes, firewalls and certificates";
