@@ -63,7 +63,7 @@ pub mod client {
         session.try_lock("a").await?;
         session.read_lock("a").await?.unlock().await?;
         session.write_lock("a").await?.unlock().await?;
-        session.enter_barrier("a", 2).await?;
+        let _barrier = session.enter_barrier("a", 2).await?;
         let _ = kv.barrier("a");
         let _ = kv.queue("a");
 
