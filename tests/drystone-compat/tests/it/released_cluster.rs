@@ -64,7 +64,7 @@ impl Cluster {
     }
 
     /// Checks that `m3` catches up, and that new transfers can then begin.
-    fn start_third(self) {
+    fn start_third(&self) -> Server {
         let mut third = spawn(&self.folder, self.subnet, 3);
         third.wait_until_ready();
         self.ctl("tenant import shop shop.db --yes");
@@ -75,6 +75,7 @@ impl Cluster {
             server.ask_json(&["endpoint", "hashkv", ROOT])[0]["HashKV"]["hash"].clone()
         };
         assert_eq!(hash(&third), hash(&self.first));
+        third
     }
 }
 
@@ -90,21 +91,26 @@ fn ctl_words(server: &Server, command: &str) -> String {
 }
 
 #[test]
-fn a_killed_cluster_of_0_2_serves_and_finishes_its_import_before_all_members_are_back() {
+fn a_killed_cluster_of_0_2_serves_without_one_member_and_finishes_its_import_with_all() {
     let cluster = Cluster::start("9ffcc0a", "127.2.0");
     let tenants = cluster.ctl("tenant list");
     assert!(tenants.contains(" importing "), "{tenants}");
 
-    cluster.ctl("tenant import rewritten rewritten.db --yes");
+    cluster.undo_revert("d0a6296c77f2");
+
+    // At 0.2.0's feature level, no import can continue, and the level rises only when every member responds.
+    let import = "tenant import rewritten rewritten.db --yes";
+    let refusal = run(cluster.folder.path(), &ctl_words(&cluster.first, import)).unwrap_err();
+    assert!(refusal.contains("all members are upgraded and running"), "{refusal}");
+
+    let _third = cluster.start_third();
+    cluster.ctl(import);
     cluster.check_transfers_finished(&["rewritten"]);
 
     // 0.2.0 had already granted this lease again, for the first of its two keys.
     let lease =
         cluster.first.ask_json(&["lease", "timetolive", "1234", "--keys", "--user=rewritten:shop"]);
     assert_eq!(lease["keys"].as_array().map(Vec::len), Some(2), "{lease}");
-
-    cluster.undo_revert("d0a6296c77f2");
-    cluster.start_third();
 }
 
 #[test]
