@@ -48,10 +48,11 @@ impl Cluster {
         succeeds(self.folder.path(), &ctl_words(&self.first, command))
     }
 
-    fn check_transfers_finished(&self, tenants: &[&str]) {
+    fn check_transfers_finished(&self, tenants: &[&str], old_keys: usize) {
         for tenant in tenants {
             let keys = self.ctl(&format!("get /tenants/{tenant}/ --prefix --keys-only"));
-            assert_eq!((keys.matches("/old/").count(), keys.matches("/new/").count()), (300, 0));
+            assert_eq!(keys.matches("/old/").count(), old_keys);
+            assert_eq!(keys.matches("/new/").count(), 0);
         }
 
         // The tenant `shop` is active too.
@@ -105,12 +106,14 @@ fn a_killed_cluster_of_0_2_serves_without_one_member_and_finishes_its_import_wit
 
     let _third = cluster.start_third();
     cluster.ctl(import);
-    cluster.check_transfers_finished(&["rewritten"]);
 
-    // 0.2.0 had already granted this lease again, for the first of its two keys.
-    let lease =
-        cluster.first.ask_json(&["lease", "timetolive", "1234", "--keys", "--user=rewritten:shop"]);
-    assert_eq!(lease["keys"].as_array().map(Vec::len), Some(2), "{lease}");
+    // Importing a tenant's own export is a restore. That does not bring back the two leased keys, which the tenant had
+    // deleted, and it revokes the lease that 0.2.0 had granted again for one of them.
+    cluster.check_transfers_finished(&["rewritten"], 298);
+    for key in ["000", "299"] {
+        assert_eq!(cluster.ctl(&format!("get /tenants/rewritten/old/{key}")), "");
+    }
+    assert_eq!(cluster.ctl("lease list"), "found 0 leases\n");
 }
 
 #[test]
@@ -123,7 +126,7 @@ fn a_killed_cluster_of_0_5_serves_and_finishes_its_transfers_before_all_members_
     cluster.ctl("tenant import rewritten rewritten.db --yes");
     let command = format!("tenant move moving --to {} --yes", cluster.first.urls.client_address());
     succeeds(cluster.folder.path(), &ctl_words(&source, &command));
-    cluster.check_transfers_finished(&["restored", "rewritten", "moving"]);
+    cluster.check_transfers_finished(&["restored", "rewritten", "moving"], 300);
 
     cluster.undo_revert("85153f1bdee6");
     cluster.start_third();
